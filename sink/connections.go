@@ -101,11 +101,3 @@ func (k *Kafka) moved() *DeliveryError {
 	}
 	return failure("", -1, movedAway, fmt.Sprintf("kafka.brokers leads to the cluster %s now, and walpost goes on publishing to %s, which still answers", k.namedCluster, k.cluster))
 }
-
-// withAddresses adds the advertised addresses to the hint while the cluster responds. The mutex is held.
-func (c *contact) withAddresses(v client.Verdict) client.Verdict {
-	if c.outage != nil {
-		return v
-	}
-	return v.WithAdvertised(c.client.Advertised())
-}

@@ -308,3 +308,38 @@ func IsFenced(err error) bool {
 	e, ok := errors.AsType[*DeliveryError](err)
 	return ok && e.Class == Fenced
 }
+
+// noFenceError says that the cluster gives us no fence.
+type noFenceError struct {
+	err  error
+	id   string
+	hint string // to a coordinator, if there is none
+}
+
+func (e *noFenceError) Error() string {
+	cause, hint := e.explain()
+	return cause + "; " + hint
+}
+
+// explain returns why there is no fence, and what to do.
+func (e *noFenceError) explain() (cause, hint string) {
+	_, answered := errors.AsType[kafka.Error](e.err)
+	switch {
+	case e.hint != "":
+		return "the cluster has no transaction coordinator", e.hint
+	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
+		return client.ErrorText(e.err), "grant WRITE on the TransactionalId " + e.id + " to it"
+	case errors.Is(e.err, kafka.ConcurrentTransactions):
+		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas",
+			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left. " +
+				"If all have their replicas, the log of the brokers names a topic that refuses the marker, as with max.message.bytes=0: mend it, and restart the broker that logs this"
+	case errors.Is(e.err, kafka.UnknownTopicOrPartition):
+		return "a topic that was written before is deleted, or not known to all brokers yet", "nothing has to be done for the fence: walpost asks for it again"
+	case !answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
+		return client.ErrorText(e.err), client.Classify(e.err).Hint
+	}
+	return client.ErrorText(e.err), "walpost asks again. If it lasts, look at the log of the brokers: they have to support transactions"
+}
+
+// Unwrap gives the cause.
+func (e *noFenceError) Unwrap() error { return e.err }

@@ -139,3 +139,17 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.limiter.log("aside", zapcore.WarnLevel, "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
 	}
 }
+
+// quarantineLostTopics moves the records of the topics that wait to quarantine. The mutex is held.
+func (k *Kafka) quarantineLostTopics() {
+	if !k.lossHolds.on || k.holds.topics == 0 {
+		return
+	}
+	for _, t := range k.topics {
+		if t.hold != nil && k.lossHolds.has(t.name) && t.waits() {
+			if k.quarantineTopic(t, t.hold); t.waits() {
+				k.askMetadata() // a batch is under way
+			}
+		}
+	}
+}

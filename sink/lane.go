@@ -2,10 +2,8 @@ package sink
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -62,42 +60,6 @@ const (
 	delayed                  // waits until due
 )
 
-// broker has the lanes that it leads and that have something to send. Lanes
-// whose replicas are in trouble keep to themselves: an answer comes when the
-// slowest partition of its request is replicated.
-type broker struct {
-	id              int32
-	responseTimeout *client.ResponseTimeout // to requests with records
-	healthy         []*lane
-	troubled        []*lane
-	mayTake         *sync.Cond // for senders of healthy lanes
-	mayTakeTroubled *sync.Cond
-	underWay        int       // requests with healthy lanes
-	started         time.Time // when the newest request with healthy lanes began
-	lastLarge       bool      // the newest request with healthy lanes is large, or has left some out
-	throttled       time.Time // the broker reads nothing of ours until then, for a quota
-	throttledSince  time.Time
-	clock           clock
-	closed          int  // repeated requests that it has ended with their connection; see hasRead
-	closedBytes     int  // the size of the last of these
-	closesLarge     bool // it answered small probes and not large ones, but showed no exact limit
-	limit           int  // the size of the largest request that it reads; 0: not known
-	doubtful        bool // a connection has ended, and another broker may have the address now
-}
-
-// open says whether another request with healthy lanes may start. One is under way at a
-// time, and a second one when the first was large. Batches grow while a sender waits for the
-// answer. The mutex is held.
-func (b *broker) open() bool { return b.underWay == 0 || b.lastLarge && b.underWay < 2 }
-
-func (b *broker) wakeSenders() {
-	b.mayTake.Broadcast()
-	b.mayTakeTroubled.Broadcast()
-}
-
-// brokerMap holds the brokers that have senders, by id. The sink's mutex guards it.
-type brokerMap map[int32]*broker
-
 // offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 {
@@ -148,77 +110,6 @@ func (k *Kafka) cannotBegin(l *lane, v client.Verdict, detail string) (aside boo
 	}
 	k.holdLane(l, v, detail)
 	return l.aside && k.quarantinePartition(l)
-}
-
-// retryQueue holds the lanes that back off after a failure. The sink's mutex guards it.
-type retryQueue struct {
-	lanes []*lane
-	wake  chan struct{} // tells retryLoop that a due time has changed
-}
-
-// delay takes a lane out of service for d.
-func (q *retryQueue) delay(l *lane, d time.Duration) {
-	l.state = delayed
-	l.due = time.Now().Add(d)
-	q.lanes = append(q.lanes, l)
-	signal(q.wake)
-}
-
-// expedite makes a topic's lanes due at once if they wait for a reason that is resolved, as when one
-// partition has shown that an ACL was granted.
-func (q *retryQueue) expedite(t *topic, reason string) {
-	for _, l := range t.lanes {
-		if l.state == delayed && l.hold != nil && l.hold.Reason == reason {
-			l.due = time.Now()
-		}
-	}
-	signal(q.wake)
-}
-
-// takeDue removes the lanes that are due, and makes them idle. next is the earliest due time of the
-// others, or latest if that is earlier.
-func (q *retryQueue) takeDue(now, latest time.Time) (due []*lane, next time.Time) {
-	next = latest
-	keep := q.lanes[:0]
-	for _, l := range q.lanes {
-		switch {
-		case l.state != delayed: // taken out meanwhile
-		case l.due.After(now):
-			keep = append(keep, l)
-			if l.due.Before(next) {
-				next = l.due
-			}
-		default:
-			l.state = idle
-			due = append(due, l)
-		}
-	}
-	clear(q.lanes[len(keep):])
-	q.lanes = keep
-	return due, next
-}
-
-// retryLoop offers delayed lanes again when they are due.
-func (k *Kafka) retryLoop(ctx context.Context) error {
-	timer := time.NewTimer(runsEvery)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.retries.wake:
-		case <-timer.C:
-		}
-		now := time.Now()
-		k.freezes.noteRunning()
-		k.mu.Lock()
-		again, next := k.retries.takeDue(now, now.Add(runsEvery))
-		for _, l := range again {
-			k.offer(l) // may delay it again
-		}
-		k.mu.Unlock()
-		timer.Reset(time.Until(next))
-	}
 }
 
 // unknownOffset is the offset of a batch that the broker has, without saying where.
@@ -375,12 +266,6 @@ var renewedEpoch = client.Verdict{Class: client.Passing, Reason: "renewed_epoch"
 // write to the topic can have sent that epoch. The coordinator of the transactional id knows whether another
 // relay has the id.
 var disputed = client.Verdict{Class: client.Passing, Reason: "disputed_epoch", Hint: "nothing: the cluster is asked whether another relay has taken over"}
-
-// renewed reports whether this relay has taken a newer epoch than the lane writes with. Whether another relay
-// has a still newer one shows at the next update. The mutex is held.
-func (s *session) renewed(l *lane) bool {
-	return s.owned.known && s.owned.id == l.producer.id && s.owned.epoch > l.producer.epoch
-}
 
 // begun says whether the broker may know sequences of the lane's epoch. Then no lane may begin at 0 in that
 // epoch again, also none that takes the place of this one: the broker would take a new batch for a repeat, and

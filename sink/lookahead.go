@@ -1,10 +1,6 @@
 package sink
 
 import (
-	"context"
-	"maps"
-	"time"
-
 	"github.com/segmentio/kafka-go/protocol/metadata"
 )
 
@@ -66,54 +62,4 @@ func (t *topic) unused() bool {
 		}
 	}
 	return true
-}
-
-// begin takes over the checkpoint's partitions, and has run register the new ones while Recover fences the
-// predecessors. Their present ends are below anything that this relay will write, because nothing is sent
-// without a producer id. The channel is closed after the attempt.
-func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
-	r.mu.Lock()
-	r.progress.register = recovery.Register
-	r.progress.registered = make(map[Partition]int64, len(recovery.Offsets))
-	maps.Copy(r.progress.registered, recovery.Offsets)
-	maps.DeleteFunc(r.progress.registered, func(_ Partition, at int64) bool { return at == gone })
-	r.mu.Unlock()
-	done := make(chan struct{})
-	select {
-	case r.early <- done:
-	default:
-		close(done)
-	}
-	return done
-}
-
-// registerPatience is how long Recover waits until the partitions are registered. Without the
-// wait, the relay would read the backlog meanwhile: it could not send it yet, and would take
-// processor time from the registration. But when PostgreSQL does not answer, the partitions
-// that are registered already must not wait.
-const registerPatience = 250 * time.Millisecond
-
-func awaitRegistered(ctx context.Context, tried <-chan struct{}) {
-	timer := time.NewTimer(registerPatience)
-	defer timer.Stop()
-	select {
-	case <-tried:
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
-// run serves the requests of begin. The metadata loop registers later partitions, and those that fail here.
-func (r *registrar) run(ctx context.Context, refreshMetadata func()) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case done := <-r.early:
-			if r.registerNew(ctx) {
-				refreshMetadata()
-			}
-			close(done)
-		}
-	}
 }

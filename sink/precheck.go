@@ -132,21 +132,6 @@ func (c *prechecker) attempt(ctx context.Context) (again bool) {
 	return again
 }
 
-// knownEnds returns the ends of a topic's partitions that had records, including partitions that the topic
-// no longer has.
-func (p *progress) knownEnds(t *topic) map[Partition]int64 {
-	had := make(map[Partition]int64)
-	for at := (Partition{Topic: t.name}); ; at.Number++ {
-		end, known := p.registered[at]
-		if !known && int(at.Number) >= len(t.lanes) {
-			return had
-		}
-		if end > 0 {
-			had[at] = end
-		}
-	}
-}
-
 // evaluate ends a check if it can. One partition that has its records shows that the topic is the same one.
 // A partition that ends too early is doubted for a while, because its leader may be new. If no partition
 // answers for as long, the records are sent unchecked (I10). The mutex is held.

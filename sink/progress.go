@@ -2,12 +2,7 @@ package sink
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"sync"
-
-	"github.com/walpost/walpost/internal/base/failpoint"
-	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // batchEnd is the offset after an acked batch, with the newest Tag.Commit of all records
@@ -136,134 +131,17 @@ func (p *progress) mayWrite(l *lane) bool {
 	return p.register == nil || known
 }
 
-// registrar stores each new partition and its end offset in the checkpoint before the first record is
-// sent to it. Otherwise the next relay would neither fence nor scan it. Its methods take the sink's mutex.
-type registrar struct {
-	mu       *sync.Mutex // the sink's
-	client   *client.Client
-	contact  *contact
-	topics   topicMap
-	progress *progress
-	readACLs *readACLProbe
-	// onRegistered gets the stored offsets, and the partitions whose ends are unknown.
-	onRegistered func(offsets map[Partition]int64, unknown map[Partition]error)
-
-	early chan chan struct{} // requests of begin, each closed after the attempt
-	turn  chan struct{}      // held during registerNew, so that an end is queried only once, before the first record
-}
-
-// registerNew stores all known partitions that are not in the checkpoint yet. It reports whether some
-// are left.
-func (r *registrar) registerNew(ctx context.Context) (left bool) {
-	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
-	case <-ctx.Done():
-		return true
-	}
-	r.mu.Lock()
-	register := r.progress.register
-	var fresh []Partition
-	if register != nil {
-		for _, t := range r.topics {
-			for _, l := range t.lanes {
-				p := Partition{t.name, l.partition}
-				if _, known := r.progress.registered[p]; !known {
-					fresh = append(fresh, p)
-				}
-			}
+// knownEnds returns the ends of a topic's partitions that had records, including partitions that the topic
+// no longer has.
+func (p *progress) knownEnds(t *topic) map[Partition]int64 {
+	had := make(map[Partition]int64)
+	for at := (Partition{Topic: t.name}); ; at.Number++ {
+		end, known := p.registered[at]
+		if !known && int(at.Number) >= len(t.lanes) {
+			return had
+		}
+		if end > 0 {
+			had[at] = end
 		}
 	}
-	if len(fresh) == 0 {
-		r.contact.registerHold = nil // another relay may have registered them
-		r.mu.Unlock()
-		return false
-	}
-	r.mu.Unlock()
-	// kafka-go decodes a response into many times its size, so keep each one small.
-	done := 0
-	for piece := range slices.Chunk(fresh, client.PartitionsPerRequest) {
-		n, ok := r.registerChunk(ctx, register, piece)
-		if !ok {
-			return true
-		}
-		done += n
-	}
-	return done < len(fresh)
-}
-
-// registerChunk returns how many partitions it has stored, and whether the next chunk is worth trying.
-func (r *registrar) registerChunk(ctx context.Context, register func(context.Context, map[Partition]int64) error, fresh []Partition) (done int, ok bool) {
-	offsets, unknown, err := endOffsets(ctx, r.client, fresh)
-	if err == nil && len(offsets) == 0 {
-		r.onRegistered(nil, unknown)
-		return 0, true
-	}
-	var v client.Verdict
-	if err == nil {
-		err = failpoint.Fail("sink.before-register")
-	}
-	if err != nil {
-		v = client.Classify(err)
-	} else if err = register(ctx, offsets); err != nil {
-		v = notRegisteredFor(err)
-	} else if err = failpoint.Fail("sink.after-register"); err != nil {
-		v = client.Classify(err)
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			r.contact.onFailure(&r.contact.registerHold, v, fmt.Errorf("register partitions: %w", err))
-		}
-		return 0, false
-	}
-	r.readACLs.probe(ctx, offsets)
-	r.onRegistered(offsets, unknown)
-	return len(offsets), true
-}
-
-// onRegistered lets the lanes of registered partitions send, and blocks those whose end is unknown.
-func (k *Kafka) onRegistered(offsets map[Partition]int64, unknown map[Partition]error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.contact.registerHold = nil
-	for p, end := range offsets {
-		k.progress.registered[p] = end
-		if l := k.topics.lane(p); l != nil {
-			if l.aside {
-				l.aside, l.topic.partitionsBack = false, true
-			}
-			k.offer(l)
-		}
-	}
-	for p, why := range unknown {
-		if l := k.topics.lane(p); l != nil && l.queue.count > 0 && l.leader >= 0 { // offer holds those without a leader
-			k.cannotBegin(l, client.Classify(why), "its end is not known: "+client.ErrorText(why))
-		}
-	}
-}
-
-// lane returns nil for a partition that is not known.
-func (m topicMap) lane(p Partition) *lane {
-	if t := m[p.Topic]; t != nil && int(p.Number) < len(t.lanes) {
-		return t.lanes[p.Number]
-	}
-	return nil
-}
-
-// endOffsets returns the ends that the leaders report, and an error for each other partition.
-func endOffsets(ctx context.Context, c *client.Client, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
-	var answers map[client.Partition]client.Offset
-	err = c.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
-		answers, err = c.ListOffsets(call, client.Partitions(partitions), client.Latest)
-		return err
-	})
-	ends, unknown = make(map[Partition]int64), make(map[Partition]error)
-	for p, o := range answers {
-		if o.Err == nil {
-			ends[p] = o.At
-		} else {
-			unknown[p] = o.Err
-		}
-	}
-	return ends, unknown, err
 }

@@ -2,13 +2,10 @@ package sink
 
 import (
 	"context"
-	"errors"
-
-	"github.com/segmentio/kafka-go"
-	"go.uber.org/zap"
+	"fmt"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // looksBetween is how much more often a topic is asked for while its right is not known: after a restart, or after a look that failed.
@@ -29,51 +26,21 @@ func (k *Kafka) watchRights(ctx context.Context) error {
 	return nil
 }
 
-// checkFenceACL checks whether the next relay will be allowed to take the transactional id. Without a fence,
-// regainFence does that.
-func (s *session) checkFenceACL(ctx context.Context) {
-	s.mu.Lock()
-	id := s.transactionalID
-	s.mu.Unlock()
-	if id == "" {
-		return
-	}
-	err := s.coordinator.stillOurs(ctx, id, producer{id: -1, epoch: -1}) // asks without changing anything
-	refused := errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
-	if err != nil && !refused {
-		return // it does not tell
-	}
-	off := ""
-	if refused {
-		off = (&noFenceError{err: err, id: id}).Error()
-	}
-	s.mu.Lock()
-	changed := s.transactionalID == id && s.fenceOff != off
-	if changed {
-		s.fenceOff = off
-	}
-	s.mu.Unlock()
-	switch {
-	case changed && refused:
-		s.log.Warn("the next start has no fence against this instance", zap.String("transactional_id", id), zap.Error(err),
-			zap.String("hint", "grant WRITE on the TransactionalId "+id+" to walpost's principal"))
-	case changed:
-		s.log.Info("the right to the transactional id is back", zap.String("transactional_id", id))
-	}
-}
-
-// sample returns random topics in use, as many as fit one request. Unless all is set, it picks only unprobed ones.
-func (p *readACLProbe) sample(all bool) []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var names []string
-	for name, t := range p.topics { // in random order
-		if len(names) == client.TopicsPerRequest {
+// protected is what Status says of the protection. What cannot be read is known
+// when a partition is written for the first time: there was nothing to read before. The mutex is held.
+func (k *Kafka) protected() Protection {
+	p := Protection{Fence: k.session.fenceOff, Tail: k.scanOff, NoCoordinator: k.session.noCoordinator, NoLeader: len(k.session.unfenced) > 0}
+	if p.Tail == "" {
+		for topic := range k.readACLs.unreadable {
+			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.readACLs.unreadable), topic, dedup.NoReadACL)
 			break
 		}
-		if len(t.lanes) > 0 && t.hold == nil && !t.unused() && (all || !t.looked) {
-			names = append(names, name)
+	}
+	if p.Fence == "" {
+		for at := range k.session.unfenced {
+			p.Fence = fmt.Sprintf("%d partitions, such as %s/%d, had no leader: an older instance can write there until this one has", len(k.session.unfenced), at.Topic, at.Number)
+			break
 		}
 	}
-	return names
+	return p
 }

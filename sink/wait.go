@@ -112,17 +112,3 @@ func (w *lossHolds) apply(t *topic) {
 		w.resume(t)
 	}
 }
-
-// quarantineLostTopics moves the records of the topics that wait to quarantine. The mutex is held.
-func (k *Kafka) quarantineLostTopics() {
-	if !k.lossHolds.on || k.holds.topics == 0 {
-		return
-	}
-	for _, t := range k.topics {
-		if t.hold != nil && k.lossHolds.has(t.name) && t.waits() {
-			if k.quarantineTopic(t, t.hold); t.waits() {
-				k.askMetadata() // a batch is under way
-			}
-		}
-	}
-}

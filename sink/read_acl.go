@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -12,27 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/dedup"
 )
-
-// protected is what Status says of the protection. What cannot be read is known
-// when a partition is written for the first time: there was nothing to read before. The mutex is held.
-func (k *Kafka) protected() Protection {
-	p := Protection{Fence: k.session.fenceOff, Tail: k.scanOff, NoCoordinator: k.session.noCoordinator, NoLeader: len(k.session.unfenced) > 0}
-	if p.Tail == "" {
-		for topic := range k.readACLs.unreadable {
-			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.readACLs.unreadable), topic, dedup.NoReadACL)
-			break
-		}
-	}
-	if p.Fence == "" {
-		for at := range k.session.unfenced {
-			p.Fence = fmt.Sprintf("%d partitions, such as %s/%d, had no leader: an older instance can write there until this one has", len(k.session.unfenced), at.Topic, at.Number)
-			break
-		}
-	}
-	return p
-}
 
 // readACLProbe finds out whether the principal may read the topics that it writes. Without READ the next
 // relay's deduplication scan fails, and nothing else would show that earlier. Its methods take the sink's mutex.
@@ -139,4 +118,20 @@ func (p *readACLProbe) reprobe(ctx context.Context, names []string) {
 	if ends, _, err := endOffsets(ctx, p.client, partitions); err == nil {
 		p.probe(ctx, ends)
 	}
+}
+
+// sample returns random topics in use, as many as fit one request. Unless all is set, it picks only unprobed ones.
+func (p *readACLProbe) sample(all bool) []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var names []string
+	for name, t := range p.topics { // in random order
+		if len(names) == client.TopicsPerRequest {
+			break
+		}
+		if len(t.lanes) > 0 && t.hold == nil && !t.unused() && (all || !t.looked) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
