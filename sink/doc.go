@@ -21,22 +21,22 @@
 //   - I11 What is found in Kafka counts as delivered only if a producer of ours wrote
 //     it, or, where the writers are not known, if it has the same content.
 //
-// How it is built: records wait in a queue per partition (queue.go, lane.go).
-// obstacle.go decides whether a partition may send, and tells the status why not.
-// Every broker has senders (sender.go) that encode the heads of many queues
-// (batch.go) into one request and settle it partition by partition, by the
-// table in classify.go. topic.go follows topics, partitions and leaders. Before
-// anything is sent, recover.go fences earlier relays off and scans for what they
-// delivered (package dedup); replay.go tells it from what has to be sent.
-// progress.go and producers.go keep what the next relay will have to know.
+// Records wait in one queue per partition, called a lane (lane.go, queue.go), within one memory limit
+// (buffer.go). obstacle.go decides whether a lane may send. Each broker has senders (sender.go) that
+// encode the heads of many lanes into one request and settle the response partition by partition.
+// topic.go follows topics, partitions and leaders.
 //
-// With a Quarantine, records that Kafka refuses are set aside (quarantine.go), and so
-// are those of a topic or partition that takes nothing for long (isolate.go). Then they
-// hold only the later records of their key. A topic that has lost records can wait in the
-// same way (lost.go, precheck.go, wait.go).
+// Before anything is sent, recover.go fences earlier relays (fence.go) and scans for what they have
+// delivered (package dedup), which replay.go then skips. session.go owns the producer id. registrar.go,
+// progress.go and producers.go store what the next relay needs for the same steps.
 //
-// Kafka embeds three structs: kafkaClient (client.go), producerState and asideState.
-// Kafka.mu guards queues, lanes and topics. Comments call it "the mutex". Some helpers have their own.
+// With a Quarantine, records that Kafka refuses go there, followed by the later records of their key
+// (quarantine.go, quarantine_writer.go, release.go). So do the records of a topic or partition that stays
+// blocked: package isolation decides when, and isolate.go acts. A topic that has lost records can wait
+// in the same way (lost.go, precheck.go, wait.go).
+//
+// Kafka.mu, "the mutex" in comments, guards all these parts. A part refers to the parts that it uses,
+// never to Kafka; only the senders do.
 //
 // Scan, Find and LastValues read topics. They forward to the packages in internal/kafka.
 //
