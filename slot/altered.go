@@ -25,9 +25,11 @@ func (s Schemas) swapped(now Schemas) bool {
 // The entry of a table's row type is written with its name, its schema and its owner, and at no
 // other time: not by VACUUM, ANALYZE, GRANT or an index, a trigger or a column that is new. That
 // of its TOAST table is not written with the name. So it is on 14, 15 and 18.
+//
+// Polling runs this on PostgreSQL 13, which has no bit_xor. The hashes are shortened so that their sum fits a bigint.
 const alteredSQL = `
 with twin as (
-  select c.oid, c.relname, hashtextextended(n.oid || ' ' || n.xmin, 0) as hash
+  select c.oid, c.relname, hashtextextended(n.oid || ' ' || n.xmin, 0) >> 24 as hash
     from pg_class c join pg_namespace n on n.oid = c.relnamespace
    where c.relname in (select relname from pg_class where oid = any ($1::oid[])) and c.relkind in ('r', 'p') and c.relpersistence <> 't'
      and not exists (select from pg_publication_rel where prrelid = c.oid))
@@ -36,7 +38,7 @@ select c.oid, n.nspname, c.relname, y.xmin::text, coalesce(toast.xmin = y.xmin, 
        array(select relid::oid::bigint from pg_partition_ancestors(c.oid::regclass) where relid <> c.oid),
        n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0), c.others
   from (select c.oid, c.relname, c.relnamespace, c.reltype, c.reltoastrelid,
-               coalesce(bit_xor(hash) over (partition by c.relname), 0) # coalesce(hash, 0) as others
+               (coalesce(sum(hash) over (partition by c.relname), 0) - coalesce(hash, 0))::bigint as others
           from (select oid, max(hash) as hash from (select oid, hash from twin union all select unnest($1::oid[]), null) u group by oid) h
           join pg_class c using (oid)) c
   join pg_namespace n on n.oid = c.relnamespace join pg_type y on y.oid = c.reltype left join pg_class toast on toast.oid = c.reltoastrelid
