@@ -48,7 +48,7 @@ func (l *loader) fromEnv(o *Option, at any) bool {
 		l.secret(o, at, bare(l.env[byFile[0]]), "env "+byFile[0], byFile[0])
 	case len(direct) > 0:
 		name := direct[0]
-		l.cfg.origins[o.Name] = Origin{Text: "env " + name, place: name}
+		l.cfg.origins[o.Name] = Origin{Text: "env " + name, place: name, overridesFile: true}
 		l.parse(o, at, l.meant(o, l.env[name], name))
 	}
 	return len(direct)+len(byFile) > 0

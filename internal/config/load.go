@@ -49,6 +49,8 @@ type Origin struct {
 	Text string
 	// place begins an error about the value.
 	place string
+	// overridesFile is set for the value of a flag or a variable.
+	overridesFile bool
 }
 
 const fromDefault = "default"
@@ -277,7 +279,7 @@ func (l *loader) fromFlag(o *Option, at any) bool {
 	case byFile:
 		l.secret(o, at, bare(paths[0]), "flag --"+o.fileFlag(), "--"+o.fileFlag())
 	case direct:
-		l.cfg.origins[o.Name] = Origin{Text: "flag --" + o.Flag, place: "--" + o.Flag}
+		l.cfg.origins[o.Name] = Origin{Text: "flag --" + o.Flag, place: "--" + o.Flag, overridesFile: true}
 		values := make([]string, len(texts))
 		for i, text := range texts {
 			values[i] = l.meant(o, text, "--"+o.Flag)

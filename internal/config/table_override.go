@@ -2,7 +2,6 @@ package config
 
 import (
 	"slices"
-	"strings"
 )
 
 // keepMappings gives the tables that a flag or a variable names their mappings from the file, if those name the id
@@ -10,8 +9,7 @@ import (
 func (l *loader) keepMappings(options []Option) {
 	const key = "postgres.tables"
 	origin := l.cfg.origins[key]
-	overridden := strings.HasPrefix(origin.Text, "flag ") || strings.HasPrefix(origin.Text, "env ")
-	if !overridden || l.file == nil || l.cfg.Debezium.Enabled() {
+	if !origin.overridesFile || l.file == nil || l.cfg.Debezium.Enabled() {
 		return
 	}
 	set, ok := l.file.values[key]
