@@ -210,7 +210,7 @@ func TestFailpointFail(t *testing.T) {
 // hit than the first is another case: the first checkpoint makes partitions
 // known, the first requests meet topics that are new.
 var repeated = []string{
-	"checkpoint.before-save", "checkpoint.after-save", "sink.before-send", "sink.after-send", "sink.in-tail",
+	"checkpoint.before-save", "checkpoint.after-save", "sink.before-send", "sink.after-send", "dedup.in-tail",
 	"slot.before-status", "slot.after-status",
 }
 
@@ -232,7 +232,7 @@ func TestFailpointStall(t *testing.T) {
 		{"slot.before-status", 3, false, true},
 		{"sink.after-settle", 3, false, false},
 		{"sink.before-register", 1, false, false},
-		{"sink.in-tail", 5, true, false},
+		{"dedup.in-tail", 5, true, false},
 		{"checkpoint.before-save", 3, false, false},
 		{"slot.before-status", 3, false, false},
 	} {

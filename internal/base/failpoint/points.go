@@ -31,7 +31,7 @@ func Points() []Point {
 		{"sink.fence-added", Recovering, true},     // the transaction has its partitions
 		{"sink.fence-ended", Recovering, true},     // its markers are being written
 		{"sink.fence-done", Recovering, true},      // older epochs are shut out
-		{"sink.in-tail", Recovering, true},         // between two records of a tail
+		{"dedup.in-tail", Recovering, true},        // between two records of a tail
 		{"relay.recovered", Running, false},        // the tails are known, nothing is read
 		{"relay.already-there", Recovering, false}, // an event was acked without being sent
 		{"relay.replay-over", Recovering, false},   // nothing comes again from here on

@@ -66,7 +66,7 @@ func TestStallEndsWithTheFile(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "wait")
 	must.OK(t, os.WriteFile(file, nil, 0o600))
-	s, out := arm(t, "sink.in-tail=stall:"+file)
+	s, out := arm(t, "dedup.in-tail=stall:"+file)
 	looks := 0
 	s.wait = func() {
 		if looks++; looks == 3 {
@@ -75,13 +75,13 @@ func TestStallEndsWithTheFile(t *testing.T) {
 			}
 		}
 	}
-	if err := s.hit("sink.in-tail"); err != nil {
+	if err := s.hit("dedup.in-tail"); err != nil {
 		t.Error(err)
 	}
 	if looks != 3 {
 		t.Errorf("went on after %d looks, want 3", looks)
 	}
-	if want := "failpoint sink.in-tail: stall at hit 1\nfailpoint sink.in-tail: goes on\n"; out.String() != want {
+	if want := "failpoint dedup.in-tail: stall at hit 1\nfailpoint dedup.in-tail: goes on\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out, want)
 	}
 }

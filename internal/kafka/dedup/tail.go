@@ -142,7 +142,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition) error 
 	hasher, open := NewHasher(), make(map[int64][]entry)
 	var entries []entry
 	collect := func(r *codec.Record) error {
-		if err := failpoint.Fail("sink.in-tail"); err != nil {
+		if err := failpoint.Fail("dedup.in-tail"); err != nil {
 			return err
 		}
 		e := entry{Write: Write{Offset: r.Offset, ProducerID: r.Producer.ID}, transactional: r.Transactional, marker: r.Marker}
