@@ -255,6 +255,7 @@ func TestCloneWithAnotherSlot(t *testing.T) {
 	// No relay of production runs now, so the copy can be declared the original.
 	clone.must("init", "--original")
 	r = clone.start()
+	clone.awaitClosed(counterReset)
 	r.awaitReady()
 	o.start().wantExit(4, "streams from ", "walpost init --original")
 	r.stop()

@@ -268,6 +268,7 @@ func TestPollSwitch(t *testing.T) {
 	r.stop()
 	r = slot.start()
 	r.awaitPublished(100)
+	slot.awaitClosed(counterReset) // a polling relay does not count deleted rows
 	r.awaitReady()
 
 	polled.exec("delete from walpost.poll_cursor")

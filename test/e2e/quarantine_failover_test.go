@@ -53,6 +53,7 @@ func TestI9QuarantineLostByAFailover(t *testing.T) {
 
 	there.insertMany("late", 3, 1, 1)
 	there.awaitCount("late", 3)
+	there.awaitClosed(counterReset)
 	r.awaitReady()
 	there.awaitConfirmed()
 	r.stop()
