@@ -31,8 +31,10 @@ func newCluster(t *testing.T, partitions int32) (*kfake.Cluster, *Reader) {
 func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64, span *Span) {
 	t.Helper()
 	c, r := newCluster(t, 1)
-	for i, b := range batches {
-		binary.BigEndian.PutUint64(b, uint64(i))
+	batches = slices.Clone(batches) // the cluster of an earlier call still has the caller's bytes
+	for i := range batches {
+		batches[i] = slices.Clone(batches[i])
+		binary.BigEndian.PutUint64(batches[i], uint64(i))
 	}
 	c.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
