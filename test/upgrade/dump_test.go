@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-var update = flag.Bool("update", false, "let TestFromBinaries write the dumps in testdata")
+var update = flag.Bool("update", false, "let the earlier releases write the files in testdata")
 
 // record is a line of testdata/COMMIT.jsonl.
 type record struct {

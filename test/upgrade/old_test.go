@@ -20,19 +20,27 @@ func (old release) build(t *testing.T, folder string) (walpost, app string) {
 	if _, err := os.Stat(app); err == nil {
 		return walpost, app
 	}
-	run := func(dir string, args ...string) {
-		t.Helper()
-		cmd := exec.CommandContext(testkit.Context(t), args[0], args[1:]...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v\n%s", args, err, out)
-		}
-	}
 	must.OK(t, os.CopyFS(filepath.Join(source, "cmd", "app"), os.DirFS("testdata/app")))
-	run("../..", "git", "archive", "-o", source+".tar", old.commit) // a shallow clone lacks the commit
-	run(source, "tar", "-xf", source+".tar")
-	run(source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/walpost", "./cmd/app")
+	old.extract(t, source)
+	runIn(t, source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/walpost", "./cmd/app")
 	return walpost, app
+}
+
+// extract writes the release's files from git into a folder.
+func (old release) extract(t *testing.T, source string) {
+	t.Helper()
+	must.OK(t, os.MkdirAll(source, 0o755))
+	runIn(t, "../..", "git", "archive", "-o", source+".tar", old.commit) // a shallow clone lacks the commit
+	runIn(t, source, "tar", "-xf", source+".tar")
+}
+
+func runIn(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(testkit.Context(t), args[0], args[1:]...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%q: %v\n%s", args, err, out)
+	}
 }
 
 // printedGrant finds the grants that older releases print as comments, without those that the owner cannot run.
