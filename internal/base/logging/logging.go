@@ -3,6 +3,7 @@ package logging
 import (
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -127,7 +128,17 @@ func (s *scrubbed) fields(fields []zapcore.Field) []zapcore.Field {
 	return out
 }
 
+// nameFields are the log fields that identify an event or a table. They are truncated, but not masked.
+var nameFields = []string{"event_id", "key", "table"}
+
 func scrubField(f zapcore.Field) zapcore.Field {
+	if slices.Contains(nameFields, f.Key) {
+		enc := zapcore.NewMapObjectEncoder()
+		f.AddTo(enc)
+		if name, ok := enc.Fields[f.Key].(string); ok {
+			return zap.String(f.Key, truncate(name, len(name)))
+		}
+	}
 	switch f.Type {
 	case zapcore.StringType:
 		f.String = Scrub(f.String)

@@ -57,6 +57,64 @@ func TestScrub(t *testing.T) {
 	}
 }
 
+func TestMaskKeepsNames(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"topic plans.basic quarantined since noon",
+		"topic basic quarantined",
+		"outbox.event.Basic  0198c5b2-7c1e-7000-8000-000000000000",
+		"topic plans-bearer 2026-01-01",
+		"a bearer certificate",
+		`alter publication "token=1" add table "tenant_token=7"."outbox", "b"."secret=2"; grant usage on schema "password=3" to "token=4"`,
+		`grant select on public."token=1", "token=2".outbox to relay`,
+		`select from "token=1"."secret=2"`,
+		`publication "token=1" lacks table tenant_token=7.outbox`,
+		"event token=1 of table public.outbox cannot be published",
+		`"walpost replay --table 'tenant_token=7.outbox' --event 'token=1'"`,
+		"create role relay login password '...'",
+	} {
+		if got := Mask(text); got != text {
+			t.Errorf("got  %s\nwant %s", got, text)
+		}
+	}
+}
+
+func TestMaskFindsSecretsBesideNames(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		`drop table "token=" password=hunter2 "b"`,
+		`create topic "a": refused "token=hunter2"`,
+		"could not create topic with token=hunter2",
+		"dbname=table password=hunter2",
+		"password='my table hunter2'",
+		`got "password=hunter2". Try again`,
+		"table t password=hunter2",
+		"n,,\x01auth=Bearer hunter2hunter2",
+		"refused bearer hunter2hunter2",
+		"refused Bearer hunterhunter",
+		"Proxy-Authorization: basic hunter2hunter2",
+		`{"Authorization":"bearer hunterhunter"}`,
+		"refused Basic dXNlcjpodW50ZXIyMg==.",
+		"refused basic dXNlcjpodW50Z",
+	} {
+		if got := Mask(text); strings.Contains(got, "hunter") || strings.Contains(got, "odW50") {
+			t.Errorf("the secret is shown: %q", got)
+		}
+	}
+}
+
+func TestLogKeepsIDsAndKeys(t *testing.T) {
+	t.Parallel()
+	var b bytes.Buffer
+	log, err := New(Options{Writer: &b})
+	must.OK(t, err)
+	log.Warn("refused", zap.String("event_id", "token=1"), zap.ByteString("key", []byte("token=2")), zap.String("table", "token=3.outbox"), zap.String("detail", "token=4"))
+	Flush(log)
+	if want := `"event_id":"token=1","key":"token=2","table":"token=3.outbox","detail":"token=********"`; !strings.Contains(b.String(), want) {
+		t.Errorf("got %s", b.String())
+	}
+}
+
 func TestMaskJSON(t *testing.T) {
 	t.Parallel()
 	const data = `{"key":"token=a","detail":"\\\"\": sasl.jaas.config=x \"y\"","headers":["a","token=b"],"plan":["a","password='c\\"],"n":{"token=d":1}}`
