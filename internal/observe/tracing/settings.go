@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ type settings struct {
 	endpoint   *url.URL
 	grpc, gzip bool
 	headers    http.Header
+	secrets    *regexp.Regexp // matches the parts of the headers' values; nil if there are none
 	tls        config.TLS
 	resource   map[string]string
 
@@ -147,12 +149,9 @@ func (e environment) settings(version string) (*settings, error) {
 		return nil, errors.New("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY must be set together")
 	}
 	s.parentBased, s.ratio = e.sampler()
-	headers, err := e.takeOTLP("HEADERS").pairs()
+	err := s.addHeaders(e.takeOTLP("HEADERS"))
 	if err != nil {
 		return nil, err
-	}
-	for name, value := range headers {
-		s.headers.Set(name, value)
 	}
 	if s.endpoint, err = e.endpoint(endpoint, s.grpc); err != nil {
 		return nil, err

@@ -127,7 +127,7 @@ func (e *Exporter) export(ctx context.Context, batch []span) bool {
 		}
 		if time.Since(e.failureLogged) > warningInterval {
 			e.failureLogged = time.Now()
-			e.log.Warn("span export failed; events are not affected", zap.String("collector", e.endpoint.Host), zap.Error(err),
+			e.log.Warn("span export failed; events are not affected", zap.String("collector", e.endpoint.Host), zap.String("error", e.maskHeaders(err.Error())),
 				zap.String("hint", "check the collector and OTEL_EXPORTER_OTLP_PROTOCOL: port 4317 usually takes grpc, and 4318 http/protobuf"))
 		}
 		if !retryable || retry.Wait(ctx, pause) != nil {

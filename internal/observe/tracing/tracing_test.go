@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/sink"
@@ -59,6 +61,7 @@ func TestSettings(t *testing.T) {
 		{"OTLP_ENDPOINT=c:4317 OTLP_PROTOCOL=grpc OTLP_INSECURE=true", "http://c:4317" + method, ""},
 		{"OTLP_ENDPOINT=user:s3cr3t@c:4318", "", "OTEL_EXPORTER_OTLP_ENDPOINT"},
 		{endpoint + "OTLP_HEADERS=Authorization:s3cr3t==", "", "OTEL_EXPORTER_OTLP_HEADERS"},
+		{endpoint + "OTLP_HEADERS=a/s3cr3t==", "", "OTEL_EXPORTER_OTLP_HEADERS"},
 		{endpoint + "OTLP_CERTIFICATE=missing.pem", "", "OTEL_EXPORTER_OTLP_CERTIFICATE"},
 		{endpoint + "OTLP_PROTOCOL=http/json", plain, "OTEL_EXPORTER_OTLP_PROTOCOL"},
 		{endpoint + "OTLP_TIMEOUT=10s", plain, "OTEL_EXPORTER_OTLP_TIMEOUT"},
@@ -153,5 +156,63 @@ func TestResponsesOverTLS(t *testing.T) {
 				t.Errorf("accepted: %t, after %d requests\n%s", accepted, requests.Load(), log())
 			}
 		})
+	}
+}
+
+// exportTo sends a span to a collector, without a retry, and returns the outcome and the log.
+func exportTo(t *testing.T, protocol, headers string, collector http.HandlerFunc) (accepted bool, logged string) {
+	t.Helper()
+	server := httptest.NewUnstartedServer(collector)
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	defer server.Close()
+	e, log := newExporter("OTLP_HEADERS="+headers+" OTLP_PROTOCOL="+protocol+" OTLP_ENDPOINT="+server.URL, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	e.log = e.log.WithOptions(zap.Hooks(func(zapcore.Entry) error { cancel(); return nil }))
+	return e.export(ctx, []span{{}}), log()
+}
+
+func TestQuotedHeadersAreMasked(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		protocol, headers string
+		collector         http.HandlerFunc
+	}{
+		"gRPC message": {"grpc", "api-key=Key%20a/s3cr3t", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Grpc-Status", "16")
+			w.Header().Set("Grpc-Message", "refused "+url.PathEscape(r.Header.Get("Api-Key")))
+		}},
+		"key without a name": {"grpc", "S3CR3T==", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Grpc-Status", "16")
+			w.Header().Set("Grpc-Message", "refused s3cr3t")
+		}},
+		"malformed response": {"http/protobuf", "api-key=s3cr3t", func(w http.ResponseWriter, r *http.Request) {
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				_, _ = fmt.Fprintf(conn, "refused:%s\r\n\r\n", r.Header.Get("Api-Key"))
+				_ = conn.Close()
+			}
+		}},
+	} {
+		if _, log := exportTo(t, c.protocol, c.headers, c.collector); !strings.Contains(log, "refused") || strings.Contains(log, "s3cr3t") {
+			t.Errorf("%s: %s", name, log)
+		}
+	}
+}
+
+func TestResponseHeadersAreBounded(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []string{"http/protobuf", "grpc"} {
+		for size, want := range map[int]bool{maxResponseBytes / 2: true, 2 * maxResponseBytes: false} {
+			accepted, log := exportTo(t, protocol, "", func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Grpc-Status", "0")
+				w.Header().Set("Padding", strings.Repeat("x", size))
+			})
+			if accepted != want {
+				t.Errorf("%s, %d bytes: accepted is %t\n%s", protocol, size, accepted, log)
+			}
+		}
 	}
 }

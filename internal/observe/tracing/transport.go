@@ -13,6 +13,7 @@ import (
 	"slices"
 )
 
+// maxResponseBytes bounds the headers of a response, and the part of its body that is read.
 const maxResponseBytes = 64 << 10
 
 // The failures that OTLP allows a client to retry.
@@ -26,7 +27,7 @@ func (s *settings) newClient(readFile func(string) ([]byte, error)) (*http.Clien
 	if err != nil {
 		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %w", err)
 	}
-	transport := &http.Transport{TLSClientConfig: tlsConfig, Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{TLSClientConfig: tlsConfig, Proxy: http.ProxyFromEnvironment, MaxResponseHeaderBytes: maxResponseBytes}
 	if s.grpc { // a unary call is one HTTP/2 request
 		transport.Protocols = new(http.Protocols)
 		transport.Protocols.SetHTTP2(true)
@@ -84,7 +85,7 @@ func (e *Exporter) post(ctx context.Context, body []byte) (retryable bool, err e
 	}
 	field := func(name string) string { return cmp.Or(response.Trailer.Get(name), response.Header.Get(name)) }
 	if status := field("Grpc-Status"); err == nil && e.grpc && status != "0" {
-		return slices.Contains(retryableGRPC, status), fmt.Errorf("the collector responded with gRPC status %.10q: %.200s", status, field("Grpc-Message"))
+		return slices.Contains(retryableGRPC, status), fmt.Errorf("the collector responded with gRPC status %.10q: %.200s", status, e.maskHeaders(field("Grpc-Message")))
 	}
 	return false, err
 }
