@@ -55,6 +55,7 @@ func TestStat(t *testing.T) {
 		{nil, nil},
 		{[]float64{nan()}, nil},
 		{[]float64{3}, &Stat{3, 3, 3}},
+		{[]float64{math.Inf(1), 3}, &Stat{3, 3, 3}},
 		{[]float64{3, 1}, &Stat{1, 2, 3}},
 		{[]float64{9, 1, 2}, &Stat{1, 2, 9}},
 		{[]float64{9, nan(), 2}, &Stat{2, 5.5, 9}},

@@ -22,9 +22,9 @@ type Stat struct {
 	Max    float64 `json:"max"`
 }
 
-// stat leaves out NaN, which stands for "not measured"; nil if nothing is left.
+// stat leaves out NaN, which stands for "not measured", and quotients by zero, which JSON cannot hold; nil if nothing is left.
 func stat(values []float64) *Stat {
-	values = slices.DeleteFunc(slices.Clone(values), math.IsNaN)
+	values = slices.DeleteFunc(slices.Clone(values), func(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
 	if len(values) == 0 {
 		return nil
 	}

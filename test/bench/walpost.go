@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
@@ -96,13 +97,20 @@ func (w *walpost) close() {
 type counters struct {
 	mallocs  float64
 	requests float64 // produce requests answered
+	at       time.Time
 }
+
+// metricsMaxAge is how long the relay serves the same metrics. A small backlog drains sooner.
+const metricsMaxAge = time.Second
 
 // count notes what the relay has done since soon after its start.
 func (w *walpost) count(ctx context.Context, d *Drain) error {
 	before, ok := <-w.before
 	if !ok {
 		return errors.New("the relay's metrics could not be read")
+	}
+	if err := retry.Wait(ctx, time.Until(before.at.Add(metricsMaxAge))); err != nil {
+		return err
 	}
 	after, err := w.scrape(ctx)
 	d.Mallocs, d.Requests = after.mallocs-before.mallocs, after.requests // requests before the first look count, too
@@ -128,7 +136,7 @@ func (w *walpost) scrape(ctx context.Context) (counters, error) {
 	if err != nil {
 		return counters{}, err
 	}
-	var c counters
+	c := counters{at: time.Now()}
 	if c.mallocs, err = parseMetric(string(text), "go_memstats_mallocs_total"); err != nil {
 		return c, err
 	}
