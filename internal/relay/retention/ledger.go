@@ -3,13 +3,18 @@ package retention
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // Hash of an event's id, as the ledger adds them up. It never changes.
@@ -52,13 +57,7 @@ type ledger struct {
 
 func openLedger(ctx context.Context, db checkpoint.Executor, table string, without []without) (*ledger, error) {
 	l := &ledger{table: table, lines: make(map[int64]*checkpoint.Cleaned), without: without}
-	list, err := checkpoint.ReadCleaned(ctx, db, time.Time{}, time.Time{})
-	for i := range list {
-		if list[i].Table == table {
-			l.lines[list[i].Slice.Unix()] = &list[i]
-		}
-	}
-	if err != nil {
+	if err := l.read(ctx, db); err != nil {
 		return l, err
 	}
 	ids, err := checkpoint.ChangedIn(ctx, db, table)
@@ -67,6 +66,28 @@ func openLedger(ctx context.Context, db checkpoint.Executor, table string, witho
 		l.changed[Hash([]byte(id))] = true
 	}
 	return l, err
+}
+
+// linesSQL reads one table's lines through the primary key. The line for ids without a time is stored at -infinity.
+const linesSQL = `
+select nullif(slice, '-infinity'), events, id_sum, id_xor, counted, oldest, newest from walpost.cleaned where source_table = $1`
+
+// read loads the saved lines of the ledger's table.
+func (l *ledger) read(ctx context.Context, db checkpoint.Executor) error {
+	rows, err := db.Query(ctx, linesSQL, l.table)
+	if err == nil {
+		var slice pgtype.Timestamptz
+		c := checkpoint.Cleaned{Table: l.table}
+		_, err = pgx.ForEachRow(rows, []any{&slice, &c.Events, &c.Sum, &c.Xor, &c.Counted, &c.Oldest, &c.Newest}, func() error {
+			c.Slice = slice.Time
+			l.lines[c.Slice.Unix()] = new(c)
+			return nil
+		})
+	}
+	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InsufficientPrivilege {
+		return fmt.Errorf("%w: %w", checkpoint.ErrNoStore, pg.Describe(err))
+	}
+	return err
 }
 
 // begin forgets what a transaction that failed has added.
