@@ -14,9 +14,12 @@ create schema if not exists walpost;
 do $walpost$ declare it record; begin
 for it in select regexp_replace(min(what || ' belongs to role ' || who) filter (where n = 1), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
          || ': functions of that role would run with the privileges of ' || current_user as wrong,
-       regexp_replace('inspect the object, and if it is unused: ' || min('drop ' || what || ' cascade') filter (where n = 1)
-         || '; if you trust that role with these privileges: ' || string_agg('alter ' || what || ' owner to ' || quote_ident(current_user), '; ' order by n), '[\x01-\x1f\x7f-\x9f]', '?', 'g') as way
-  from (select o.type || ' ' || o.identity as what, quote_ident(r.rolname) as who, row_number() over (order by m.class <> 'pg_namespace'::regclass, m.class, m.id) as n
+       regexp_replace(coalesce('relays may keep their checkpoints in schema walpost: if role ' || min(who) filter (where shared)
+         || ' set them up, run this command as that role, with --grant-relay if it is the init of another service; see docs/production.md#several-services-in-one-database',
+         'inspect the object, and if it is unused: ' || min('drop ' || what || ' cascade') filter (where n = 1)
+         || '; if you trust that role with these privileges: ' || string_agg('alter ' || what || ' owner to ' || quote_ident(current_user), '; ' order by n)), '[\x01-\x1f\x7f-\x9f]', '?', 'g') as way
+  from (select o.type || ' ' || o.identity as what, quote_ident(r.rolname) as who, row_number() over (order by m.class <> 'pg_namespace'::regclass, m.class, m.id) as n,
+               m.class <> 'pg_proc'::regclass and exists (select from pg_class c join pg_namespace s on s.oid = relnamespace where nspname = 'walpost' and relname = 'checkpoint') as shared
           from (select 'pg_namespace'::regclass::oid as class, oid as id, nspowner as owner from pg_namespace where nspname = 'walpost'
                 union select 'pg_class'::regclass, c.oid, relowner from pg_namespace s join pg_depend on refclassid = 'pg_namespace'::regclass and refobjid = s.oid
                   join pg_class c on classid = 'pg_class'::regclass and c.oid = objid where nspname = 'walpost' and relkind in ('r', 'p', 'v', 'm', 'f')

@@ -44,6 +44,9 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSchemaAccess(ctx, conn, opt); err != nil {
+		return nil, err
+	}
 	steps, missing, err := planTables(ctx, conn, opt)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,14 +24,16 @@ func TestStrangers(t *testing.T) {
 		squat := append(trap, "create schema walpost", "grant all on schema walpost to public",
 			"create table walpost.checkpoint (slot text primary key, system_identifier text not null, timeline integer not null, lsn pg_lsn not null, kafka_cluster text not null)",
 			"create trigger t before insert or update on walpost.checkpoint for each row execute function planted.trap()", "grant all on walpost.checkpoint to public")
+		empty := slices.Concat(trap, []string{"create schema walpost", "grant all on schema walpost to public"})
 		for name, tc := range map[string]struct {
 			user, owner string // who runs init, and whose database it is
 			there       bool   // init was run before
 			before      []string
 			want        string
 		}{
-			"a_superuser":      {pgserver.Superuser, pgserver.Superuser, false, squat, "schema walpost belongs to role dev: functions of that role would run with the privileges of postgres"},
+			"a_superuser":      {pgserver.Superuser, pgserver.Superuser, false, empty, "schema walpost belongs to role dev: functions of that role would run with the privileges of postgres"},
 			"the_owner":        {"shop", "shop", false, squat, "schema walpost belongs to role dev: functions of that role would run with the privileges of shop"},
+			"no_tables":        {"shop", "shop", false, empty, "schema walpost belongs to role dev: functions of that role would run with the privileges of shop"},
 			"a_superusers_too": {pgserver.Superuser, "shop", false, squat, "schema walpost belongs to role dev: functions of that role would run with the privileges of postgres"},
 			"a_trigger": {pgserver.Superuser, "shop", true, append(trap, "create trigger t before insert or update on walpost.checkpoint for each row execute function planted.trap()"),
 				"function planted.trap() belongs to role dev: functions of that role would run with the privileges of postgres"},
@@ -66,7 +69,8 @@ func TestStrangers(t *testing.T) {
 				continue
 			}
 			got := twoLines(err)
-			if !strings.HasPrefix(got, "error: "+tc.want+"\nhint: inspect the object, and if it is unused: drop ") {
+			mayBeUsed := slices.Equal(tc.before, squat)
+			if !strings.HasPrefix(got, "error: "+tc.want+"\n") || strings.Contains(got, "drop ") == mayBeUsed || strings.Contains(got, "owner to") == mayBeUsed {
 				t.Errorf("%s:\ngot  %s\nwant %s", name, got, tc.want)
 			}
 			if err := psql(); err == nil || !strings.Contains(err.Error(), tc.want) {
@@ -77,6 +81,9 @@ func TestStrangers(t *testing.T) {
 				t.Errorf("%s: a role without more rights: %s", name, twoLines(err))
 			} else {
 				_ = conn.Close(t.Context())
+			}
+			if mayBeUsed {
+				continue
 			}
 			// Both ways out.
 			_, hint, _ := strings.Cut(got, "if it is unused: ")

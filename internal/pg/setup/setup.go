@@ -153,6 +153,11 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 	if _, err := slot.CheckServer(ctx, conn); err != nil {
 		return nil, err
 	}
+	if opt.Checkpoint {
+		if err := checkSchemaAccess(ctx, conn, opt); err != nil {
+			return nil, err
+		}
+	}
 	info, err := slot.Inspect(ctx, conn, opt.Slot)
 	if err != nil {
 		return nil, err
