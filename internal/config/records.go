@@ -33,7 +33,7 @@ func recordOptions() []Option {
 	return []Option{
 		{
 			Name: "topics.map", Flag: "topics-map", Group: groupTopics, Global: true,
-			Help: "topic for one value of the template's placeholders, such as Billing::Invoice=invoices; repeatable",
+			Help: "topic for one value of the template's placeholders, such as Billing::Invoice=invoices or <schema>:acme=acme.events; repeatable",
 			at:   func(c *Config) any { return &c.Topics.Map },
 		},
 		{
@@ -102,6 +102,7 @@ func (l *loader) checkRecords() {
 	if len(c.Topics.Map) > 0 && !strings.Contains(c.Topic, "<") {
 		l.failAt("topics.map", "the topic template has no placeholder whose values could be mapped", "set topic to a template such as shop.<aggregate_type>")
 	}
+	l.checkMapKeys()
 	for _, value := range slices.Sorted(maps.Keys(c.Topics.Map)) {
 		topic := c.Topics.Map[value]
 		if strings.HasPrefix(topic, "<") && len(c.Topics.Allow) == 0 {
@@ -124,6 +125,22 @@ func (l *loader) checkRecords() {
 	for _, t := range c.Postgres.Tables {
 		for _, name := range t.headerNames() {
 			l.checkAttribute("postgres.tables", name)
+		}
+	}
+}
+
+// checkMapKeys refuses a key of topics.map whose placeholder the template lacks, and warns of keys that can match several.
+func (l *loader) checkMapKeys() {
+	parts, _ := template.ParseTopic(l.cfg.Topic) // package route reports its faults
+	placeholders, warned := parts.Placeholders(), false
+	for _, key := range slices.Sorted(maps.Keys(l.cfg.Topics.Map)) {
+		switch named, _ := template.CutMapKey(key); {
+		case named != "" && len(placeholders) > 0 && !slices.Contains(placeholders, named):
+			l.failAt("topics.map", quote(key)+" names a placeholder that the topic template does not have", "use "+strings.Join(placeholders, " or "))
+		case named == "" && len(placeholders) > 1 && !warned:
+			warned = true
+			l.warn("topics.map: "+quote(key)+" is compared with "+strings.Join(placeholders, " and ")+", so an event with that value in any of them reaches its topic",
+				"begin each key with the placeholder that it is for, as in "+quote(placeholders[0]+":"+key))
 		}
 	}
 }

@@ -23,3 +23,21 @@ func TestRecordOptionsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicMapKeys(t *testing.T) {
+	t.Parallel()
+	for file, warnings := range map[string]int{
+		`{topic: t.<schema>.<aggregate_type>, topics.map: {a: x, b: y}}`:             1,
+		`{topic: t.<schema|lower>.<aggregate_type>, topics.map: {"<schema>:a": x}}`:  0,
+		`{topic: t.<aggregate_type|last>.<aggregate_type>, topics.map: {"A::B": x}}`: 0,
+	} {
+		if cfg, err := loadText(file); err != nil {
+			t.Errorf("%s: %v", file, err)
+		} else if len(cfg.Warnings) != warnings {
+			t.Errorf("%s: warnings %v", file, cfg.Warnings)
+		}
+	}
+	if _, err := loadText(`{topic: t.<aggregate_type>, topics.map: {"<schema>:a": x}}`); err == nil {
+		t.Error("a key may name a placeholder that the template lacks")
+	}
+}

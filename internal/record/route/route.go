@@ -23,7 +23,8 @@ const keepBytes = 1 << 10
 type Options struct {
 	// Topic is the template; DefaultTopic when empty.
 	Topic string
-	// Map replaces the template for single values of its placeholders, before any filter. The first listed value counts.
+	// Map replaces the template for single values of its placeholders, before any filter. The leftmost mapped value
+	// counts. A key such as <schema>:tenant_a applies to that placeholder only, and precedes a plain value.
 	Map map[string]string
 	// Allow lists the topics that may be written to, as names or as patterns
 	// with *, ? and [a-z]; any topic when it is empty.
@@ -33,7 +34,7 @@ type Options struct {
 // Router makes records of events. It is not safe for concurrent use.
 type Router struct {
 	parts  template.Template
-	mapped map[string]template.Template
+	mapped []map[string]template.Template // for each of parts, by value; nil without a map
 	allow  Allow
 	topics map[string]string
 	name   []byte
@@ -48,16 +49,31 @@ func New(o Options) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{allow: allow, topics: make(map[string]string), mapped: make(map[string]template.Template)}
+	r := &Router{allow: allow, topics: make(map[string]string)}
 	if r.parts, err = parseTemplate(o.Topic, allow); err != nil {
 		return nil, err
 	}
-	for _, value := range slices.Sorted(maps.Keys(o.Map)) {
-		if r.mapped[value], err = parseTemplate(o.Map[value], allow); err != nil {
-			return nil, fmt.Errorf("topics.map: value %q: %w", value, err)
+	for _, key := range slices.Sorted(maps.Keys(o.Map)) {
+		topic, err := parseTemplate(o.Map[key], allow)
+		if err != nil {
+			return nil, fmt.Errorf("topics.map: value %q: %w", key, err)
 		}
+		r.addMapped(key, topic)
 	}
 	return r, nil
+}
+
+// addMapped adds an entry of the map to the placeholders that it applies to.
+func (r *Router) addMapped(key string, topic template.Template) {
+	for len(r.mapped) < len(r.parts) {
+		r.mapped = append(r.mapped, make(map[string]template.Template))
+	}
+	placeholder, value := template.CutMapKey(key)
+	for i, p := range r.parts {
+		if p.Field != template.Literal && (placeholder == p.Unfiltered() || placeholder == "" && r.mapped[i][value] == nil) {
+			r.mapped[i][value] = topic
+		}
+	}
 }
 
 // Route fills rec from ev; of its Tag only the Source. The record's slices are
@@ -100,7 +116,7 @@ func (r *Router) templateOf(ev *event.Event) (_ template.Template, mapped bool) 
 	for i := range r.parts {
 		if p := &r.parts[i]; p.Field != template.Literal {
 			r.name = ev.AppendValue(r.name[:0], p)
-			if parts, ok := r.mapped[string(r.name)]; ok {
+			if parts, ok := r.mapped[i][string(r.name)]; ok {
 				return parts, true
 			}
 		}
@@ -154,10 +170,12 @@ func (r *Router) Check(table string, plan *event.Plan) error {
 
 // Reaches says whether an event could have that topic, as far as its beginning tells.
 func (r *Router) Reaches(topic string) bool {
-	for _, parts := range r.mapped {
-		fixed := len(parts) == 1 && parts[0].Field == template.Literal
-		if topic == parts[0].Text || !fixed && strings.HasPrefix(topic, parts[0].Text) {
-			return r.allow.Has(topic)
+	for _, byValue := range r.mapped {
+		for _, parts := range byValue {
+			fixed := len(parts) == 1 && parts[0].Field == template.Literal
+			if topic == parts[0].Text || !fixed && strings.HasPrefix(topic, parts[0].Text) {
+				return r.allow.Has(topic)
+			}
 		}
 	}
 	return strings.HasPrefix(topic, r.parts[0].Text) && r.allow.Has(topic)

@@ -159,7 +159,11 @@ func (s *Sample) mapCandidates(before Review, faulty []string) (candidates []Opt
 				}
 				parts[i].Text = fmt.Sprintf("%.100s-%d", name, n)
 			}
-			o.Map[string(ev.AppendValue(nil, &p))] = parts.String()
+			key := string(ev.AppendValue(nil, &p))
+			if len(s.router.parts.Placeholders()) > 1 {
+				key = p.Unfiltered() + ":" + key
+			}
+			o.Map[key] = parts.String()
 		}
 		candidates = append(candidates, o)
 	}

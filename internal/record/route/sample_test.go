@@ -36,6 +36,23 @@ func TestFiltersAndMap(t *testing.T) {
 	}
 }
 
+func TestMapKeyNamesItsPlaceholder(t *testing.T) {
+	t.Parallel()
+	r := router(t, Options{Topic: "t.<schema>.<aggregate_type|safe>", Map: map[string]string{
+		"<schema>:a": "of_a", "<aggregate_type>:1": "named", "1": "plain", "<aggregate_type>:x": "named", "x": "plain",
+	}})
+	for _, c := range []struct{ schema, aggregateType, want string }{
+		{"a", "order", "of_a"}, {"a", "x", "of_a"}, {"b", "a", "t.b.a"}, {"b", "<schema>:a", "t.b._schema__a"},
+		{"b", "1", "named"}, {"b", "x", "named"}, {"x", "order", "plain"},
+	} {
+		ev, rec := ofType(c.aggregateType), new(sink.Record)
+		ev.Schema = c.schema
+		if err := r.Route(ev, rec); err != nil || rec.Topic != c.want || !r.Reaches(c.want) {
+			t.Errorf("%+v: topic %s, %v", c, rec.Topic, err)
+		}
+	}
+}
+
 func TestSampleFix(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
