@@ -27,7 +27,8 @@ const conditionHint = `compare columns with constants, using and, or, not, in an
 // RetentionCondition returns the condition that a table's rows must meet to be deleted, or nil if none is configured.
 func (c *Config) RetentionCondition(schema, table string) (*Condition, error) {
 	entry, _ := c.Postgres.Table(schema, table)
-	text := cmp.Or(entry.RetentionCondition, c.Retention.Condition)
+	inFile, _ := findEntry(c.Postgres.InFile, schema, table)
+	text := cmp.Or(entry.RetentionCondition, inFile.RetentionCondition, c.Retention.Condition)
 	if text == "" {
 		return nil, nil
 	}

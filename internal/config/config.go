@@ -104,6 +104,10 @@ type Postgres struct {
 	MarkColumn      string        // with SourcePoll: has the time when a row was published; empty: there is none
 	Token           DatabaseToken
 	Shares          int // with MarkColumn: into how many parts the aggregates are divided
+	// ByLists says that a connector's lists select the tables without naming them all. The command sets it.
+	ByLists bool
+	// InFile are the file's entries, if a flag or a variable has replaced them in Tables.
+	InFile []Table
 }
 
 // Kafka is where events go.

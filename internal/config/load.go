@@ -86,7 +86,7 @@ func Load(src Sources) (*Config, error) {
 			l.option(&options[i])
 		}
 	}
-	l.keepMappings(options)
+	l.keepFileEntries(options)
 	// A value that could not be read is not checked further: that would only
 	// repeat the fault in other words.
 	l.check(options)

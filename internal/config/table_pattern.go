@@ -19,6 +19,12 @@ func (p *Postgres) HasPatterns() bool {
 	return slices.ContainsFunc(p.Tables, func(t Table) bool { return t.Pattern })
 }
 
+// MapsTimestamp reports whether a table may take its records' time from a column.
+func (p *Postgres) MapsTimestamp() bool {
+	maps := func(t Table) bool { return t.Columns.Timestamp != "" }
+	return slices.ContainsFunc(p.Tables, maps) || p.HasPatterns() && slices.ContainsFunc(p.InFile, maps)
+}
+
 // Named returns a copy of the entries of Tables that have no wildcard.
 func (p *Postgres) Named() []Table {
 	return slices.DeleteFunc(append([]Table{}, p.Tables...), func(t Table) bool { return t.Pattern })
@@ -27,10 +33,32 @@ func (p *Postgres) Named() []Table {
 // ownSchema has walpost's own tables, which no pattern matches.
 const ownSchema = "walpost"
 
-// Table returns the entry for a table: the one that names it, or else a copy of the first pattern that matches.
-func (p *Postgres) Table(schema, name string) (entry Table, ok bool) {
-	for i := range p.Tables {
-		switch t := &p.Tables[i]; {
+// Table returns the entry for a configured table. A pattern in a flag or a variable only selects the table, if the
+// file has an entry for it.
+func (p *Postgres) Table(schema, name string) (Table, bool) {
+	entry, ok := findEntry(p.Tables, schema, name)
+	if inFile, found := findEntry(p.InFile, schema, name); found && entry.MatchedBy != nil && p.HasPatterns() {
+		inFile.MatchedBy = cmp.Or(inFile.MatchedBy, &Table{Schema: schema, Name: name})
+		return inFile, true
+	}
+	return entry, ok
+}
+
+// IsSelected reports whether walpost knows a table only through a pattern or a connector's lists. A table without an
+// entry, such as a renamed one, counts if there is any pattern.
+func (p *Postgres) IsSelected(schema, name string) bool {
+	entry, ok := findEntry(p.InFile, schema, name)
+	if !ok {
+		entry, ok = findEntry(p.Tables, schema, name)
+	}
+	isPattern := func(t Table) bool { return t.Pattern || t.MatchedBy != nil }
+	return p.ByLists || isPattern(entry) || !ok && slices.ContainsFunc(slices.Concat(p.Tables, p.InFile), isPattern)
+}
+
+// findEntry returns the entry that names a table, or else a copy of the first pattern that matches.
+func findEntry(entries []Table, schema, name string) (entry Table, ok bool) {
+	for i := range entries {
+		switch t := &entries[i]; {
 		case !t.Pattern && t.Schema == schema && t.Name == name:
 			return *t, true
 		case t.Pattern && !ok && schema != ownSchema && matchWildcards(t.Schema, schema) && matchWildcards(t.Name, name):

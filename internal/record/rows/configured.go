@@ -35,7 +35,7 @@ func OwnTranslation(cfg *config.Config) (*Translation, error) {
 		return t, nil
 	}
 	t.Tables, t.Fits, t.IDColumn = SlotTables(cfg.Postgres.Named()), Fits(mapper, router), IDColumn(mapper)
-	t.Timed = !slices.ContainsFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Columns.Timestamp != "" })
+	t.Timed = !cfg.Postgres.MapsTimestamp()
 	if cfg.Postgres.HasPatterns() {
 		t.followPatterns(cfg, mapper)
 	}
