@@ -18,14 +18,32 @@ func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]
 	if err := readColumns(ctx, conn, defs, ""); err != nil {
 		return nil, err
 	}
+	if err := checkSelected(ctx, conn, tables...); err != nil {
+		return nil, err
+	}
 	byName := make(map[Table]*Definition, len(defs))
 	for _, def := range defs {
-		if err := pg.MayRead(ctx, conn, def.quoted()); err != nil {
+		if err := pg.MayRead(pg.SkipSelected(ctx), conn, def.quoted()); err != nil {
 			return nil, err
 		}
 		byName[def.Table] = def
 	}
 	return byName, nil
+}
+
+// checkSelected returns an *Error for the first table that pg.CheckSelected refuses.
+func checkSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.quoted()
+	}
+	refused, err := pg.CheckSelected(ctx, conn, names, false)
+	for _, name := range names {
+		if e := refused[name]; e != nil {
+			return withWay(&Error{Kind: ErrTable, Text: e.Text, HintText: e.HintText, Err: e})
+		}
+	}
+	return err
 }
 
 // tablesSQL looks each schema up first. With a join, the planner may read every table of that name, one for each tenant.

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -46,6 +47,11 @@ func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Defi
 		HintSQL:  fix,
 		HintText: fix + "; rows written meanwhile are shown as a gap",
 	})
+	if refusal, ok := errors.AsType[*Error](checkSelected(ctx, conn, def.Table)); ok {
+		e.Text, e.HintSQL = e.Text+", and "+refusal.Text, ""
+		e.setHint(refusal.HintText)
+		return e
+	}
 	if p.Update || p.Delete {
 		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {
 			e.setHint(lacks.String() + ", so its updates or deletes would fail in this publication. Give it one, or first run: alter publication " +

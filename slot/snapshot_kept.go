@@ -86,6 +86,11 @@ const writtenAsked = 5 * time.Minute
 func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error) {
 	var table string
 	if err = s.conn.QueryRow(ctx, existsSQL, oid, name).Scan(&table); err == nil && table != "" {
+		if err := pg.MayRead(ctx, s.conn, table); pg.IsNotPlain(err) {
+			return false, false, nil
+		} else if err != nil {
+			return false, false, err
+		}
 		within := writtenWithin
 		if asked {
 			within = writtenAsked

@@ -118,7 +118,10 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 
 // firstRowsPublished reports whether the transaction that created and published a table wrote no row in between.
 func firstRowsPublished(ctx context.Context, conn *pgx.Conn, t *PublishedTable, h tableHistory) (published bool, err error) {
-	if err := (pg.Work{Table: t.quoted(), Policies: true}).Check(ctx, conn); pg.IsNotPlain(err) {
+	if err = checkSelected(ctx, conn, t.Table); err == nil {
+		err = pg.Work{Table: t.quoted(), Policies: true}.Check(ctx, conn)
+	}
+	if pg.IsNotPlain(err) {
 		return false, nil // as where it cannot be read
 	} else if err != nil {
 		return false, err

@@ -44,6 +44,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 	if err != nil {
 		return nil, err
 	}
+	cfg.Postgres.ByLists = a.SelectsByLists(cfg)
 	a.CompleteHint, a.Arguments = givenTo(cmd, cfg).withFlags, arguments(cmd)
 	if err := checkSupported(cmd, cfg); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -9,6 +10,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -49,6 +51,12 @@ func (a *App) NamedTables(cfg *config.Config) []slot.Table {
 		return rows.SlotTables(cfg.Postgres.Named())
 	}
 	return nil
+}
+
+// SelectsByLists reports whether a connector's lists select the tables without naming them all.
+func (a *App) SelectsByLists(cfg *config.Config) bool {
+	namesTables := func(o connectorconfig.Overlay) bool { return o.Name == "postgres.tables" }
+	return a.Connector != nil && a.NamedTables(cfg) == nil && !slices.ContainsFunc(a.Connector.Overlay(), namesTables)
 }
 
 // ResolvePatterns is rows.ResolvePatterns in a session of its own.

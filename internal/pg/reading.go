@@ -2,6 +2,7 @@ package pg
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 )
 
 // CheckingOwners gives a context in which MayRead checks, or one in which it does not. Commands check: administrators run them.
-// The relay does not, because an owner could stop delivery that way.
+// The relay does not, because an owner could stop delivery that way. Selected tables are checked in both: see CheckSelected.
 func CheckingOwners(ctx context.Context, on bool) context.Context {
 	if !on {
 		return context.WithValue(ctx, checksOwners{}, nil)
@@ -34,28 +35,49 @@ const trustSetting = "walpost.trust_table_owners"
 
 const distrustsSQL = `select exists (select where current_setting('` + trustSetting + `', true) is distinct from 'on'` + powerful + `)`
 
-// MayRead fails where a powerful role would run code of a less trusted one if it read the table, which is quoted. It takes
-// no lock: commands read for hours, and vacuum would wait for them.
+// MayRead fails where a powerful role, or any role on a selected table, would run code of a less trusted one if it read the
+// table, which is quoted. It takes no lock: commands read for hours, and vacuum would wait for them.
 func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
+	switch {
+	case wasPlain(ctx, table):
+	case isSelected(conn, table):
+		refused, err := CheckSelected(ctx, conn, []string{table}, false)
+		if refused[table] != nil {
+			return refused[table]
+		}
+		return err
+	case ctx.Value(checksOwners{}) != nil:
+		return mayRead(ctx, conn, []string{table})
+	}
+	return nil
+}
+
+// wasPlain reports whether CheckMany has found the table plain within plainFor.
+func wasPlain(ctx context.Context, table string) bool {
 	checked, on := ctx.Value(checksOwners{}).(*readable)
 	if !on {
-		return nil
+		return false
 	}
-	if at, ok := checked.Load(table); ok && time.Since(at.(time.Time)) < plainFor {
-		return nil
-	}
-	return mayRead(ctx, conn, []string{table})
+	at, ok := checked.Load(table)
+	return ok && time.Since(at.(time.Time)) < plainFor
 }
 
 // CheckMany spares MayRead its check of each table, which takes the server some 50 ms, if one check finds all of them plain.
 // Otherwise MayRead finds the one that is not.
 func CheckMany(ctx context.Context, conn *pgx.Conn, tables []string) {
 	checked, on := ctx.Value(checksOwners{}).(*readable)
-	if !on || len(tables) <= fewTables || mayRead(ctx, conn, tables) != nil {
+	if !on || len(tables) <= fewTables {
+		return
+	}
+	named := slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return isSelected(conn, table) })
+	refused, err := CheckSelected(ctx, conn, tables, false)
+	if err != nil || len(named) > 0 && mayRead(ctx, conn, named) != nil {
 		return
 	}
 	for _, table := range tables {
-		checked.Store(table, time.Now())
+		if refused[table] == nil && !wasPlain(ctx, table) {
+			checked.Store(table, time.Now())
+		}
 	}
 }
 

@@ -112,11 +112,21 @@ func (w Work) checkTables(ctx context.Context, conn *pgx.Conn, tables []string) 
 	if !isPowerful {
 		return nil
 	}
-	literals := make([]string, len(tables))
-	for i, table := range tables {
-		literals[i] = QuoteLiteral(table)
+	return w.runCheck(ctx, conn, "array["+literalList(tables)+"]::text[]", powerful)
+}
+
+func literalList(texts []string) string {
+	literals := make([]string, len(texts))
+	for i, text := range texts {
+		literals[i] = QuoteLiteral(text)
 	}
-	sql := strings.NewReplacer(roots, "array["+strings.Join(literals, ", ")+"]", "$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
+	return strings.Join(literals, ", ")
+}
+
+// runCheck checks the tables of an SQL array. forRoles is the condition on the session's role: powerful, or empty.
+func (w Work) runCheck(ctx context.Context, conn *pgx.Conn, array, forRoles string) error {
+	sql := strings.NewReplacer(roots+"::text[]", array, powerful, forRoles, "$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText),
+		"DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
 }

@@ -41,9 +41,11 @@ func (n noRows) Taken() time.Time           { return time.Now() }
 func (n noRows) Rows(context.Context, *slot.Definition, func([][]byte, *slot.Long) error) error {
 	return nil
 }
-func (n noRows) Start() pglogrepl.LSN    { return n.history.LSN }
-func (n noRows) History() slot.History   { return n.history }
-func (n noRows) Close(context.Context)   {}
+func (n noRows) Start() pglogrepl.LSN                      { return n.history.LSN }
+func (n noRows) History() slot.History                     { return n.history }
+func (n noRows) Close(context.Context)                     {}
+func (n noRows) Refused(backfill.Selection) *problem.Error { return nil }
+
 func (n noRows) Emptied() *problem.Error { return nil }
 func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
 	return nil, nil

@@ -158,6 +158,7 @@ func (*snapshot) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot
 // There is one table, without partitions, and its rows keep their payloads.
 
 func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
+func (*snapshot) Refused(backfill.Selection) *problem.Error     { return nil }
 func (*snapshot) Emptied() *problem.Error                       { return nil }
 func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {

@@ -152,7 +152,7 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 	if err != nil {
 		return pg.Describe(err)
 	}
-	outbox, err := rows.Resolve(ctx, e.Conn, e.Config.Postgres.Slot, e.Translation)
+	outbox, err := rows.ResolveReadable(ctx, e.Conn, e.Config.Postgres.Slot, e.Translation)
 	if err != nil {
 		return err
 	}

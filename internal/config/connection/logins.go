@@ -41,9 +41,13 @@ func warnOfRenewal(err *cloudlogin.Error) {
 // if it has one. Commands use it instead of pg.ParseDSN.
 func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
 	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	if err != nil {
+		return nil, err
+	}
+	pg.SetSelected(conn, cfg.Postgres.IsSelected)
 	token := cfg.Postgres.Token
-	if err != nil || token.Source == "" {
-		return conn, err
+	if token.Source == "" {
+		return conn, nil
 	}
 	source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: smallfile.Read, Warn: warnOfRenewal}), token, conn.Host)
 	return pg.WithTokens(conn, pg.Tokens{Token: source.Token, Refused: refusal(source)}), nil

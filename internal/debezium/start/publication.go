@@ -35,6 +35,9 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		return nil, err
 	}
 	if p == nil {
+		if _, err := slot.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
+			return nil, err
+		}
 		return create(ctx, conn, spec, tables, len(found.Others) > 0 || spec.Router.TransactionTopic != "")
 	}
 	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
@@ -42,6 +45,10 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	}
 	lacking, err := selection.Addable(ctx, conn, name, tables)
 	if len(lacking) == 0 {
+		return nil, err
+	}
+	outbox := slices.DeleteFunc(slices.Clone(lacking), func(t slot.Table) bool { return !slices.Contains(found.Outbox, t) })
+	if _, err := slot.FindTables(ctx, conn, outbox); err != nil {
 		return nil, err
 	}
 	list := selection.Quoted(lacking)

@@ -80,7 +80,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	if err == nil {
 		return tables, nil
 	}
-	if opt.Look || len(opt.Tables) > 0 || slot.IsPassing(err) && !pg.IsLocked(err) {
+	if opt.Look && !pg.IsNotPlain(err) || len(opt.Tables) > 0 || slot.IsPassing(err) && !pg.IsLocked(err) {
 		return nil, err
 	}
 	// A table that cannot be added does not stop the others. The relay reports it for as long as it is missing.

@@ -57,7 +57,7 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	must.OK(t, err)
 	none := func(context.Context, []string) (map[string]bool, error) { return nil, nil }
 	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translation.Translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}
-	if opt.Tables, err = rows.OutboxTables(t.Context(), opt.Conn, translation); err != nil {
+	if opt.Tables, _, err = rows.ReadableTables(t.Context(), opt.Conn, translation); err != nil {
 		t.Fatal(err)
 	}
 	return opt, testkit.Connect(t, dsn)

@@ -35,6 +35,18 @@ func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
 	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
+// Refusals is pg.CheckSelected by table. The map is never nil.
+func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes bool) (map[slot.Table]*slot.Error, error) {
+	names, refused := QuoteEach(tables), make(map[slot.Table]*slot.Error)
+	byName, err := pg.CheckSelected(ctx, conn, names, deletes)
+	for i, name := range names {
+		if e := byName[name]; e != nil {
+			refused[tables[i]] = &slot.Error{Kind: slot.ErrTable, Text: e.Text, HintText: e.HintText, Err: e}
+		}
+	}
+	return refused, err
+}
+
 // Addable returns those of the tables that an existing publication lacks, or an error if one of them must not be added.
 func Addable(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) ([]slot.Table, error) {
 	p, err := slot.FindPublication(ctx, conn, publication)

@@ -68,19 +68,28 @@ func (s *Selector) logChange(err error) {
 }
 
 // leaveOutLacking adds what it can to the publication, and moves the rest from matches.Tables to matches.Err. If that
-// would leave no table, they all stay, so that the check of the publication fails.
+// would leave no table, all but the refused ones stay, so that the check of the publication fails.
 func (s *Selector) leaveOutLacking(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found, active bool, matches *slot.Matches) error {
 	lacking, err := p.Lacking(ctx, conn, slices.Concat(found.Outbox, found.Others))
 	if err != nil || len(lacking) == 0 {
 		return err
 	}
+	unread := func(t slot.Table) bool { return !slices.Contains(found.Outbox, t) } // only the stream has their rows
+	refused, err := Refusals(ctx, conn, slices.DeleteFunc(slices.Clone(lacking), unread), false)
+	if err != nil {
+		return err
+	}
+	matches.Tables = slices.DeleteFunc(slices.Clone(found.Outbox), func(t slot.Table) bool { return refused[t] != nil })
 	var addable []slot.Table
 	waiting := make(map[slot.Table]bool)
 	for _, t := range lacking {
 		if waiting[t] {
 			continue
 		}
-		waiting[t] = true
+		if waiting[t] = true; refused[t] != nil {
+			matches.Err = refused[t]
+			continue
+		}
 		err := checkWritable(ctx, conn, p, t)
 		if err == nil && s.Fits != nil {
 			err = s.Fits(ctx, conn, t)

@@ -29,7 +29,7 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	own, err := OwnTranslation(cfg)
 	must.OK(t, err)
 	conn := testkit.Connect(t, dsn)
-	tables, err := OutboxTables(t.Context(), conn, own)
+	tables, _, err := ReadableTables(t.Context(), conn, own)
 	must.OK(t, err)
 	var events []sink.Unmatched
 	must.OK(t, pg.InTransaction(t.Context(), conn, func() error {

@@ -50,7 +50,7 @@ func patternSelector(cfg *config.Config) *selection.Selector {
 			return matchPatterns(ctx, conn, cfg)
 		},
 		Fits: func(ctx context.Context, conn *pgx.Conn, t slot.Table) error {
-			def, err := slot.FindTable(pg.CheckingOwners(ctx, false), conn, t) // no row is read
+			def, err := slot.FindTable(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, t) // no row is read
 			if def == nil {
 				return err
 			}

@@ -1,7 +1,9 @@
 package rows
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/jackc/pgerrcode"
@@ -19,6 +21,7 @@ type Outbox struct {
 	Current []*slot.Definition    // the configured tables
 	Older   []*slot.Definition    // tables that had one of their names before
 	Were    map[uint32]slot.Table // those names, by OID
+	Refused Refused               // tables that are left out of both lists, by the names under which they were published
 }
 
 // All returns the tables with the oldest rows first.
@@ -27,18 +30,26 @@ func (o Outbox) All() []*slot.Definition { return slices.Concat(o.Older, o.Curre
 // Resolve says which tables are the outbox. Whoever looks for events that were already written uses it. If only the
 // lookup of renamed tables fails, the result has Current beside the error.
 func Resolve(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
-	if o.Current, err = OutboxTables(ctx, conn, t); err != nil {
+	if o, err = ResolveReadable(ctx, conn, slotName, t); len(o.Refused) > 0 {
+		return Outbox{}, o.Refused.Err()
+	}
+	return o, err
+}
+
+// ResolveReadable is Resolve for a caller that continues without the refused tables.
+func ResolveReadable(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
+	if o.Current, o.Refused, err = ReadableTables(ctx, conn, t); err != nil {
 		return Outbox{}, err
 	}
-	o.Older, o.Were, err = Renamed(ctx, conn, slotName, o.Current, t.IDColumn)
+	err = o.addRenamed(ctx, conn, slotName, t.IDColumn)
 	return o, err
 }
 
 // resolveLeniently is Resolve for lookups by id, which must work with a table that is missing or unfit, and without
-// a readable checkpoint. complete is false if a table is missing.
+// a readable checkpoint. complete is false if a table is missing or refused.
 func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) (o Outbox, complete bool, err error) {
-	defs, err := slot.FindTables(ctx, conn, tables)
-	if err != nil {
+	defs, refused, err := FindReadable(ctx, conn, tables)
+	if o.Refused = refused; err != nil {
 		return o, false, err
 	}
 	for _, t := range tables {
@@ -46,22 +57,28 @@ func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tabl
 			o.Current = append(o.Current, def)
 		}
 	}
-	o.Older, o.Were, err = findRenamed(ctx, conn, slotName, o.Current)
+	err = o.findRenamed(ctx, conn, slotName)
 	if state := pg.SQLState(err); pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || state == pgerrcode.InsufficientPrivilege {
 		err = nil
 	}
-	return o, len(o.Current) == len(tables), err
+	return o, len(o.Current) == len(tables) && len(o.Refused) == 0, err
 }
 
-// OutboxTables returns the current outbox tables, checked against the mapping. A partition is left out if an
-// ancestor is in the list, since reading that one returns its rows.
-func OutboxTables(ctx context.Context, conn *pgx.Conn, translation *Translation) ([]*slot.Definition, error) {
-	var tables []*slot.Definition
+// ReadableTables returns the current outbox tables, checked against the mapping, and the refused ones apart.
+func ReadableTables(ctx context.Context, conn *pgx.Conn, translation *Translation) ([]*slot.Definition, Refused, error) {
 	all := translation.Current()
-	defs, err := slot.FindTables(ctx, conn, all)
+	defs, refused, err := FindReadable(ctx, conn, all)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	tables, err := checkOutboxes(ctx, conn, translation, slices.DeleteFunc(slices.Clone(all), func(t slot.Table) bool { return refused[t] != nil }), defs)
+	return tables, refused, err
+}
+
+// checkOutboxes checks tables against the mapping. A partition is left out if an ancestor is in the list, since reading
+// that one returns its rows.
+func checkOutboxes(ctx context.Context, conn *pgx.Conn, translation *Translation, all []slot.Table, defs map[slot.Table]*slot.Definition) ([]*slot.Definition, error) {
+	var tables []*slot.Definition
 	for i, t := range all {
 		def := defs[t]
 		if def == nil && translation.Selected != nil && (len(tables) > 0 || i < len(all)-1) {
@@ -107,28 +124,35 @@ select n.nspname, c.relname, was.name
 // Renamed returns the tables that once had the names of the given ones, and those names by OID. It also marks each
 // table so that a reader skips the rows that were copied into it from an older one.
 func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slot.Definition, idColumn func(*decoder.Relation) string) (older []*slot.Definition, were map[uint32]slot.Table, err error) {
-	if older, were, err = findRenamed(ctx, conn, slotName, tables); err != nil {
+	o := Outbox{Current: tables, Refused: Refused{}}
+	if err := cmp.Or(o.addRenamed(ctx, conn, slotName, idColumn), o.Refused.Err()); err != nil {
 		return nil, nil, err
 	}
-	for i, def := range slices.Concat(older, tables) {
-		name := def.Table
-		if was, renamed := were[def.OID]; renamed {
-			name = was
-		}
-		for _, before := range older[:min(i, len(older))] {
-			if were[before.OID] != name {
+	return o.Older, o.Were, nil
+}
+
+// addRenamed is Renamed for o.Current.
+func (o *Outbox) addRenamed(ctx context.Context, conn *pgx.Conn, slotName string, idColumn func(*decoder.Relation) string) error {
+	if err := o.findRenamed(ctx, conn, slotName); err != nil {
+		return err
+	}
+	for i, def := range o.All() {
+		name := cmp.Or(o.Were[def.OID], def.Table)
+		for _, before := range o.Older[:min(i, len(o.Older))] {
+			if o.Were[before.OID] != name {
 				continue
 			}
 			if err := def.PassCopies(ctx, conn, before, idColumn(rowchange.RelationOf(def))); err != nil {
-				return nil, nil, err
+				return err
 			}
 		}
 	}
-	return older, were, nil
+	return nil
 }
 
 // findRenamed looks the renamed tables up in the checkpoint.
-func findRenamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slot.Definition) (older []*slot.Definition, were map[uint32]slot.Table, err error) {
+func (o *Outbox) findRenamed(ctx context.Context, conn *pgx.Conn, slotName string) error {
+	tables := o.Current
 	names, oids := make([]string, len(tables)), make([]int64, len(tables))
 	byName := make(map[string]slot.Table)
 	for i, def := range tables {
@@ -137,24 +161,26 @@ func findRenamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []
 	}
 	rows, err := conn.Query(ctx, renamedSQL, slotName, names, oids)
 	if err != nil {
-		return nil, nil, pg.Describe(err)
+		return pg.Describe(err)
 	}
 	type renamed struct {
 		Schema, Name, Was string
 	}
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByPos[renamed])
 	if err != nil {
-		return nil, nil, pg.Describe(err)
+		return pg.Describe(err)
 	}
-	were = make(map[uint32]slot.Table)
+	o.Were = make(map[uint32]slot.Table)
 	for _, t := range found {
 		def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name})
-		if err != nil {
-			return nil, nil, err
+		if refusal, ok := errors.AsType[*slot.Error](err); ok && pg.IsNotPlain(err) {
+			o.Refused[byName[t.Was]] = refusal
+		} else if err != nil {
+			return err
 		}
 		if def != nil {
-			older, were[def.OID] = append(older, def), byName[t.Was]
+			o.Older, o.Were[def.OID] = append(o.Older, def), byName[t.Was]
 		}
 	}
-	return older, were, nil
+	return nil
 }

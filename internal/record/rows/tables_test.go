@@ -22,8 +22,9 @@ func TestRenamedTableWithASpaceInItsName(t *testing.T) {
 	def, err := slot.FindTable(t.Context(), conn, name)
 	must.OK(t, err)
 
-	older, were, err := findRenamed(t.Context(), conn, "orders", []*slot.Definition{def})
-	must.OK(t, err)
+	o := Outbox{Current: []*slot.Definition{def}}
+	must.OK(t, o.findRenamed(t.Context(), conn, "orders"))
+	older, were := o.Older, o.Were
 	if len(older) != 1 || older[0].Name != "retired" || were[older[0].OID] != name {
 		t.Errorf("got %v with the former names %v, want public.retired as %s", older, were, name)
 	}

@@ -53,6 +53,8 @@ type Rows interface {
 	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
 	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
 	Emptied() *problem.Error
+	// Refused describes a selected table that Tables leaves out because it could run another role's code, or is nil.
+	Refused(Selection) *problem.Error
 	// Unread returns the published tables that have an outbox's columns and are not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -108,9 +109,17 @@ func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 	}
 	defer func() { db.closeAfter(ctx, err) }()
 	var tables []*slot.Definition
-	var failed error
-	for _, t := range j.Translation.Current() {
-		def, err := slot.FindTable(ctx, conn, t)
+	names := j.Translation.Current()
+	refused, err := selection.Refusals(ctx, conn, names, false)
+	if err != nil {
+		return err
+	}
+	failed := rows.Refused(refused).Err()
+	for _, t := range names {
+		if refused[t] != nil {
+			continue
+		}
+		def, err := slot.FindTable(pg.SkipSelected(ctx), conn, t)
 		if def != nil {
 			tables = append(tables, def)
 		}

@@ -3,6 +3,7 @@ package cleanup
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -10,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -19,12 +21,19 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Tables describes the outbox tables for a sweep.
+// Tables describes the outbox tables for a sweep. Of a selected table that could run another role's code, it gives
+// only the name and the refusal.
 func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *config.Config) ([]retention.Table, error) {
-	defs, err := rows.OutboxTables(ctx, conn, t)
+	defs, refused, err := rows.ReadableTables(ctx, conn, t)
 	if err != nil {
 		return nil, err
 	}
+	refusedDeletes, err := selection.Refusals(ctx, conn, t.Current(), true)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(refused, refusedDeletes)
+	defs = slices.DeleteFunc(defs, func(def *slot.Definition) bool { return refused[def.Table] != nil })
 	tables := make([]retention.Table, len(defs))
 	for i, def := range defs {
 		plan, err := rows.Compile(ctx, t.Translator, rowchange.RelationOf(def))
@@ -52,6 +61,9 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *confi
 			}
 			return nil, err
 		}
+	}
+	for _, name := range refused.Tables() {
+		tables = append(tables, retention.Table{Def: &slot.Definition{Table: name}, Refused: &pg.Error{Text: refused[name].Text, HintText: refused[name].HintText}})
 	}
 	return tables, nil
 }

@@ -37,6 +37,9 @@ func CountHeld(ctx context.Context, conn *pgx.Conn, tables []Table, hold int64, 
 		}
 		for i := range tables {
 			t, n := &tables[i], 0
+			if t.ID == "" { // it must not be read
+				return t.Refused
+			}
 			sql := "select count(*) from (select from " + pg.QuoteQualified(t.Def.Schema, t.Def.Name) + " t, walpost.hold h where h.id = $1 and " + covered(t) + " limit $2) held"
 			if err := tx.QueryRow(ctx, sql, hold, most-rows).Scan(&n); err != nil {
 				return err

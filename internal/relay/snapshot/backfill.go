@@ -36,7 +36,7 @@ func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, 
 	if err != nil {
 		return nil, err
 	}
-	tables, err := r.tables(ctx, conn)
+	tables, refused, err := r.tables(ctx, conn)
 	_ = conn.Close(context.WithoutCancel(ctx)) // roles may have few connections
 	if err != nil {
 		return nil, err
@@ -53,17 +53,20 @@ func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, 
 		s.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
-	return &missing{Snapshot: s, tables: tables, cfg: r.Config}, nil
+	return &missing{Snapshot: s, tables: tables, refused: refused, cfg: r.Config}, nil
 }
 
-// tables returns all that a backfill reads, oldest first.
-func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, error) {
-	outbox, err := rows.Resolve(ctx, conn, r.Config.Postgres.Slot, r.Translation)
+// tables returns all that a backfill reads, oldest first, and the tables that it must not read.
+func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, rows.Refused, error) {
+	outbox, err := rows.ResolveReadable(ctx, conn, r.Config.Postgres.Slot, r.Translation)
+	if err == nil && len(outbox.Current) == 0 {
+		err = outbox.Refused.Err()
+	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	former, err := r.former(ctx, conn, outbox.All())
-	return append(former, outbox.All()...), err
+	return append(former, outbox.All()...), outbox.Refused, err
 }
 
 // former returns the tables that had the name of an outbox table before a dump.
@@ -90,7 +93,7 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 		return "", err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	def, err := slot.FindTable(ctx, conn, name)
+	def, err := slot.FindTable(pg.SkipSelected(ctx), conn, name) // no row is read
 	if err != nil || def == nil {
 		return "", err
 	}
@@ -101,6 +104,7 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 type missing struct {
 	*slot.Snapshot
 	tables  []*slot.Definition
+	refused rows.Refused
 	cfg     *config.Config
 	emptied []*slot.Error // what Rows has left out, for each table
 }
@@ -132,6 +136,16 @@ func (m *missing) Emptied() *problem.Error {
 	}
 	all.Text += "these rows are left out"
 	return all
+}
+
+// Refused implements backfill.Rows.
+func (m *missing) Refused(selected backfill.Selection) *problem.Error {
+	for _, t := range m.refused.Tables() {
+		if selected.HasTable(&slot.Definition{Table: t}) {
+			return &problem.Error{Text: t.String() + " was not read: " + m.refused[t].Text, HintText: m.refused[t].HintText + `; then "walpost recover"`}
+		}
+	}
+	return nil
 }
 
 // Narrow adds the configured time column.
@@ -197,7 +211,7 @@ func (r outboxSource) Small(ctx context.Context) (small bool, err error) {
 		return false, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	tables, err := r.tables(ctx, conn)
+	tables, _, err := r.tables(ctx, conn)
 	if err != nil {
 		return false, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
@@ -95,7 +94,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		}
 		info.Exists, what = false, planSnapshot
 	}
-	tables, err := rows.OutboxTables(ctx, conn, r.Translation)
+	tables, unread, err := r.initialTables(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +135,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if info.Exists && r.mode() == modeAsked {
 		r.warnOfLateSnapshot(ctx, info)
 	}
-	return &initial{Snapshot: s, r: r, tables: tables, only: only}, nil
+	return &initial{Snapshot: s, r: r, tables: tables, unread: unread, only: only}, nil
 }
 
 // leaveOlder records that the operator does not want the rows from before the slot. If that fails, status keeps
@@ -166,7 +165,8 @@ type initial struct {
 	*slot.Snapshot
 	r      *Reader
 	tables []*slot.Definition
-	only   bool // no stream follows, and a slot without a reader would keep the WAL
+	unread *checkpoint.Gap // see initialTables
+	only   bool            // no stream follows, and a slot without a reader would keep the WAL
 	begun  bool
 }
 
@@ -193,6 +193,9 @@ func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(ro
 }
 
 func (i *initial) MakeSlot(ctx context.Context) error {
+	if err := i.noteUnread(ctx); err != nil {
+		return err
+	}
 	if !i.only {
 		if err := i.Snapshot.MakeSlot(ctx); err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 // Preview returns the rows that a backfill from transaction since would read, without a slot. It opens a second
 // connection to conn's server.
 func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t *rows.Translation, since string) (backfill.Rows, error) {
-	tables, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.tables(ctx, conn)
+	tables, refused, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.tables(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -25,5 +25,5 @@ func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t *rows.Tr
 	if err != nil {
 		return nil, err
 	}
-	return &missing{Snapshot: s, tables: tables, cfg: cfg}, nil
+	return &missing{Snapshot: s, tables: tables, refused: refused, cfg: cfg}, nil
 }

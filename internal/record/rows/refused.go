@@ -1,0 +1,41 @@
+package rows
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/slot"
+)
+
+// Refused has the selected tables that must not be read, each with the reason: see pg.CheckSelected.
+type Refused map[slot.Table]*slot.Error
+
+// Tables returns the refused tables, sorted by name.
+func (r Refused) Tables() []slot.Table {
+	return slices.SortedFunc(maps.Keys(r), func(a, b slot.Table) int { return strings.Compare(a.String(), b.String()) })
+}
+
+// Err returns the reason of the first table, or nil.
+func (r Refused) Err() error {
+	if len(r) == 0 {
+		return nil
+	}
+	return r[r.Tables()[0]]
+}
+
+// FindReadable is slot.FindTables for a caller that continues without the refused tables.
+func FindReadable(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (map[slot.Table]*slot.Definition, Refused, error) {
+	refused, err := selection.Refusals(ctx, conn, tables, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool { return refused[t] != nil })
+	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables)
+	return defs, refused, err
+}

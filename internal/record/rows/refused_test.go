@@ -1,0 +1,65 @@
+package rows
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestSelectedTablesWithCode uses a role like the relay's, which has no privilege on the tenants' schemas.
+func TestSelectedTablesWithCode(t *testing.T) {
+	t.Parallel()
+	dsn, relay, tenant := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("relay"), testkit.Unique("tenant")
+	testkit.Exec(t, dsn, "create role "+relay+" login", "create role "+tenant)
+	defer testkit.Exec(t, dsn, "drop owned by "+tenant+" cascade", "drop role "+relay+", "+tenant)
+	var tables []slot.Table
+	for _, schema := range []string{"t_index", "t_named", "t_plain", "t_published", "t_trigger"} {
+		tables = append(tables, slot.Table{Schema: schema, Name: "outbox"})
+		testkit.Exec(t, dsn, "create schema "+schema+" authorization "+tenant+" create table outbox (id uuid, aggregatetype text, aggregateid text, type text, payload json)")
+	}
+	testkit.Exec(t, dsn, "set role "+tenant+`;
+		create function t_index.f() returns bool language plpgsql immutable as 'begin return true; end';
+		create index on t_index.outbox (type) where t_index.f();
+		create index on t_named.outbox (type) where t_index.f();
+		create function t_trigger.f() returns trigger language plpgsql as 'begin return old; end';
+		create trigger f before delete on t_trigger.outbox for each row execute function t_trigger.f(); reset role`,
+		"create publication pub for table t_named.outbox, t_plain.outbox, t_published.outbox, t_trigger.outbox with (publish = 'insert')")
+
+	cfg := &config.Config{Postgres: config.Postgres{Publication: "pub", Tables: []config.Table{{Schema: "t_*", Name: "outbox", Pattern: true}, {Schema: "t_named", Name: "outbox"}}}}
+	at, err := pg.ParseDSN(dsn)
+	must.OK(t, err)
+	at.User = relay
+	pg.SetSelected(at, cfg.Postgres.IsSelected)
+	ctx := t.Context()
+	conn, err := pg.Connect(ctx, at, "test")
+	must.OK(t, err)
+	defer func() { _ = conn.Close(ctx) }()
+
+	defs, refused, err := FindReadable(ctx, conn, append(tables, slot.Table{Schema: "t_dropped", Name: "outbox"}))
+	if got := fmt.Sprint(refused.Tables()); err != nil || got != "[t_index.outbox]" || len(defs) != 4 {
+		t.Errorf("reading: refused %s, %d readable, %v", got, len(defs), err)
+	}
+	refused, err = selection.Refusals(ctx, conn, tables, true)
+	if got := fmt.Sprint(refused.Tables()); err != nil || got != "[t_index.outbox t_trigger.outbox]" {
+		t.Errorf("deleting: refused %s, %v", got, err)
+	}
+	if _, err := slot.FindTable(ctx, conn, tables[0]); !pg.IsNotPlain(err) {
+		t.Errorf("FindTable: %v", err)
+	}
+	matches, err := patternSelector(cfg).Select(ctx, conn, false)
+	if err != nil || !pg.IsNotPlain(matches.Err) || len(matches.Tables) != 3 {
+		t.Errorf("Select: %+v, %v", matches, err)
+	}
+
+	_, err = conn.Exec(ctx, "set walpost.trust_table_owners = on")
+	must.OK(t, err)
+	if refused, err := selection.Refusals(ctx, conn, tables, true); err != nil || len(refused) > 0 {
+		t.Errorf("with trusted owners: refused %v, %v", refused, err)
+	}
+}
