@@ -31,7 +31,8 @@ func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column strin
 	if err != nil {
 		return "", 0, pg.Describe(err)
 	}
-	if last < 0 && conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(column)+")::bigint, 0) from "+pg.QuoteQualified(def.Schema, def.Name)).Scan(&last) != nil {
+	if last < 0 && (checkSelected(ctx, conn, def.Table) != nil ||
+		conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(column)+")::bigint, 0) from "+def.quoted()).Scan(&last) != nil) {
 		last = math.MaxInt64
 	}
 	return name, last, nil
