@@ -189,7 +189,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
 	"internal/relay/cleanup": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/pg/selection", "internal/record/mapping", "internal/record/route",
 		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/retention", "internal/relay/topology", "sink", "slot",
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
@@ -201,7 +201,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/snapshot": {
-		"checkpoint", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
+		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
 	},
 	"internal/relay/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
