@@ -143,6 +143,7 @@ func (pg *postgres) replace(k *kept, value []byte) {
 }
 
 // cleanUp is walpost's own cleanup. It deletes the older half of the published rows, unless something keeps them.
+// Rows whose events wait in quarantine stay.
 func (pg *postgres) cleanUp() {
 	c := pg.checkpoint
 	if c == nil || len(c.recent) == 0 || c.Advanced != nil || len(pg.openGapRows()) > 0 || pg.keepingRows > 0 {
@@ -154,7 +155,13 @@ func (pg *postgres) cleanUp() {
 		published = min(published, b.checkpoint.publishedBefore)
 	}
 	if published > walStart {
-		rows := pg.deleteBefore(walStart + (published-walStart)/2)
+		before := walStart + (published-walStart)/2
+		pg.events(func(t *committed, e *row) { // the table cannot have holes, so the newer rows stay too
+			if slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.EventID == e.ID && k.open() }) {
+				before = min(before, t.commit)
+			}
+		})
+		rows := pg.deleteBefore(before)
 		pg.counted, pg.cleaned = pg.counted+rows, pg.cleaned+rows
 		pg.world.log("operator", "cleanup of %d rows", rows)
 	}
