@@ -20,7 +20,7 @@ var (
 
 // explainsDuplicate reports whether an earlier attempt may have stored the lane's batch. Only then does
 // DUPLICATE_SEQUENCE_NUMBER speak of these records, and not of others with the same sequence (I1). It may also
-// just mean that a later batch was stored. The mutex is held.
+// just mean that a later batch was stored; checkStored decides then. The mutex is held.
 func (l *lane) explainsDuplicate() bool {
 	return l.maybeStored > 0 && len(l.laterBatches) == 0 && (l.hold == nil || l.hold.Reason != unexplainedDuplicate.Reason)
 }

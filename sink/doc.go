@@ -14,7 +14,8 @@
 //
 //   - I2 A partition has several batches in flight only while the broker is known to check their sequence
 //     numbers (pipeline.go). After an unknown outcome the same records go again under the same sequence, so
-//     that the broker recognises what it has.
+//     that the broker recognises what it has. Where it refuses them instead, the partition is read before
+//     they get a new epoch (readback.go).
 //   - I7 Submit waits at Options.LimitBytes. Records above 1 MiB may take as much again, and a single one what it needs.
 //   - I8 Key, value and headers are encoded once, in Submit, and every attempt sends
 //     these bytes. Only the time may be set again, where a broker would refuse it.

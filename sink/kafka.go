@@ -41,6 +41,9 @@ type Options struct {
 	// RefuseOversize makes MaxRequestBytes hold for a single record, too: a larger one is refused
 	// as RequestTooLarge without being sent. Otherwise it goes alone, and the broker decides.
 	RefuseOversize bool
+	// MaxInFlight bounds the unanswered requests on one connection, and so the batches that a partition
+	// has in flight. From 1 to 5; default 5.
+	MaxInFlight int
 	// RequestTimeout bounds one request on this side; a broker whose answers come later
 	// is given more. For the replicas of a batch it waits four fifths of it. Default 10 s.
 	RequestTimeout time.Duration
@@ -85,8 +88,9 @@ type Kafka struct {
 	kafkaClient
 	group *errgroup.Group
 
-	refresh  chan struct{} // a token asks for fresh metadata
-	encoding chan struct{} // limits the senders that encode at once, and so their buffers
+	refresh   chan struct{} // a token asks for fresh metadata
+	readBacks chan struct{} // a token announces a lane's new readBack
+	encoding  chan struct{} // limits the senders that encode at once, and so their buffers
 
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
@@ -152,6 +156,9 @@ func New(opt Options) (*Kafka, error) {
 	if opt.MaxRequestBytes == 0 {
 		opt.MaxRequestBytes = 1_000_000
 	}
+	if opt.MaxInFlight = cmp.Or(opt.MaxInFlight, maxInFlight); opt.MaxInFlight < 1 || opt.MaxInFlight > maxInFlight {
+		return nil, fmt.Errorf("sink: MaxInFlight is %d: use 1 to %d", opt.MaxInFlight, maxInFlight)
+	}
 	if opt.RequestTimeout == 0 {
 		opt.RequestTimeout = client.DefaultRequestTimeout
 	}
@@ -171,6 +178,7 @@ func New(opt Options) (*Kafka, error) {
 		kafkaClient: kafkaClient{opt: opt, log: opt.Log, observer: opt.Observer, timing: usualTiming()},
 		encoding:    make(chan struct{}, 2),
 		refresh:     make(chan struct{}, 1),
+		readBacks:   make(chan struct{}, 1),
 		topics:      make(topicMap),
 		lookahead:   lookahead{topics: make(map[string]bool)},
 		brokers:     make(brokerMap),
@@ -230,6 +238,7 @@ func (k *Kafka) Run(ctx context.Context) error {
 	group.Go(func() error { return k.watchRights(ctx) })
 	group.Go(func() error { return k.losses.run(ctx, k.timing.ends) })
 	group.Go(func() error { return k.prechecker.run(ctx) })
+	group.Go(func() error { return k.readBackLoop(ctx) })
 	group.Go(func() error { return k.watchAddresses(ctx) })
 	err := group.Wait()
 	k.runEnded.Store(true)

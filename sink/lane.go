@@ -43,6 +43,7 @@ type lane struct {
 	looked        written // the newest that was there at the last look, or the first since; see expectedBatch
 	shared        bool    // others write here, too
 	doubt         *inDoubt
+	readBack      *readBack
 	leaderChanged time.Time // when the leader changed, or there was none any more
 	toLeader      string    // what brings a leader back, while there is none
 	replicas      client.Replicas

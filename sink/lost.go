@@ -56,7 +56,7 @@ func (k *Kafka) forgetCluster() {
 	for _, t := range k.topics {
 		t.epochs = nil
 		for _, l := range t.lanes {
-			l.written, l.looked, l.shared, l.batchEnds = written{}, written{}, false, nil
+			l.written, l.looked, l.shared, l.batchEnds, l.readBack = written{}, written{}, false, nil, nil
 		}
 	}
 	k.lossHolds.moved = true
@@ -82,7 +82,7 @@ func (d *lossDetector) onLost(p Partition, offset int64) {
 	}
 	delete(d.suspects, p)
 	if l := d.topics.lane(p); l != nil {
-		l.written, l.looked = written{}, written{}
+		l.written, l.looked, l.readBack = written{}, written{}, nil
 	}
 	delete(d.atStart, p)
 	if _, replaying := d.progress.readEnds[p]; replaying {

@@ -49,10 +49,10 @@ func (d *delay) noteService(took time.Duration) {
 	d.service += (max(took, 0) - d.service) / weight
 }
 
-// requestInterval spreads slightly fewer than maxInFlight requests over a round trip, but fewer than the
+// requestInterval spreads slightly fewer than limit requests over a round trip, but fewer than the
 // broker can handle, so that a queue in its socket drains.
-func (d delay) requestInterval() time.Duration {
-	return max(d.roundTrip()*10/(10*maxInFlight-3), d.service*5/4, pace)
+func (d delay) requestInterval(limit int) time.Duration {
+	return max(d.roundTrip()*10/time.Duration(10*limit-3), d.service*5/4, pace)
 }
 
 // connectionInterval is how long lanes wait for a busy sender before they get another connection. It exceeds

@@ -18,10 +18,10 @@ import (
 // sequence number. So a batch follows another only while the broker is known to have that state (I2).
 //
 // When a batch fails, the lane ignores the responses to its later ones, and treats them all as possibly stored.
-// It sends them again one at a time, with the same records.
+// It sends them again one at a time, with the same records. If the broker refuses such a retry, see readback.go.
 
 const (
-	// maxInFlight is the most requests on one connection, and so the most batches of one lane. A broker
+	// maxInFlight is the default and the upper limit of Options.MaxInFlight. A broker
 	// recognizes a retry only among a producer's last five batches.
 	maxInFlight = 5
 	// proofLifetime is how long an acknowledgement counts as a proof. An idle topic may have been recreated.

@@ -202,12 +202,12 @@ func testI2RefusedAfterUnknownOutcome(t *testing.T) {
 		}
 		return pass
 	})
-	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.MessageTooLarge})
+	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.MessageTooLarge, Count: 2}) // before and after the partition is read
 	r.start(t)
 	r.drained(t)
 	r.check(t, "t")
 	r.network.setDecide(nil)
-	if n < 4 || cutAgain {
+	if n < 5 || cutAgain {
 		t.Errorf("%d requests; other bytes under a used sequence: %v", n, cutAgain)
 	}
 }

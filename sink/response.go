@@ -38,7 +38,7 @@ func (s *sender) onResponse(r *request, response *produce.Response) (fatal error
 	acks, stalled := r.runs[:0], false // acks never overtakes the runs that it is copied from
 	for i := range r.parts {
 		p := &r.parts[i]
-		acked, err := s.settle(p, s.answers[p.lane])
+		acked, err := s.settle(p, s.answers[p.lane], r.sent)
 		if acked {
 			acks = append(acks, p.runs...)
 		} else if err != nil {
@@ -72,7 +72,7 @@ func (s *sender) indexResponse(response *produce.Response) {
 }
 
 // settle applies the broker's answer to one batch. The mutex is held.
-func (s *sender) settle(p *part, answer *produce.ResponsePartition) (acked bool, fatal error) {
+func (s *sender) settle(p *part, answer *produce.ResponsePartition, sent time.Time) (acked bool, fatal error) {
 	k, l := s.kafka, p.lane
 	offset := int64(unknownOffset)
 	switch {
@@ -91,15 +91,19 @@ func (s *sender) settle(p *part, answer *produce.ResponsePartition) (acked bool,
 	case kafka.Error(answer.ErrorCode) == kafka.DuplicateSequenceNumber && l.explainsDuplicate():
 		k.observer.BrokerDuplicate()
 	default:
-		return false, s.onRefused(p, answer)
+		if offset, fatal = s.onRefused(p, answer, sent); offset == unknownOffset {
+			return false, fatal
+		}
+		k.observer.BrokerDuplicate()
 	}
 	k.observer.BatchAcked(l.topic.name, p.n, p.body)
 	k.onBatchAcked(l, &p.batch, offset)
 	return true, nil
 }
 
-// onRefused handles a partition's error code. It returns an error if another producer has fenced this one. The mutex is held.
-func (s *sender) onRefused(p *part, answer *produce.ResponsePartition) error {
+// onRefused handles a partition's error code. It returns the batch's offset if an earlier attempt has stored it, and
+// otherwise fails the batch. It returns an error if another producer has fenced this one. The mutex is held.
+func (s *sender) onRefused(p *part, answer *produce.ResponsePartition, sent time.Time) (offset int64, fatal error) {
 	k, l := s.kafka, p.lane
 	v, text := l.classifyProduce(kafka.Error(answer.ErrorCode), k.opt.Compression)
 	detail, bad := answer.ErrorMessage, -1
@@ -127,12 +131,17 @@ func (s *sender) onRefused(p *part, answer *produce.ResponsePartition) error {
 	if v.Reason == client.ClassifyCode(kafka.InvalidTimestamp).Reason && s.broker.retime(l, &p.batch, detail, k.limiter) {
 		v = wrongClock
 	}
+	if l.maybeStored > 0 && endsEpoch(v) {
+		if offset, v = k.checkStored(l, v, sent); offset != unknownOffset {
+			return offset, nil
+		}
+	}
 	s.fail(p, v, detail, bad)
 	if v.Class != client.Fenced {
-		return nil
+		return unknownOffset, nil
 	}
 	k.limiter.log("fenced", zapcore.ErrorLevel, "fenced by another producer", zap.String("topic", l.topic.name), zap.Int32("partition", l.partition))
-	return failure(l.topic.name, l.partition, v, detail)
+	return unknownOffset, failure(l.topic.name, l.partition, v, detail)
 }
 
 // onUnanswered fails a request that got no response, and those sent after it. Only a fatal error is returned.
@@ -174,6 +183,7 @@ func (s *sender) failInFlight(v client.Verdict, detail string) {
 // ignored. p's request is not in s.inFlight any more. The mutex is held.
 func (s *sender) fail(p *part, v client.Verdict, detail string, badRecord int) {
 	l := p.lane
+	l.expireReadBack(v)
 	if len(l.laterBatches) > 0 {
 		// They may arrive after a retry, which therefore must end at the same sequence number.
 		l.maybeStored = p.n

@@ -283,12 +283,12 @@ func (s *sender) sendMore(ctx context.Context, received <-chan struct{}) {
 	s.kafka.mu.Lock()
 	d := delay{s.network, s.broker.delay.service}
 	s.kafka.mu.Unlock()
-	late := s.inFlight[0].sent.Add(2 * d.roundTrip())
-	for len(s.inFlight) < maxInFlight && s.inFlight[len(s.inFlight)-1].err == nil && time.Now().Before(late) {
+	late, limit := s.inFlight[0].sent.Add(2*d.roundTrip()), s.kafka.opt.MaxInFlight
+	for len(s.inFlight) < limit && s.inFlight[len(s.inFlight)-1].err == nil && time.Now().Before(late) {
 		select {
 		case <-received:
 			return
-		case <-time.After(d.requestInterval() - time.Since(s.lastTurn)):
+		case <-time.After(d.requestInterval(limit) - time.Since(s.lastTurn)):
 		}
 		s.lastTurn = time.Now()
 		r := s.takeMore(ctx)

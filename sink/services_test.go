@@ -192,7 +192,7 @@ func TestI1DuplicateSequence(t *testing.T) {
 	}{
 		"after a lost answer":   {cutAnswer, 2, 2, 0},
 		"once, without a cause": {pass, 1, 1, 0},
-		"for another batch":     {pass, 1, 2, 1},
+		"for another batch":     {pass, 1, 3, 1},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			r, q := quarantining(t, time.Hour, nil)

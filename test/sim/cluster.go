@@ -24,8 +24,9 @@ type cluster struct {
 	producers producers
 	rules     []*rule
 	order     int
-	refusing  int // faults that keep large events out
-	maxBatch  int // of every topic; 0: no limit
+	refusing  int  // faults that keep large events out
+	duplicate bool // a wrong sequence number is refused as a duplicate, and not as out of order
+	maxBatch  int  // of every topic; 0: no limit
 	denied    struct{ transactionalID, fetch bool }
 	create    int // partitions of a topic that is made on demand
 	copies    map[string][]*copyOf
@@ -121,6 +122,11 @@ func (c *cluster) fail(b *broker, elect time.Duration) {
 		b.down++
 		for conn := range b.open {
 			conn.cut(true)
+		}
+		for _, p := range c.all() {
+			if p.leader == b.id {
+				p.reloadProducers()
+			}
 		}
 	})
 	c.spawn(func() {

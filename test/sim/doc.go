@@ -42,7 +42,7 @@
 // Kafka is simulated below the sink's dialer (cluster.go, broker.go, produce.go,
 // partition.go, coordinator.go): brokers that speak the wire protocol, so the
 // client library and its connection pool are real. A partition keeps producer
-// epochs and the last five batches of each, as was measured at a real broker.
+// epochs and the last five batches of each, as was measured at a real broker, and only the last batch when its leader restarts.
 // Taking a transactional id over does not fence the old relay yet. The markers of
 // the empty transaction do, and they come after its answer; what is above the high
 // watermark may be lost with the leader. The fake broker of franz-go was not used:

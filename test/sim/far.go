@@ -19,7 +19,7 @@ import (
 const backdated = "old-"
 
 // drawFar makes a plan in which Kafka is far away. Bursts of events keep several batches of a partition in
-// flight, while batches are refused, leaders change, connections break and producers expire.
+// flight, while batches are refused, leaders change, brokers restart, connections break and producers expire.
 func drawFar(seed uint64) *plan {
 	p := draw(seed)
 	if seed%2 == 1 {
@@ -29,7 +29,7 @@ func drawFar(seed uint64) *plan {
 	within := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d) + 1)) }
 	p.RoundTrip = 10*time.Millisecond + within(90*time.Millisecond)
 	p.Expiry = []time.Duration{0, 0, 0, time.Hour, time.Hour, time.Millisecond}[r.IntN(6)]
-	faults := []string{"code", "code", "code", "refuse", "short", "leader", "leader", "stall", "cut", "lose-answer", "lose-request", "delay", "kill", "grow"}
+	faults := []string{"code", "code", "code", "refuse", "short", "leader", "leader", "stall", "cut", "lose-answer", "lose-request", "delay", "kill", "grow", "broker", "broker"}
 	span, event := p.Transactions[len(p.Transactions)-1].At, 100_000
 	for range 4 {
 		from, length := 3*time.Second+within(span), 30*p.RoundTrip

@@ -83,7 +83,7 @@ func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published
 func (i *instance) newSink(acked func([]sink.Ack)) (sink.Sink, error) {
 	w := i.world
 	o := sink.Options{
-		ClientID: i.name, LimitBytes: w.plan.LimitBytes, MaxBatchBytes: w.plan.BatchBytes, AwaitRecovery: true, Acked: acked,
+		ClientID: i.name, LimitBytes: w.plan.LimitBytes, MaxBatchBytes: w.plan.BatchBytes, MaxInFlight: w.plan.InFlight, AwaitRecovery: true, Acked: acked,
 		Topics: sink.TopicPolicy{Create: true}, Log: i.logger(),
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.cluster.dial(ctx, i, addr) },
 	}

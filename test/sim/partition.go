@@ -20,6 +20,7 @@ const (
 	codeTopicDenied    = 29
 	codeExists         = 36
 	codeSequence       = 45
+	codeDuplicate      = 46
 	codeEpoch          = 47
 	codeConcurrent     = 51
 	codeTxnDenied      = 53
@@ -133,6 +134,14 @@ func (p *partition) note(b *batch) {
 	}
 	if w.recent = append(w.recent, b); len(w.recent) > 5 {
 		w.recent = w.recent[1:]
+	}
+}
+
+// reloadProducers keeps only each producer's last batch, as the snapshot does from which a restarted broker
+// loads its state. The retry of an earlier batch is then out of order.
+func (p *partition) reloadProducers() {
+	for _, w := range p.writers {
+		w.recent = w.recent[max(len(w.recent)-1, 0):]
 	}
 }
 

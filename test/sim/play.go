@@ -134,6 +134,10 @@ func (w *world) play(s step) {
 		c.with(func() { c.refusing++ })
 		time.Sleep(s.For)
 		c.with(func() { c.refusing-- })
+	case "duplicate":
+		c.with(func() { c.duplicate = true })
+		time.Sleep(s.For)
+		c.with(func() { c.duplicate = false })
 	case "deny":
 		during(&rule{keys: []int16{keyProduce}, broker: -1, number: -1, topic: w.plan.Topics[s.N%len(w.plan.Topics)], code: codeTopicDenied})
 	case "retry":

@@ -87,10 +87,10 @@ func (c *cluster) store(br *broker, topic string, number int32, b *batch, who *i
 		x.code = codeNotLeader
 	case before != 0:
 		x.code = before
-	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, c.refusable):
-		x.code = codeTooLarge
 	case x.p.short > 0:
 		x.code = codeNotEnough
+	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, c.refusable):
+		x.code = codeTooLarge
 	default:
 		x.p.expireProducers(c.world.plan.Expiry)
 		var old *batch
@@ -102,9 +102,11 @@ func (c *cluster) store(br *broker, topic string, number int32, b *batch, who *i
 			b.seal()
 			x.base = b.base
 			c.stored(x.p, b, who.name)
+		} else if x.code == codeSequence && c.duplicate {
+			x.code = codeDuplicate
 		}
 	}
-	if x.code == codeTooLarge || x.code == codeTopicDenied {
+	if x.code == codeTopicDenied {
 		if old, _ := x.p.admit(b); old != nil {
 			// An earlier attempt was stored, and its answer was lost. The relay cannot know that.
 			for _, e := range b.copies {

@@ -18,6 +18,7 @@ type plan struct {
 	MaxBatch   int   // of the topics; 0: no limit
 	LimitBytes int64 // of the sink
 	BatchBytes int
+	InFlight   int           // the sink's MaxInFlight
 	Forgetful  bool          // see postgres
 	RoundTrip  time.Duration // of the network to Kafka
 	Expiry     time.Duration // of a producer's state in a partition; 0: never, and the brokers do not show it

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -88,6 +89,7 @@ func (r *Reader) readBatch(b []byte, from int64, each func(*Record) error) (last
 	}
 	attributes := binary.BigEndian.Uint16(b[batchAttrs:])
 	baseTime := int64(binary.BigEndian.Uint64(b[batchBaseTime:]))
+	baseSequence := int32(binary.BigEndian.Uint32(b[batchBaseSeq:]))
 	count, compression := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&attrCompression)
 	plain, done, err := Decompress(compression, b[BatchHeaderSize:])
 	defer done()
@@ -109,6 +111,7 @@ func (r *Reader) readBatch(b []byte, from int64, each func(*Record) error) (last
 		in.Bytes(1) // attributes: none are defined
 		rec.Time = time.UnixMilli(baseTime + in.Varint())
 		rec.Offset = base + in.Varint()
+		rec.Sequence = (baseSequence + int32(rec.Offset-base)) & math.MaxInt32
 		rec.Key, rec.Value = in.Field(), in.Field()
 		if err := r.readHeaders(&in); err != nil {
 			return 0, err

@@ -38,6 +38,7 @@ type Record struct {
 	Headers []Header
 
 	Producer      Producer
+	Sequence      int32 // the producer's number for this record in the partition
 	Transactional bool
 	// Marker is set for the control record that ends a transaction. Its key and value are not data.
 	Marker Marker
