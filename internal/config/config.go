@@ -118,11 +118,15 @@ type Kafka struct {
 	Partitioner     string // murmur2, crc32, fnv1a
 	MaxBatchBytes   Size
 	MaxRequestBytes Size
+	MaxInFlight     int
 	RequestTimeout  time.Duration
 	OnLostRecords   string // LostWait or LostContinue
 	TLS             TLS
 	SASL            SASL
 }
+
+// MaxInFlight is the highest value of kafka.max_in_flight.
+const MaxInFlight = 5
 
 // What a topic does after Kafka has lost records of it.
 const (

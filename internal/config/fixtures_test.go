@@ -53,6 +53,10 @@ func TestFixtures(t *testing.T) {
 			`walpost.yaml:3: kafka.max_batch_bytes: a batch of 4MB does not fit into a request of 1MB`,
 			`raise kafka.max_request_bytes or lower kafka.max_batch_bytes`,
 		},
+		"too-many-in-flight": {
+			`walpost.yaml:3: kafka.max_in_flight: is out of range`,
+			`use 1 to 5: a broker recognizes a retry only among the last five batches`,
+		},
 		"bool-is-text": {
 			`walpost.yaml:4: topics.create: "maybe" is neither true nor false`,
 			`write true or false`,

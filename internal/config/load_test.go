@@ -60,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Kafka: Kafka{
 			ClientID: "walpost-walpost", Compression: "none", Partitioner: "murmur2",
-			MaxBatchBytes: 1e6, MaxRequestBytes: 1e6, RequestTimeout: 10 * time.Second, OnLostRecords: LostWait,
+			MaxBatchBytes: 1e6, MaxRequestBytes: 1e6, MaxInFlight: 5, RequestTimeout: 10 * time.Second, OnLostRecords: LostWait,
 		},
 		Topic:      "outbox.event.<aggregate_type>",
 		Topics:     Topics{CreateLimit: 1000, Partitions: -1, ReplicationFactor: -1},
@@ -110,7 +110,7 @@ func TestEverythingSet(t *testing.T) {
 		Kafka: Kafka{
 			Brokers:  []string{"kafka-1:9092", "kafka-2:9092", "[::1]:9094"},
 			ClientID: "orders", Compression: "zstd", Partitioner: "crc32",
-			MaxBatchBytes: 524288, MaxRequestBytes: 1 << 20, RequestTimeout: 90 * time.Second, OnLostRecords: LostContinue,
+			MaxBatchBytes: 524288, MaxRequestBytes: 1 << 20, MaxInFlight: 2, RequestTimeout: 90 * time.Second, OnLostRecords: LostContinue,
 			TLS:  TLS{Enabled: true, ServerName: "kafka.internal"},
 			SASL: SASL{Mechanism: SASLScramSHA512, Username: "walpost", Password: "hunter2"},
 		},

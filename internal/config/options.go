@@ -132,6 +132,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Kafka.MaxRequestBytes },
 		},
 		{
+			Name: "kafka.max_in_flight", Flag: "kafka-max-in-flight", Group: groupKafka, Default: "5",
+			Help: "maximum number of unacknowledged requests per connection, and so of batches per partition; 1 to 5",
+			at:   func(c *Config) any { return &c.Kafka.MaxInFlight },
+		},
+		{
 			Name: "kafka.request_timeout", Flag: "kafka-request-timeout", Group: groupKafka, Default: "10s",
 			Help: "time before a request is retried; extended up to twelvefold for a slow broker",
 			at:   func(c *Config) any { return &c.Kafka.RequestTimeout },

@@ -178,6 +178,9 @@ func (l *loader) checkKafka() {
 		l.failAt(name, fmt.Sprintf("a batch of %v does not fit into a request of %v", k.MaxBatchBytes, k.MaxRequestBytes),
 			"raise kafka.max_request_bytes or lower kafka.max_batch_bytes")
 	}
+	if !l.bad["kafka.max_in_flight"] && (k.MaxInFlight < 1 || k.MaxInFlight > MaxInFlight) {
+		l.failAt("kafka.max_in_flight", "is out of range", "use 1 to 5: a broker recognizes a retry only among the last five batches")
+	}
 	l.checkTLS()
 	l.checkSASL()
 }

@@ -46,6 +46,7 @@ func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error))
 		MaxBatchBytes:   int(cfg.Kafka.MaxBatchBytes),
 		MaxRequestBytes: int(cfg.Kafka.MaxRequestBytes),
 		RefuseOversize:  cfg.IsSet("kafka.max_request_bytes"),
+		MaxInFlight:     cfg.Kafka.MaxInFlight,
 		RequestTimeout:  cfg.Kafka.RequestTimeout,
 		Topics: sink.TopicPolicy{
 			Create: cfg.Topics.Create, Most: cfg.Topics.CreateLimit, Partitions: cfg.Topics.Partitions,

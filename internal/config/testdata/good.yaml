@@ -32,6 +32,7 @@ kafka:
   partitioner: crc32
   max_batch_bytes: 524288
   max_request_bytes: 1MiB
+  max_in_flight: 2
   request_timeout: 1m30s
   on_lost_records: continue
   tls:

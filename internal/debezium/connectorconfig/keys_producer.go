@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/config"
 )
 
 const (
@@ -46,7 +48,7 @@ func producerRules(server bool) []rule {
 		{key: "batch.size", decide: ignore(pace + "; kafka.max_batch_bytes limits their size")},
 		{key: "buffer.memory", decide: ignore("relay.in_flight_bytes bounds the memory")},
 		{key: "max.request.size", decide: ignore("the topic's max.message.bytes limits the record size instead")},
-		{key: "max.in.flight.requests.per.connection", decide: ignore("walpost chooses the number of requests in flight, and keeps their order")},
+		{key: "max.in.flight.requests.per.connection", own: true, decide: decideMaxInFlight},
 		{key: "enable.idempotence", decide: ignore("walpost's batches always carry sequence numbers")},
 		{key: "retries", decide: ignore(retry)},
 		{key: "retry.backoff.*", decide: ignore(retry)},
@@ -88,6 +90,19 @@ func decidePartitioner(_ *reading, s *setting) verdict {
 		return differs(Ignored, does+", which keeps events with the same key in order", "Debezium spreads them over all partitions", "")
 	}
 	return refused(does, "remove it if keys may move to other partitions; otherwise keep using Debezium")
+}
+
+// decideMaxInFlight passes the producer's limit on, if walpost supports one that high.
+func decideMaxInFlight(r *reading, s *setting) verdict {
+	n, hint := parseInt(s, 1)
+	switch {
+	case hint != "":
+		return malformed(s, hint)
+	case n > config.MaxInFlight:
+		return ignored("walpost has at most 5 requests in flight on a connection, which keeps their order")
+	}
+	r.over("kafka.max_in_flight", strconv.Itoa(n), s)
+	return r.honour("max.in.flight.requests.per.connection", s, "maximum number of unacknowledged requests per connection")
 }
 
 // decideInterceptors accepts interceptors that only collect metrics.

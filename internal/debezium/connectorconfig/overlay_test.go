@@ -14,8 +14,8 @@ func TestOverlay(t *testing.T) {
 	spec, _, err := readMap(t, map[string]string{
 		"database.user": "a b", "database.password": "p@:/?", "database.sslcert": "/c d.pem",
 		p + "bootstrap.servers": "a:1, b:2", p + "security.protocol": "SASL_PLAINTEXT", p + "sasl.mechanism": "PLAIN",
-		p + "sasl.jaas.config":      `org.apache.kafka.common.security.plain.PlainLoginModule required username="u" password="s;\"x";`,
-		p + "request.timeout.ms":    "5000",
+		p + "sasl.jaas.config":   `org.apache.kafka.common.security.plain.PlainLoginModule required username="u" password="s;\"x";`,
+		p + "request.timeout.ms": "5000", p + "max.in.flight.requests.per.connection": "1",
 		"status.update.interval.ms": "60000", "topic.creation.default.replication.factor": "-1", "topic.creation.default.min.insync.replicas": "2",
 		"table.include.list": `public.outbox,sales\.outbox,public.outbox`,
 	})
@@ -29,6 +29,7 @@ func TestOverlay(t *testing.T) {
 		"postgres.status_interval":   "10s",
 		"postgres.tables":            "public.outbox,sales.outbox",
 		"kafka.brokers":              "a:1,b:2",
+		"kafka.max_in_flight":        "1",
 		"kafka.request_timeout":      "5s",
 		"kafka.tls.enabled":          "false",
 		"kafka.sasl.mechanism":       "PLAIN",
