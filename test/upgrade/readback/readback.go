@@ -61,7 +61,13 @@ func Lines(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	l.as("GivenUpSince")(checkpoint.GivenUpSince(ctx, conn, Slot, time.Time{}))
 	l.as("GonePartitions")(store.GonePartitions(ctx, nil))
 
-	l.as("ReadQuarantine")(checkpoint.ReadQuarantine(ctx, conn, Slot))
+	summary, err := checkpoint.ReadQuarantine(ctx, conn, Slot)
+	if summary != nil {
+		for i := range summary.Reasons {
+			summary.Reasons[i].RetryAt = time.Time{} // the current time once it has passed
+		}
+	}
+	l.as("ReadQuarantine")(summary, err)
 	l.as("InQuarantine")(store.InQuarantine(ctx, 0))
 	l.as("ReadWithheld")(checkpoint.ReadWithheld(ctx, conn, Slot))
 	for number := range int64(12) {
