@@ -3,7 +3,7 @@
 // Tier 2 builds the earlier versions from git. Tier 1 starts from what they left behind, which is in
 // testdata. To write those files, as after adding a release:
 //
-//	WALPOST_TEST_LONG=1 go test ./test/upgrade -run TestFromBinaries -update
+//	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'Test(FromBinaries|StoredState)/COMMIT' -update
 package upgrade
 
 import (
@@ -31,7 +31,7 @@ type release struct {
 	grants   bool // init has --grant-relay
 }
 
-var releases = []release{{commit: "aa63580", outdated: true}, {commit: "855be634"}, {commit: "514e3bdd", grants: true}}
+var releases = []release{{commit: "aa63580", outdated: true}, {commit: "855be634"}, {commit: "514e3bdd", grants: true}, {commit: "fdacea36", grants: true}}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
