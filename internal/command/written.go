@@ -38,7 +38,7 @@ func CountWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColum
 		if err := pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)); err != nil {
 			return err
 		}
-		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
+		if err := pg.Set(ctx, conn, "row_security", "off"); err != nil { // hidden rows would not be counted
 			return err
 		}
 		return conn.QueryRow(ctx, count, since...).Scan(&n, &first, &last)

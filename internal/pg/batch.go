@@ -54,6 +54,9 @@ func (b *Batch) Inquire(ctx context.Context, conn *pgx.Conn) error {
 
 func (b *Batch) run(ctx context.Context, conn *pgx.Conn, statements []string) error {
 	var batch pgx.Batch
+	if end := pinSyntax(ctx, conn.PgConn(), "select"); end != nil {
+		defer end()
+	}
 	for i, sql := range statements {
 		batch.Queue(sql, b.args[i]...).Query(b.read[i])
 	}

@@ -20,7 +20,7 @@ const (
 	lockTimeout      = "5s" // below statementTimeout, so that the error tells of the lock
 )
 
-// pinned decides the text form of values. Roles, databases and the
+// pinned decides how SQL is parsed, and the text form of names and values. Roles, databases and the
 // configuration file can all change it; a header must not change with them.
 var pinned = map[string]string{
 	"client_encoding":    "UTF8",
@@ -30,6 +30,12 @@ var pinned = map[string]string{
 	"extra_float_digits": "1", // any value above 0 gives the shortest exact form
 	"bytea_output":       "hex",
 	"jit":                "off", // a question to the catalogue can take seconds to compile
+
+	"standard_conforming_strings": "on",
+	"array_nulls":                 "on",
+	"transform_null_equals":       "off",
+	"quote_all_identifiers":       "off", // the results of format_type and pg_get_expr are compared
+	"xmloption":                   "content",
 }
 
 // SafePath is where the server looks for names without a schema, on every connection. A role that may create
@@ -55,7 +61,7 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 		SetDefault(&cfg.Config, "statement_timeout", statementTimeout)
 		SetDefault(&cfg.Config, "lock_timeout", lockTimeout)
 	}
-	cfg.Tracer = locks{}
+	cfg.Tracer = locks{pooled: shared}
 	var conn *pgx.Conn
 	begun, err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
 		if conn, err = pgx.ConnectConfig(ctx, cfg); err != nil {
@@ -65,6 +71,12 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	})
 	if err != nil {
 		return nil, describeConnect(err, &cfg.Config, shared)
+	}
+	if shared {
+		if err := detectSyntax(ctx, conn.PgConn()); err != nil {
+			_ = conn.Close(context.WithoutCancel(ctx))
+			return nil, Describe(err)
+		}
 	}
 	if err := noStrangers(ctx, conn.PgConn(), SchemaOwners+powerful); err != nil {
 		_ = conn.Close(context.WithoutCancel(ctx))
@@ -94,7 +106,7 @@ func TakeAnyBytes(cfg *pgconn.Config) { set(cfg.RuntimeParams, "client_encoding"
 // connection. wal_sender_timeout is left to the caller.
 func ReplicationConfig(cfg *pgx.ConnConfig, application string) *pgconn.Config {
 	repl := cfg.Config.Copy()
-	prepare(repl, application)
+	prepare(repl, application, IsPooled(cfg))
 	repl.RuntimeParams["replication"] = "database"
 	// A role's statement_timeout must not end what is meant to run for ever.
 	repl.RuntimeParams["statement_timeout"] = "0"
@@ -124,16 +136,17 @@ func ConnectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn
 // Prepared is the configuration for a pool, which opens its connections without Connect.
 func Prepared(cfg *pgx.ConnConfig, application string) *pgx.ConnConfig {
 	cfg = cfg.Copy()
-	prepare(&cfg.Config, application)
+	prepare(&cfg.Config, application, IsPooled(cfg))
 	return cfg
 }
 
-func prepare(cfg *pgconn.Config, application string) {
-	_, shared := cfg.RuntimeParams[pooled]
+func prepare(cfg *pgconn.Config, application string, shared bool) {
+	_, expires := cfg.RuntimeParams[expiring]
+	delete(cfg.RuntimeParams, expiring)
 	delete(cfg.RuntimeParams, pooled)
 	renew(cfg)
 	keepSecret(cfg)
-	begin(cfg, shared)
+	begin(cfg, shared, expires)
 	if cfg.ConnectTimeout == 0 {
 		cfg.ConnectTimeout = connectTimeout
 	}

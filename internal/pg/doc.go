@@ -2,7 +2,7 @@
 // them: DSNs, session settings, quoting, SQLSTATE questions.
 //
 // It guarantees that no error and no text it makes holds a DSN or a password,
-// and that the text form of values on its sessions does not depend on settings
+// and that neither the syntax of SQL nor the text form of values, except money, depends on settings
 // of roles, databases or the server. The same holds for which functions and
 // operators a statement means (SafePath).
 //

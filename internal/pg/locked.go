@@ -34,14 +34,26 @@ select l.relation::regclass::text, coalesce(l.pid, 0)::text, coalesce(a.usename:
 
 // locks is a tracer that has the server's error say who has locked what. By then the statement
 // does not wait any more, so pg_blocking_pids would be empty. It also watches commits that take long: see OnWait.
-type locks struct{}
+type locks struct {
+	pooled bool // see IsPooled
+}
+
+// endKey carries the result of pinSyntax from a query's start to its end.
+type endKey struct{}
 
 func (locks) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	if end := pinSyntax(ctx, conn.PgConn(), data.SQL); end != nil {
+		ctx = context.WithValue(ctx, endKey{}, end)
+	}
 	return watch(ctx, conn, data.SQL)
 }
 
 func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
 	unwatch(ctx)
+	if end, ok := ctx.Value(endKey{}).(func()); ok {
+		end()
+	}
+	pinSyntaxAfterBegin(ctx, conn.PgConn(), data.CommandTag)
 	nameLockHolder(ctx, conn, data.Err)
 }
 

@@ -25,8 +25,12 @@ func Pooled(dsn string) string {
 	return dsn + "?" + mark
 }
 
-// IsPooled says whether a configuration has it.
-func IsPooled(cfg *pgx.ConnConfig) bool { return cfg.RuntimeParams[pooled] != "" }
+// IsPooled reports whether a configuration has the mark. That of an open connection has it in its tracer,
+// because its parameters were sent to the server.
+func IsPooled(cfg *pgx.ConnConfig) bool {
+	tracer, _ := cfg.Tracer.(locks)
+	return tracer.pooled || cfg.RuntimeParams[pooled] != ""
+}
 
 // Direct takes the mark away, for who needs a session of his own. A pooler refuses its settings.
 func Direct(cfg *pgx.ConnConfig) *pgx.ConnConfig {
@@ -35,11 +39,12 @@ func Direct(cfg *pgx.ConnConfig) *pgx.ConnConfig {
 	}
 	cfg = cfg.Copy()
 	delete(cfg.RuntimeParams, pooled)
+	cfg.Tracer = nil
 	return cfg
 }
 
 // followed are those of pinned that a pooler sets for each client.
-var followed = []string{"client_encoding", "DateStyle", "TimeZone"}
+var followed = []string{"client_encoding", "DateStyle", "TimeZone", "standard_conforming_strings"}
 
 // LocalSettings is a query that gives the transaction in which it runs the settings that a connection
 // of its own has. What it writes is durable, also on the standbys that the server waits for, and row
@@ -48,6 +53,8 @@ var followed = []string{"client_encoding", "DateStyle", "TimeZone"}
 const LocalSettings = `select set_config('search_path', 'pg_catalog, pg_temp', true), set_config('synchronous_commit', 'on', true),
  set_config('DateStyle', 'ISO, MDY', true), set_config('TimeZone', 'UTC', true),
  set_config('IntervalStyle', 'postgres', true), set_config('extra_float_digits', '1', true), set_config('bytea_output', 'hex', true),
+ set_config('array_nulls', 'on', true), set_config('transform_null_equals', 'off', true),
+ set_config('quote_all_identifiers', 'off', true), set_config('xmloption', 'content', true),
  set_config('jit', 'off', true), set_config('row_security', 'off', true), set_config('lock_timeout', '2s', true),
  set_config('idle_in_transaction_session_timeout', '10s', true),
  case when current_setting('transaction_timeout', true) is not null then set_config('transaction_timeout', '0', true) end`

@@ -25,7 +25,7 @@ const patient = `select set_config(name, '0', false) from unnest(array['idle_ses
 
 // begin applies the session's settings with the first query of a connection. The startup parameters are not enough:
 // a proxy may drop them, as Neon's does. They are read when the connection opens, so callers can still change cfg.
-func begin(cfg *pgconn.Config, shared bool) {
+func begin(cfg *pgconn.Config, shared, expires bool) {
 	const applied = "walpost.settings"
 	wanted := cfg.ValidateConnect
 	cfg.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
@@ -35,6 +35,8 @@ func begin(cfg *pgconn.Config, shared bool) {
 			statements := sessionSettings(cfg.RuntimeParams)
 			if shared {
 				statements = pooledSettings(conn)
+			} else if expires {
+				statements = append(statements, expireSQL)
 			}
 			if len(statements) > 0 {
 				if err := applySettings(ctx, conn, statements); err != nil {
@@ -69,10 +71,10 @@ func sessionSettings(parameters map[string]string) []string {
 	return slices.Concat(own, others, []string{writable, committed, patient})
 }
 
-// pooledSettings restores the two parameters without which no result can be parsed, if the server reports that they
-// were dropped. PgBouncer tracks both for each client. All other settings are in LocalSettings.
+// pooledSettings restores the parameters without which no statement or result can be parsed, if the server reports that they
+// were dropped. PgBouncer tracks them for each client. All other settings are in LocalSettings.
 func pooledSettings(conn *pgconn.PgConn) (statements []string) {
-	for name, usable := range map[string]string{"client_encoding": "UTF8", "DateStyle": "ISO"} {
+	for name, usable := range map[string]string{"client_encoding": "UTF8", "DateStyle": "ISO", "standard_conforming_strings": "on"} {
 		if reported := conn.ParameterStatus(name); reported != "" && !strings.HasPrefix(reported, usable) {
 			statements = append(statements, "set "+name+" = "+QuoteLiteral(pinned[name]))
 		}

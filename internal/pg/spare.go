@@ -37,14 +37,15 @@ func (s *Spare) Keep(conn *pgx.Conn, config *pgx.ConnConfig) {
 	})
 }
 
-// Connect hands the kept connection to the caller if it was opened with this very config, and otherwise opens one.
+// Connect hands the kept connection to the caller if it was opened with this very config, and otherwise opens an
+// Expiring one.
 func (s *Spare) Connect(ctx context.Context, config *pgx.ConnConfig, application string) (*pgx.Conn, error) {
 	kept := s.kept.Swap(nil)
 	if kept != nil && kept.config == config && !kept.conn.IsClosed() {
 		return kept.conn, nil
 	}
 	kept.close()
-	return Connect(ctx, config, application)
+	return Connect(ctx, Expiring(config), application)
 }
 
 // Close closes the kept connection.

@@ -114,10 +114,10 @@ const slotSQL = `select coalesce(max(case when wal_status = 'lost' then 1 when a
 // look asks one address which server is there, and whether target_session_attrs wants it.
 func look(ctx context.Context, t target, application, slot string) found {
 	f := found{target: t}
-	cfg := t.config.Copy()
+	cfg := Expiring(t.config)
 	wanted := cfg.ValidateConnect
 	cfg.ValidateConnect = nil
-	prepare(&cfg.Config, application)
+	prepare(&cfg.Config, application, IsPooled(cfg))
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
 	var conn *pgconn.PgConn

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -110,14 +111,23 @@ func TestPollDrills(t *testing.T) {
 	}
 }
 
-// TestPollThroughPgBouncer: the relay shares its sessions with the application, and changes nothing in
-// them. An event that makes no record goes into quarantine, and is published from there.
+// TestPollThroughPgBouncer: the relay and the commands share their sessions with the application, and change nothing in
+// them, also where the database has unusual settings. An event that makes no record goes into quarantine, and is published from there.
 func TestPollThroughPgBouncer(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
+	t.Run("default", func(t *testing.T) { pollThroughPgBouncer(t, nil) })
+	t.Run("unusual", func(t *testing.T) { pollThroughPgBouncer(t, testkit.UnusualSettings) })
+}
+
+func pollThroughPgBouncer(t *testing.T, settings func(*testing.T, *pgx.Conn)) {
 	direct := testkit.Postgres(t, kafkaMajor).NewDB(t)
+	db := testkit.Connect(t, direct)
+	if settings != nil {
+		settings(t, db)
+	}
 	o := newPolledOutbox(t, testkit.PgBouncer(t, direct))
-	o.db = testkit.Connect(t, direct)
+	o.db = db
 	o.createTopic("order")
 	r := o.start("--retention-published", "24h", "--retention-interval", "1s")
 	r.awaitReady()
@@ -133,13 +143,48 @@ func TestPollThroughPgBouncer(t *testing.T) {
 	o.awaitPolled()
 	r.stop()
 	o.noRepeats("order", 2_010)
-	through := testkit.Connect(t, o.dsn)
-	for range 20 { // whichever session it is
-		var path, commits string
-		must.OK(t, through.QueryRow(t.Context(), `select current_setting('search_path'), current_setting('synchronous_commit')`).
-			Scan(&path, &commits))
-		if path != `"$user", public` || commits != "on" {
-			t.Fatalf("a session is left with search_path %s, synchronous_commit %s", path, commits)
+	o.wantCleanPool("the relay")
+
+	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail) select slot, '0/1', '0/2', 'slot_moved', 'moved' from walpost.checkpoint`)
+	entry := query[string](o, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select slot, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', 'too large', 'e1', 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
+		  from walpost.checkpoint returning id::text`)
+	for _, command := range []string{
+		"init", "check", "status", "kafka-only", "quarantine list", "quarantine show " + entry, "quarantine export", "quarantine replace " + entry + " --key k --plan",
+		"quarantine retry --all", "quarantine discard " + entry + " --reason test", "hold add --tenant acme --reason audit", "hold list",
+		"maintenance start --reason work", "maintenance stop", "recover --give-up test", "init --copy",
+	} {
+		if stdout, stderr, code := o.run(strings.Fields(command)...); code != 0 && code != cli.Findings || strings.Contains(stderr, "SQLSTATE") {
+			t.Errorf("%s: exit %d\n%s%s", command, code, stdout, stderr)
+		}
+		o.wantCleanPool(command)
+	}
+}
+
+// wantCleanPool fails if one of the three server connections of testkit.PgBouncer has state that outlasts a transaction.
+func (o *outbox) wantCleanPool(after string) {
+	o.t.Helper()
+	const leftSQL = `select array(
+		select name || ' = ' || setting from pg_settings where source = 'session'
+		   and name not in ('client_encoding', 'DateStyle', 'TimeZone', 'standard_conforming_strings', 'application_name') -- PgBouncer sets these for each client
+		   and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')
+		union all select 'an advisory lock' from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()
+		union all select 'cursor ' || name from pg_cursors where is_holdable
+		union all select 'statement ' || name from pg_prepared_statements
+		union all select 'channel ' || pg_listening_channels()
+		union all select 'a temporary schema' where pg_my_temp_schema() <> 0)`
+	ctx := o.t.Context()
+	for range 3 { // the open transactions keep the earlier server connections busy
+		conn, err := pgx.Connect(ctx, o.dsn)
+		must.OK(o.t, err)
+		defer func() { _ = conn.Close(ctx) }()
+		tx, err := conn.Begin(ctx)
+		must.OK(o.t, err)
+		defer func() { _ = tx.Rollback(ctx) }()
+		var left []string
+		must.OK(o.t, tx.QueryRow(ctx, leftSQL, pgx.QueryExecModeExec).Scan(&left))
+		if len(left) > 0 {
+			o.t.Fatalf("%s has left in the pool: %q", after, left)
 		}
 	}
 }

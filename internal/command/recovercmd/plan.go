@@ -163,7 +163,7 @@ func (r *recovering) lacking(ctx context.Context) string {
 }
 
 // readerSpec is a second session, whose connection a comparison has to itself.
-var readerSpec = command.Spec{Purpose: "recover", Server: command.Newest}
+var readerSpec = command.Spec{Purpose: "recover", Server: command.Newest, Direct: true}
 
 // compareTime bounds how long a plan may read the topics.
 const compareTime = time.Minute

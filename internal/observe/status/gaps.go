@@ -93,7 +93,7 @@ func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid 
 		if err := pg.MayRead(ctx, conn, table); err != nil {
 			return err
 		}
-		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
+		if err := pg.Set(ctx, conn, "row_security", "off"); err != nil { // hidden rows would not be counted
 			return err
 		}
 		return conn.QueryRow(ctx, sql, args...).Scan(&rows, &first, &last)

@@ -65,7 +65,11 @@ func planCheckpoint(ctx context.Context, conn *pgx.Conn, guarded bool) (step, er
 
 // read gives what is known of a slot of that name; nil: nothing.
 func read(ctx context.Context, conn *pgx.Conn, name string) (*checkpoint.Checkpoint, error) {
-	c, err := checkpoint.Read(ctx, conn, name)
+	var c *checkpoint.Checkpoint
+	err := pg.Savepoint(ctx, conn, func() (err error) {
+		c, err = checkpoint.Read(ctx, conn, name)
+		return err
+	})
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, nil
 	}

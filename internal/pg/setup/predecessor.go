@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
@@ -90,7 +91,11 @@ func otherTopics(ctx context.Context, conn *pgx.Conn, topic, other string) (bool
 }
 
 func lastTopic(ctx context.Context, conn *pgx.Conn, name string) (string, error) {
-	topic, err := checkpoint.LastTopic(ctx, conn, name)
+	var topic string
+	err := pg.Savepoint(ctx, conn, func() (err error) {
+		topic, err = checkpoint.LastTopic(ctx, conn, name)
+		return err
+	})
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return "", failed("read the topic template", err)
 	}
