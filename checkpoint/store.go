@@ -659,7 +659,7 @@ func (s *Store) connect(ctx context.Context) error {
 		// Planned each time: how much is in quarantine changes fast.
 		planned.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
-	conn, err := pg.Connect(ctx, planned, s.application)
+	conn, err := pg.Connect(ctx, pg.Expiring(planned), s.application)
 	if err != nil {
 		return err
 	}
@@ -673,6 +673,7 @@ func (s *Store) connect(ctx context.Context) error {
 		return fmt.Errorf("check the checkpoint's owner: %w", pg.Describe(err))
 	}
 	s.conn, s.at, s.noWALFile = conn, at, noWALFile
+	pg.KeepAlive(conn, &s.mu)
 	return nil
 }
 
