@@ -72,7 +72,7 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 		"too many connections": {
 			code: "53300", message: "sorry, too many clients already",
 			text:    "sorry, too many clients already (SQLSTATE 53300)",
-			hint:    "raise max_connections, or the connection limit of the role or database, or close connections that are not needed",
+			hint:    `raise max_connections, or the connection limit of the role or database, or close connections that are not needed; "walpost status" with an administrator's --dsn shows whose they are`,
 			passing: true,
 		},
 		"too many walsenders": {

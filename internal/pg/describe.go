@@ -115,7 +115,8 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 		if strings.Contains(pe.Message, "max_wal_senders") || strings.Contains(pe.Message, "standby connections") {
 			hint = "raise max_wal_senders and restart the server, or stop an unneeded replication client"
 		} else {
-			hint = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed"
+			hint = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed; " +
+				`"walpost status" with an administrator's --dsn shows whose they are`
 		}
 	case pgerrcode.SequenceGeneratorLimitExceeded:
 		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {

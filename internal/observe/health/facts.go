@@ -21,6 +21,8 @@ type Facts struct {
 	Unreachable error
 	// Failed are the queries that PostgreSQL answered with an error. The other facts are valid.
 	Failed []FailedQuery
+	// FullLimit says whose connections fill a connection limit; empty: none is reached, or that is unknown.
+	FullLimit string
 
 	Slot           *slot.Info // nil for a cursor
 	SlotErr        error      // the slot is not what the relay needs

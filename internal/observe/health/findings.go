@@ -77,6 +77,7 @@ func (f *Facts) findings() list {
 	}
 	l.merge(reported)
 	f.addFailedQueries(&l)
+	f.explainFullLimit(&l)
 	if p := f.probeFinding(); p != nil && !l.has(KafkaUnreachable, KafkaRefuses, KafkaConnecting, KafkaSilent) {
 		l.add(*p)
 	}

@@ -72,6 +72,21 @@ func (f *Facts) unreachable() Finding {
 	return found
 }
 
+// explainFullLimit adds whose connections fill a limit. If nobody has reported a refusal, the limit is a finding
+// only while no relay is active.
+func (f *Facts) explainFullLimit(l *list) {
+	const hint = "raise the limit, or end the sessions that are not needed with pg_terminate_backend(pid); pg_stat_activity has their PIDs"
+	if f.FullLimit == "" {
+		return
+	}
+	if i := slices.IndexFunc(*l, func(found Finding) bool { return found.Code == TooManyConnections }); i >= 0 {
+		(*l)[i].Text += "; " + f.FullLimit
+		(*l)[i].advise(hint)
+	} else if !f.active() {
+		*l = slices.Insert(*l, 0, finding(TooManyConnections, f.FullLimit, hint)) // the cause of "no relay"
+	}
+}
+
 // addFailedQueries adds a finding for each failed query. A lock is named once.
 func (f *Facts) addFailedQueries(l *list) {
 	for _, q := range f.Failed {

@@ -3,11 +3,13 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -62,6 +64,9 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	if err != nil {
 		f = g.Without(err, last)
 		f.Kafka = probe
+		if pg.SQLState(err) == pgerrcode.TooManyConnections {
+			f.FullLimit = pg.FullLimitAfterRefusal(ctx, at, g.application())
+		}
 		return f, nil
 	}
 	f.Kafka, f.Relay = probe, LiveFrom(g.source().Reconcile(f, left, last))
@@ -94,13 +99,13 @@ func (g *Gatherer) newFacts() *health.Facts {
 
 func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.Slot + "/status" }
 
-// withConn runs f on a connection of its own.
+// withConn runs f on a connection of its own, which is pg.Expiring.
 func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
 	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return err
 	}
-	conn, err := g.source().Connect(ctx, at, g.application())
+	conn, err := g.source().Connect(ctx, pg.Expiring(at), g.application())
 	if err != nil {
 		return err
 	}
@@ -152,6 +157,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		f.Dropped, _ = pgx.CollectOneRow(rows, pgx.RowToAddrOfStructByPos[health.Operation]) // the role may not read the log
 	}
 	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
+	f.FullLimit = pg.FullLimit(ctx, conn.PgConn(), cmp.Or(left, &checkpoint.Checkpoint{}).Role)
 	if g.Operations {
 		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
 		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[health.Operation]) // the role may not read the log

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // Only the active relay knows that a topic is missing or an event is refused, and it answers only on its own
@@ -57,8 +58,10 @@ func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Stat
 				if f == nil {
 					return nil
 				}
-				if sql := stallQuery(instance, f); sql != said || time.Since(at) > health.Silence { // repeating it shows a lost connection
-					if _, err := conn.PgConn().Exec(ctx, sql).ReadAll(); err != nil {
+				if sql := stallQuery(instance, f); sql != said || time.Since(at) > pg.PingInterval { // a ping would replace the texts
+					limited, cancel := context.WithTimeout(ctx, health.Silence)
+					_, err := conn.PgConn().Exec(limited, sql).ReadAll()
+					if cancel(); err != nil {
 						return err
 					}
 					said, at = sql, time.Now()
