@@ -179,7 +179,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	for failures := 0; ; {
 		started := m.now()
 		connecting, cancel := context.WithTimeout(ctx, connectPatience)
-		conn, err := pg.Connect(connecting, m.settings(), m.opt.Application)
+		conn, err := pg.Connect(connecting, pg.Expiring(m.settings()), m.opt.Application)
 		cancel()
 		if err == nil {
 			failures, err = 0, m.session(ctx, conn)
@@ -503,8 +503,13 @@ func (m *Monitor) failed(started time.Time, err error) {
 func (m *Monitor) wait(ctx context.Context, conn *pgx.Conn) error {
 	interval, cancel := context.WithTimeout(ctx, m.opt.Interval)
 	defer cancel()
-	for {
-		err := m.waitForServer(interval, conn)
+	for pingAt := time.Now().Add(pg.PingInterval); ; {
+		idle, cancel := context.WithDeadline(interval, pingAt)
+		err := m.waitForServer(idle, conn)
+		if idle.Err() != nil && interval.Err() == nil && !conn.IsClosed() {
+			err, pingAt = pg.Ping(ctx, conn), time.Now().Add(pg.PingInterval)
+		}
+		cancel()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

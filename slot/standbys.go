@@ -85,7 +85,7 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 }
 
 func (s *OnStandby) look(ctx context.Context, cfg *pgx.ConnConfig, application string, primary *Info, drop string) error {
-	conn, err := pg.Connect(ctx, cfg, application)
+	conn, err := pg.Connect(ctx, pg.Expiring(cfg), application)
 	if err != nil {
 		return err
 	}

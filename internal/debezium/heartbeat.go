@@ -22,10 +22,17 @@ func RunHeartbeatQuery(ctx context.Context, hosts *pg.Hosts, application, query 
 	}()
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+	ping := time.NewTicker(pg.PingInterval)
+	defer ping.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-ping.C:
+			if conn != nil && !conn.IsClosed() {
+				_ = pg.Ping(ctx, conn) // the next heartbeat replaces a closed connection
+			}
+			continue
 		case <-tick.C:
 		}
 		err := func() (err error) {
@@ -34,7 +41,7 @@ func RunHeartbeatQuery(ctx context.Context, hosts *pg.Hosts, application, query 
 			}
 			if conn == nil || conn.IsClosed() {
 				at = hosts.Config()
-				if conn, err = pg.Connect(ctx, hosts.Writable(), application+"/heartbeat"); err != nil {
+				if conn, err = pg.Connect(ctx, pg.Expiring(hosts.Writable()), application+"/heartbeat"); err != nil {
 					return err
 				}
 				if _, err = conn.Exec(ctx, pg.OwnPath); err != nil {
