@@ -53,9 +53,7 @@ var followed = []string{"client_encoding", "DateStyle", "TimeZone", "standard_co
 const LocalSettings = `select set_config('search_path', 'pg_catalog, pg_temp', true), set_config('synchronous_commit', 'on', true),
  set_config('DateStyle', 'ISO, MDY', true), set_config('TimeZone', 'UTC', true),
  set_config('IntervalStyle', 'postgres', true), set_config('extra_float_digits', '1', true), set_config('bytea_output', 'hex', true),
- set_config('array_nulls', 'on', true), set_config('transform_null_equals', 'off', true),
- set_config('quote_all_identifiers', 'off', true), set_config('xmloption', 'content', true),
- set_config('jit', 'off', true), set_config('row_security', 'off', true), set_config('lock_timeout', '2s', true),
+ set_config('quote_all_identifiers', 'off', true), set_config('jit', 'off', true), set_config('row_security', 'off', true), set_config('lock_timeout', '2s', true),
  set_config('idle_in_transaction_session_timeout', '10s', true),
  case when current_setting('transaction_timeout', true) is not null then set_config('transaction_timeout', '0', true) end`
 
@@ -74,9 +72,13 @@ const Writing = ReadCommitted + ", read write"
 
 // InTransaction runs f in one transaction with LocalSettings. On a standby f can read.
 func InTransaction(ctx context.Context, conn *pgx.Conn, f func() error) error {
-	_, err := conn.Exec(ctx, "begin; "+Writing+"; "+LocalSettings)
+	settings := LocalSettings // it stays short, so that pg_stat_activity shows the statements that follow it
+	if conn.PgConn().CustomData()[localSyntaxKey] != nil {
+		settings = localSyntaxSQL + "; " + settings
+	}
+	_, err := conn.Exec(ctx, "begin; "+Writing+"; "+settings)
 	if SQLState(err) == pgerrcode.FeatureNotSupported {
-		_, err = conn.Exec(ctx, "rollback; begin; "+ReadCommitted+"; "+LocalSettings)
+		_, err = conn.Exec(ctx, "rollback; begin; "+ReadCommitted+"; "+settings)
 	}
 	if err != nil {
 		return err
