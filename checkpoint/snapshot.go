@@ -14,7 +14,7 @@ type Snapshot string
 const (
 	SnapshotNone      Snapshot = "none"      // no relay of ours has published them
 	SnapshotUndecided Snapshot = "undecided" // the same; init has seen such rows, and no operator has said whether they are wanted
-	SnapshotBegun     Snapshot = "begun"     // a relay has begun to, and has not come to the end
+	SnapshotBegun     Snapshot = "begun"     // a snapshot is owed: init or a relay has decided on one, and it is not delivered yet
 	SnapshotDelivered Snapshot = "delivered" // all these rows are in Kafka
 	// SnapshotUnknown: there are no checkpoint tables, or an older release has
 	// written the checkpoint, which took no note.
@@ -74,4 +74,19 @@ func NoteUndecided(ctx context.Context, conn *pgx.Conn, slot string) error {
 func Undecided(ctx context.Context, conn *pgx.Conn, slot string) (undecided bool, err error) {
 	err = conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where slot = $1 and snapshot = 'undecided')", slot).Scan(&undecided)
 	return undecided, noStore(err)
+}
+
+// NoteOwed notes SnapshotBegun before a slot is created, and adds the checkpoint if there is none.
+func NoteOwed(ctx context.Context, conn *pgx.Conn, slot, systemID string) error {
+	_, err := run(ctx, conn, `
+insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, database_id, snapshot)
+values ($1, $2, 0, '0/0', '', `+databaseID+`, 'begun')
+on conflict (slot) do update set snapshot = 'begun', `+setWrittenBy, slot, systemID)
+	return err
+}
+
+// Owed reports whether the note is SnapshotBegun.
+func Owed(ctx context.Context, conn *pgx.Conn, slot string) (owed bool, err error) {
+	err = conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where slot = $1 and snapshot = 'begun')", slot).Scan(&owed)
+	return owed, noStore(err)
 }

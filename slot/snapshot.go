@@ -55,10 +55,9 @@ type SnapshotOptions struct {
 // Snapshot is what the database holds at one position of the WAL: the rows of
 // every transaction that committed before it, and of no other.
 //
-// It is taken with a temporary slot, which keeps the WAL from there on. When
-// everything is delivered, MakeSlot makes the permanent slot at that very
-// position. A process that dies before leaves no slot behind, and so nothing
-// that would look as if the rows had been delivered.
+// It is taken with a temporary slot, which keeps the WAL from there on. MakeSlot
+// creates the permanent slot at the same position. A caller that does so before
+// the rows are delivered must first record that they are still owed.
 //
 // It is not safe for concurrent use.
 type Snapshot struct {
@@ -216,7 +215,7 @@ func (s *Snapshot) syncWithPrimary(ctx context.Context) error {
 // snapshotLock is the number of the advisory lock that an instance has while it publishes rows.
 const (
 	snapshotLock     = "hashtextextended('" + snapshotLockName + "' || $1, 0)"
-	snapshotLockName = "walpost snapshot "
+	snapshotLockName = pg.SnapshotLock
 )
 
 // lock keeps other instances away: there is no slot yet that could, or no relay streams from it meanwhile.

@@ -183,7 +183,7 @@ var mayImport = map[string][]string{
 	"internal/record/template": {},
 
 	"internal/relay": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/pg/stored", "internal/record/event",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/pg/stored", "internal/record/event",
 		"internal/record/route", "internal/record/rowchange", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/quarantine", "sink",
 		"slot",
 	},
@@ -229,7 +229,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/pg/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",

@@ -132,6 +132,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
 	})
+	if c := a.Connector; c != nil {
+		opt.LaterSlot = opt.LaterSlot || cfg.Origin("postgres.snapshot") == "default" && c.SnapshotMode != "no_data"
+		opt.NoSlot = opt.LaterSlot && c.SnapshotMode == "initial_only"
+	}
 	if f.print {
 		return a.printSQL(opt, src.InitSQL)
 	}

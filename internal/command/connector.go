@@ -143,7 +143,5 @@ func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	}
 	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
 	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), rows.FitsDefinition(t.Fits), true, a.Connector.SlotFailover
-	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
-		cfg.Origin("postgres.snapshot") == "default" && a.Connector.SnapshotMode != "no_data"
 	return nil
 }

@@ -12,6 +12,9 @@ import (
 const AdvisoryLock = `l.locktype = 'advisory' and l.granted and l.objsubid = 1 and l.database = (select oid from pg_database where datname = current_database())
    and (l.classid::bigint << 32 | l.objid::bigint)`
 
+// SnapshotLock, followed by the slot's name, names the advisory lock that a relay holds during a snapshot or backfill.
+const SnapshotLock = "walpost snapshot "
+
 // holderSQL finds the session that has an advisory lock. Every role may see which it is, but not always
 // the name of its application.
 const holderSQL = `

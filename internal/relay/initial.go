@@ -40,9 +40,16 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	r.log.Info("snapshot started", zap.Stringer("lsn", rows.History().LSN), zap.Int("tables", len(rows.Tables())))
 	t := r.current()
 	t.kind = fromInitial
+	r.status.snapshotting.Store(true)
+	defer r.status.snapshotting.Store(false)
 	result, err := t.pump.snapshot(intake, delivery, rows, backfill.Selection{}, backfill.Scan{})
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled
+	}
+	overlaps := rows.Start() < rows.History().LSN
+	var scanFrom map[sink.Partition]int64
+	if err == nil && overlaps {
+		scanFrom = t.overlapOffsets(intake, result.Rows)
 	}
 	if err == nil {
 		err = failpoint.Fail("relay.before-slot")
@@ -52,11 +59,14 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	}
 	if err == nil {
 		failpoint.Hit("relay.after-slot")
-		// The stream of a slot that existed before brings some of the rows again.
-		r.checkpointer.noteDelivered(intake, t, rows.Start(), rows.Start() >= rows.History().LSN)
+		r.checkpointer.noteDelivered(intake, t, rows.Start(), !overlaps, scanFrom)
 	}
 	if !t.pending() { // else the relay stops without waiting for these events
-		r.nextTerm(nil)
+		r.nextTerm(func(o *outcome) {
+			if err == nil {
+				o.overlapEnd = rows.History().LSN
+			}
+		})
 	}
 	if err != nil {
 		return false, err

@@ -44,6 +44,9 @@ func (r *Relay) Snapshot() Snapshot {
 	if r.opt.Source.Cursor != nil {
 		s.Cursor = r.opt.Source.Cursor()
 	}
+	if r.status.snapshotting.Load() {
+		s.InitialRows = new(term.pump.turns.Load())
+	}
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = term.cleanupWaits(&sinkStatus)
 	s.undated, s.unread = r.backlog.undated(), r.checkpointer.unread()

@@ -82,7 +82,7 @@ var _ Kafka = (*sink.Kafka)(nil)
 // Initial is the rows that are published before the first stream.
 type Initial interface {
 	backfill.Snapshot
-	// MakeSlot creates the slot once everything is delivered. An earlier slot would claim that it is.
+	// MakeSlot notes that everything is delivered, and creates the slot if it had to wait for that.
 	MakeSlot(context.Context) error
 }
 

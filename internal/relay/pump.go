@@ -478,6 +478,9 @@ func (p *pump) sendRecord(ctx context.Context, r *sink.Record) error {
 	if _, err := p.quarantine.TakeReplaced(ctx, r, false); err != nil {
 		return err
 	}
+	if r.Tag.Commit < uint64(p.term.inherited.overlapEnd) && p.settleIfInSnapshot(r) {
+		return nil
+	}
 	return p.sink.Submit(ctx, r)
 }
 

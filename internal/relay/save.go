@@ -196,12 +196,11 @@ func storedOffsets(offsets map[sink.Partition]int64) map[checkpoint.Partition]in
 
 // noteDelivered saves that everything below lsn, where a new slot begins, is delivered. Without that the
 // next relay begins with the same rows. final says that none of these events can come again, so the next
-// scan need not cover them.
-func (c *checkpointer) noteDelivered(ctx context.Context, t *term, lsn pglogrepl.LSN, final bool) {
+// scan need not cover them. Otherwise it begins at grown, which may be nil.
+func (c *checkpointer) noteDelivered(ctx context.Context, t *term, lsn pglogrepl.LSN, final bool, grown map[sink.Partition]int64) {
 	if c.kafka == nil || c.disabled() {
 		return
 	}
-	var grown map[sink.Partition]int64
 	if final {
 		grown = c.kafka.Progress(uint64(lsn) + 1)
 	}

@@ -78,6 +78,9 @@ type Snapshot struct {
 	PublishedSec    float64
 	Ignored         map[string]uint64 // by reason
 
+	// InitialRows counts the rows that the initial snapshot has read; nil: none is running.
+	InitialRows *uint64
+
 	Sink   sink.Status
 	Poison *Poison
 	// Quarantine is nil where there is none.

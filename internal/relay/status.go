@@ -22,6 +22,8 @@ type status struct {
 	received  atomic.Uint64 // events that were handed to the sink
 	published atomic.Uint64 // events that Kafka has acknowledged
 
+	snapshotting atomic.Bool // the current term publishes the initial snapshot
+
 	mu      sync.Mutex
 	started time.Time
 	state   State // as set; Snapshot refines "connected" states

@@ -51,6 +51,8 @@ type outcome struct {
 	suspicion suspicion
 	// These are positions in the server's WAL. See the fields of term, and continuity.Prior.
 	taken, skipTo, gapEnd, backfilledTo pglogrepl.LSN
+	// overlapEnd is the position of the initial snapshot that this process has delivered; see overlap.go.
+	overlapEnd pglogrepl.LSN
 	// resume is set after a backfill that the slot had no part in. The stream then continues at this
 	// transaction, not at the slot's older position: a compacted topic may have dropped the events in
 	// between, and they would come again after newer ones from the table.
@@ -72,7 +74,7 @@ type suspicion struct {
 
 // startOver drops the positions of a history that the server does not have any more.
 func (o *outcome) startOver(cause *continuity.StartOverError) {
-	o.taken, o.skipTo, o.backfilledTo = 0, 0, 0
+	o.taken, o.skipTo, o.backfilledTo, o.overlapEnd = 0, 0, 0, 0
 	s := &o.suspicion
 	s.restored, s.slotKnown = !cause.Moved, cause.SlotKnown
 	s.wentBack, s.lostQuarantine = s.wentBack || cause.WentBack, s.lostQuarantine || cause.LostQuarantine
@@ -98,8 +100,8 @@ func (t *term) outcome() outcome {
 		panic(fmt.Sprintf("relay: a term ends with %d events pending", events))
 	}
 	o := outcome{
-		suspicion: t.suspicion(),
-		taken:     pglogrepl.LSN(t.taken.Load()), skipTo: t.skipTo, gapEnd: t.gapEnd, backfilledTo: t.inherited.backfilledTo,
+		suspicion: t.suspicion(), overlapEnd: t.inherited.overlapEnd,
+		taken: pglogrepl.LSN(t.taken.Load()), skipTo: t.skipTo, gapEnd: t.gapEnd, backfilledTo: t.inherited.backfilledTo,
 	}
 	if t.checkpointer.otherHistory { // else they are dropped: the next term may begin before their position
 		o.replacement = t.claim.unsaved

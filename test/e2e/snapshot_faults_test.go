@@ -17,7 +17,9 @@ func beforeSlot(t *testing.T, dsn string, rows int) *outbox {
 	t.Helper()
 	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
 	o.createTopic("order")
-	o.must("init", "--create-table", "--snapshot", "initial")
+	o.must("init", "--create-table")
+	o.dropSlot()
+	o.exec(`delete from walpost.checkpoint`) // it was never there
 	if rows > 0 {
 		o.insertMany("order", 1, rows, 97)
 	}
@@ -34,9 +36,8 @@ func (r *relay) awaitStream() {
 	r.await("the stream", func(s admin.Status) bool { return s.Slot.Streaming })
 }
 
-// TestSnapshotKilled: the relay is killed when everything is delivered and there
-// is no slot, and when there is one and nothing else says so. Its successor knows
-// what to do, and sends nothing twice.
+// TestSnapshotKilled: the relay is killed between the steps of its first start. Its
+// successor knows what to do, and sends nothing twice.
 func TestSnapshotKilled(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
@@ -50,6 +51,9 @@ func TestSnapshotKilled(t *testing.T) {
 			o := beforeSlot(t, testkit.Postgres(t, kafkaMajor).NewDB(t), 500)
 			r := o.startBinary(path, []string{failpoint.Env + "=" + p.Name + "=crash"}, "--snapshot", "initial")
 			r.died(p.Name)
+			if report, _, _ := o.run("status", "-o", "json"); strings.Contains(report, `"slot_missing"`) {
+				t.Errorf("status reports a missing slot:\n%s", report)
+			}
 			o.insertMany("order", 501, 100, 97)
 			r = o.start("--snapshot", "initial")
 			r.awaitStream()
@@ -241,8 +245,8 @@ func TestSnapshotPoison(t *testing.T) {
 	o.exec(`update out set aggregatetype = null where aggregateid = '50'`)
 	r := o.start("--snapshot", "initial", "--quarantine=false")
 	r.await("the poison row", func(s admin.Status) bool { return s.State == "holding" && value(s.Reason) == "poison" })
-	if o.slots() != 0 {
-		t.Error("there is a slot, and not everything is published")
+	if o.slots() != 1 {
+		t.Error("no slot retains the events that are committed during the snapshot")
 	}
 	r.stop()
 	o.exec(`update out set aggregatetype = 'order' where aggregatetype is null`)

@@ -21,8 +21,8 @@ func TestSnapshot(t *testing.T) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
 		o.createTopic("order")
 		o.must("init", "--create-table", "--snapshot", "initial")
-		if n := query[int](o, "select count(*) from pg_replication_slots where slot_name = $1", o.slot); n != 0 {
-			t.Fatal("init made the slot, so that nothing before it would be published")
+		if n := query[int](o, "select count(*) from pg_replication_slots where slot_name = $1", o.slot); n != 1 {
+			t.Fatal("init has not created the slot")
 		}
 		o.insertMany("order", 1, 20_000, 97)
 		open := testkit.Connect(t, o.dsn)
@@ -39,7 +39,7 @@ func TestSnapshot(t *testing.T) {
 		if strings.Contains(r.logText(), "the database may lack events") {
 			t.Error("the relay warns of the slot that it has made itself")
 		}
-		r = o.start("--snapshot", "initial") // the slot says that it is done
+		r = o.start("--snapshot", "initial") // the checkpoint says that it is done
 		r.awaitReady()
 		o.insertMany("order", 21_001, 10, 97)
 		o.awaitConfirmed()
@@ -186,7 +186,7 @@ func TestRowsBeforeInitStayVisible(t *testing.T) {
 }
 
 // TestSnapshotInterrupted: killed in the middle, it starts again and sends
-// nothing twice; there is no slot before everything is delivered.
+// nothing twice.
 func TestSnapshotInterrupted(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()

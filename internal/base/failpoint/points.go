@@ -37,8 +37,9 @@ func Points() []Point {
 		{"relay.replay-over", Recovering, false},   // nothing comes again from here on
 
 		// Rows come before the stream.
-		{"relay.before-slot", Snapshotting, true}, // all are delivered, there is no slot
-		{"relay.after-slot", Snapshotting, false}, // there is, and nothing else says so
+		{"snapshot.owed", Snapshotting, false},    // the snapshot is noted as owed, and there is no slot yet
+		{"relay.before-slot", Snapshotting, true}, // all rows are delivered, and that is not noted yet
+		{"relay.after-slot", Snapshotting, false}, // it is noted, and the checkpoint has no position yet
 
 		// Events flow.
 		{"sink.before-register", Running, true},  // new partitions, not durable yet

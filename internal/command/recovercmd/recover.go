@@ -93,6 +93,13 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
+	if r.Config.Source != config.SourcePoll && len(r.gaps) == 0 && !r.info.Active && !errors.Is(r.slotErr, slot.ErrLost) {
+		if state, err := status.ReadSnapshot(ctx, r.SlotConn, r.info, false); err != nil {
+			return pg.Describe(err)
+		} else if state != "" { // a slot created here would open a false gap
+			return r.Say("no gap is open, so recover has nothing to publish; but the initial snapshot is " + string(state) + `; "walpost status" shows the next step`)
+		}
+	}
 	if errors.Is(r.slotErr, slot.ErrNotFound) {
 		if err := r.refuseNewSlot(ctx); err != nil {
 			return err
@@ -403,7 +410,6 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 		if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
 			return err
 		}
-		opt.LaterSlot = false // what is missing comes from the table, and not with a first snapshot
 	}
 	result, err := setup.Run(ctx, r.given, opt)
 	if err != nil {

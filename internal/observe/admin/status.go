@@ -63,6 +63,8 @@ type Status struct {
 	LastServerMessage *time.Time `json:"last_server_message"` // of PostgreSQL, on the stream
 	LastKafkaContact  *time.Time `json:"last_kafka_contact"`
 	KafkaCluster      *string    `json:"kafka_cluster"` // its id
+
+	SnapshotRows *uint64 `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
 }
 
 // Slot is a replication slot as PostgreSQL shows it. /status.json, "walpost status" and
@@ -220,7 +222,7 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 			Partitions: s.Sink.InFlightPartitions, Transactions: s.Pending, OldestCommit: instant(s.OldestPending),
 			BufferLimited: s.Sink.BufferLimited, RoundTrip: s.Sink.RoundTrip.Seconds(),
 		},
-		Received: s.EventsReceived,
+		Received: s.EventsReceived, SnapshotRows: s.InitialRows,
 		Published: Published{
 			Events: s.EventsPublished, PerSecond: s.PublishedSec,
 			LastCommit: instant(s.LastEventCommit), LastAck: instant(s.Sink.LastAck),

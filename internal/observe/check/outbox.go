@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
@@ -88,7 +89,7 @@ func (d *database) checkMapping(ctx context.Context) {
 	}
 }
 
-// snapshots reports whether the relay reads the existing rows, and creates the slot afterwards.
+// snapshots reports whether the relay begins with a snapshot of the existing rows.
 func (d *database) snapshots() bool {
 	return d.cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		d.connector != nil && d.cfg.Origin("postgres.snapshot") == "default" && d.connector.Spec.SnapshotMode != "no_data"
@@ -103,8 +104,9 @@ select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
 
 func (d *database) checkPrivileges(ctx context.Context) {
 	f := &d.facts
+	owed, _ := checkpoint.Owed(ctx, d.conn, d.cfg.Postgres.Slot) // checkOwnTables reports a failure
 	opt := d.source.SetupOptions(setup.Options{
-		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: d.snapshots() && (d.info == nil || !d.info.Exists),
+		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: owed || d.snapshots() && (d.info == nil || !d.info.Exists),
 	})
 	lacking, err := setup.Lacking(ctx, d.conn, opt)
 	if err == nil {

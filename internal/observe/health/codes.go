@@ -30,6 +30,7 @@ const (
 	RoutingDiffers      = "routing_differs"
 	SlotLost            = "slot_lost"
 	SlotMissing         = "slot_missing"
+	Snapshot            = "snapshot"
 	StandbyMissing      = "standby_missing"
 	SynchronousStandby  = "synchronous_standby"
 	TableLocked         = "table_locked"
@@ -138,6 +139,7 @@ var kinds = map[string]kind{
 	Quarantined:           {Relay, Attention, false, byRelay, "events are quarantined"},
 	"stranded":            {Relay, Attention, false, byRelay, "another slot has quarantined events"},
 	"blocked":             {Kafka, Delays, false, byKafka, "Kafka refuses some events"},
+	Snapshot:              {Relay, Delays, true, byOperator, "the initial snapshot is running"},
 	"lagging":             {Relay, Delays, true, byOperator, "the relay is lagging"},
 	WALNearLimit:          {Postgres, Attention, false, byDBA, "retained WAL is near its limit"},
 	"standby_slot":        {Postgres, Attention, true, byDBA, "a standby server is not ready for a failover"},

@@ -37,6 +37,7 @@ type Facts struct {
 	Standbys       []slot.OnStandby
 	Followers      []string // the standbys and physical slots that the primary knows of
 	Sender         Sender
+	Snapshot       SnapshotState
 	TwoPrimaries   *slot.Error // an older primary has the slot
 	NoStandby      *pg.Error   // the primary lacks a synchronous standby
 	WAL            guard.Verdict

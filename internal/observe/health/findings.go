@@ -81,6 +81,9 @@ func (f *Facts) findings() list {
 	if p := f.probeFinding(); p != nil && !l.has(KafkaUnreachable, KafkaRefuses, KafkaConnecting, KafkaSilent) {
 		l.add(*p)
 	}
+	if f.Snapshot == SnapshotRunning && !l.has(Snapshot) { // no instance reports its progress
+		l.add(snapshotFinding(""))
+	}
 	return l
 }
 
@@ -216,7 +219,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 func (f *Facts) flowFindings(l *list, reported []Finding) {
 	explained := slices.ContainsFunc(reported, func(r Finding) bool { return r.Impact >= Delays })
 	switch {
-	case explained || f.SlotErr != nil || f.CursorErr != nil || f.Clone != nil:
+	case explained || f.SlotErr != nil || f.CursorErr != nil || f.Clone != nil || f.Snapshot == SnapshotRunning:
 	case !f.active():
 		l.add(f.noRelay())
 	case f.besideActive():

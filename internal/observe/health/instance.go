@@ -25,6 +25,7 @@ type Instance struct {
 	PublishedSec float64      `json:"published_per_second"`
 	Poison       *PoisonEvent `json:"poison"`
 	Protection   Protection   `json:"protection"`
+	SnapshotRows *uint64      `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
 
 	At           time.Time `json:"-"`
 	Streaming    bool      `json:"-"` // it has the slot
@@ -95,6 +96,9 @@ func (l *Instance) Findings() (list []Finding) {
 	}
 	for _, t := range l.Troubles {
 		list = append(list, finding(t.Code, t.Detail, t.Hint))
+	}
+	if f := l.Snapshotting(); f != nil {
+		list = append(list, *f)
 	}
 	return list
 }

@@ -113,6 +113,9 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 		default:
 			v.Headline = "Publishing, but needs attention"
 		}
+		if first.Code != Snapshot && list(found).has(Snapshot) {
+			v.Cause += ", during the initial snapshot"
+		}
 		if first.Code != WALNearLimit && list(found).has(WALNearLimit) {
 			v.Cause += ", and " + kinds[WALNearLimit].cause
 		}
@@ -268,6 +271,8 @@ func (f *Facts) relayState() PartState {
 		return PartState{Relay, "", "unknown", unasked}
 	case id != "":
 		return PartState{Relay, Pass, "elsewhere", "instance " + id + " is active; " + unasked}
+	case f.Snapshot == SnapshotRunning:
+		return PartState{Relay, Pass, "elsewhere", "an instance is running the initial snapshot; " + unasked}
 	case len(f.Instances) > 0:
 		return PartState{Relay, Fail, "not streaming", Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
 	}

@@ -54,6 +54,11 @@ func (f *Facts) standsBy() {
 
 func (f *Facts) exits() { f.Relay, f.Slot.Active = nil, false }
 
+func (f *Facts) snapshots() {
+	f.Snapshot, f.Slot.Active = SnapshotRunning, false
+	f.Relay.State, f.Relay.Streaming, f.Relay.SnapshotRows = "catching_up", false, new(uint64(1200))
+}
+
 func (f *Facts) losesSlot() {
 	f.Slot, f.SlotErr = &slot.Info{Name: "s"}, slotGone
 	f.Gaps = []checkpoint.Gap{{ID: 3, From: 0x100, Reason: checkpoint.SlotMissing, Detail: slotGone.Error(), NotedAt: earlier}}
@@ -143,6 +148,10 @@ func TestDiagnose(t *testing.T) {
 			f.exits()
 			f.Maintenance, f.Gaps = &checkpoint.Maintenance{}, []checkpoint.Gap{{ID: 3, Reason: checkpoint.SlotMoved, Detail: "the slot was moved"}}
 		}},
+		{"snapshot", "snapshot", func(f *Facts) { f.snapshots() }},
+		{"snapshot, from another machine", "snapshot", func(f *Facts) { f.snapshots(); f.Relay = nil }},
+		{"snapshot, broker down", "kafka_unreachable snapshot", func(f *Facts) { f.snapshots(); f.stalls(KafkaUnreachable, kafkaDown, holdOf(kafkaDown)) }},
+		{"snapshot owed, no slot yet", "no_relay", func(f *Facts) { f.exits(); f.Slot, f.Snapshot = &slot.Info{Name: "s"}, SnapshotOwed }},
 		{"polling, late", "lagging", func(f *Facts) {
 			f.Source, f.Slot, f.Relay, f.Cursor, f.WaitingSince = CursorSource{}, nil, nil, &checkpoint.Cursor{Held: true, Owner: "abc"}, noon.Add(-time.Hour)
 			f.Owner.Instance = "abc"

@@ -133,6 +133,9 @@ func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {
 	if f.backfills() {
 		hint = "no action is needed if a relay is backfilling the gap, because it acquires the slot afterwards; otherwise " + hint
 	}
+	if f.Snapshot == SnapshotOwed && !f.Slot.Exists {
+		return fmt.Sprintf("the initial snapshot is owed, and no relay has created slot %q yet", f.Name), hint
+	}
 	return fmt.Sprintf("slot %q is not active: no events are streamed, and its retained WAL is growing", f.Name), hint
 }
 

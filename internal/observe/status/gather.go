@@ -199,4 +199,7 @@ func (g *Gatherer) queryStore(ctx context.Context, each *source.Queries) {
 	f.DeletedTopics = source.Read(ctx, each, "deleted topics", checkpoint.ReadDeletedTopics)
 	f.RoutingChanges = source.Read(ctx, each, "the routing", checkpoint.RoutingChanges)
 	f.Older = source.Read(ctx, each, "older rows", checkpoint.Undecided)
+	if f.Slot != nil {
+		each.Run("the initial snapshot", func() error { return querySnapshot(ctx, conn, f) })
+	}
 }

@@ -85,7 +85,7 @@ func LiveFrom(s *admin.Status) *health.Instance {
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
 		At: s.At, Streaming: s.Slot.Streaming, Publication: text(s.Publication), Cluster: text(s.KafkaCluster),
 		InFlightBytes: s.InFlight.Bytes, LimitBytes: s.InFlight.LimitBytes, BufferLimited: s.InFlight.BufferLimited,
-		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since,
+		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since, SnapshotRows: s.SnapshotRows,
 	}
 	if s.Published.LastAck != nil {
 		live.LastAck = *s.Published.LastAck

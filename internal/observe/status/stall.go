@@ -20,7 +20,8 @@ import (
 // Only the active relay knows that a topic is missing or an event is refused, and it answers only on its own
 // machine. So while it is stalled it keeps one more PostgreSQL session, which pg_stat_activity shows
 // everywhere: application_name has the instance and the code, and the last query has the texts. That writes no
-// WAL, needs no privilege, and disappears with the process. A standby whose routing differs does the same.
+// WAL, needs no privilege, and disappears with the process. A standby whose routing differs does the same, and so
+// does a relay during its initial snapshot.
 
 const (
 	stallPrefix = "walpost-stalled/"
@@ -42,9 +43,11 @@ func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Stat
 		if t := s.Routing; t != nil {
 			return s.Instance, health.Stall(s.Instance, health.RoutingDiffers, "", text(t.Detail), text(t.Hint), health.Attention, time.Time{})
 		}
-		f = LiveFrom(&s).Unready()
-		if f == nil || !s.Slot.Streaming && !health.Recurs(f.Code) || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
-			return "", nil
+		live := LiveFrom(&s)
+		f = live.Unready()
+		active := s.Slot.Streaming || s.SnapshotRows != nil
+		if f == nil || !active && !health.Recurs(f.Code) || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
+			f = live.Snapshotting()
 		}
 		return s.Instance, f
 	}

@@ -78,14 +78,21 @@ func SQL(opt Options) (string, error) {
 		for _, statement := range checkpoint.Upgrade() {
 			line(statement + ";")
 		}
-		if !opt.LaterSlot {
+		if !opt.NoSlot {
 			line(checkpoint.BeginSQL(opt.Slot) + " on conflict do nothing;")
+		}
+		if opt.LaterSlot && !opt.NoSlot {
+			line("-- The relay publishes a snapshot of the existing rows first, which needs one more free slot.")
+			line(owedSQL(opt.Slot) + ";")
 		}
 	}
 	line("")
 	line("commit;")
 	line("")
-	if opt.LaterSlot {
+	if opt.NoSlot {
+		line("-- snapshot.mode=initial_only needs no permanent slot, only a free one during the snapshot.")
+		line("")
+	} else if opt.LaterSlot && !opt.Checkpoint {
 		line("-- The relay creates the slot after the snapshot of the existing rows")
 		line("-- (--snapshot initial). It temporarily needs one more free slot.")
 		line("")
@@ -95,7 +102,7 @@ func SQL(opt Options) (string, error) {
 		line("-- from then on. The slot is not created if the publication is missing.")
 		if opt.Messages {
 			line("-- Messages written before the slot exists are not published.")
-		} else {
+		} else if !opt.LaterSlot {
 			line("-- To publish rows that are older than the slot: walpost run --snapshot initial")
 		}
 		// Where another database has a slot of that name, the statement fails, and the server says why.

@@ -42,9 +42,11 @@ type Options struct {
 	// Consumer adds the tables of a consumer in Go to what SQL gives. Run does not
 	// make them: they belong to the consumer's database.
 	Consumer bool
-	// LaterSlot leaves a missing slot to the relay, which makes it after the
-	// snapshot of the rows that are there.
+	// LaterSlot says that the relay begins with a snapshot of the existing rows. A missing slot is
+	// created only after that is noted in the checkpoint, and is otherwise left to the relay.
 	LaterSlot bool
+	// NoSlot says that no stream follows that snapshot (snapshot.mode=initial_only).
+	NoSlot bool
 	// NoteOlder notes in the checkpoint that rows are older than a new slot or cursor: status and the relay tell of them.
 	NoteOlder bool
 	// Wider takes a publication that has more than inserts of the outbox tables: a
@@ -557,6 +559,13 @@ func ensureSlot(ctx context.Context, conn, server *pgx.Conn, opt Options, info *
 	if err != nil {
 		return nil, err
 	}
+	var later string
+	if opt.LaterSlot && !info.Exists {
+		if later, err = noteOwed(ctx, conn, server, opt, info); err != nil {
+			return nil, err
+		}
+	}
+	owed := opt.LaterSlot && later == ""
 	if info.Exists {
 		if result.Gaps, err = inherit(ctx, conn, opt, info, slots); err != nil {
 			return nil, err
@@ -565,11 +574,13 @@ func ensureSlot(ctx context.Context, conn, server *pgx.Conn, opt Options, info *
 			s.Note = "standbys do not synchronize it; to enable that, stop the relay and run on a replication connection: ALTER_REPLICATION_SLOT " +
 				opt.Slot + " (FAILOVER true)"
 		}
-	} else if opt.LaterSlot && !replace {
-		s.State, s.Note = Later, "the relay creates it after the snapshot"
+	} else if later != "" && !replace {
+		s.State, s.Note = Later, later
 	} else {
-		gap, err := noteGap(ctx, conn, opt, info, slots)
-		if err != nil {
+		var gap bool
+		if owed { // the snapshot covers all older rows
+			s.Note = "the relay publishes a snapshot of the existing rows first"
+		} else if gap, err = noteGap(ctx, conn, opt, info, slots); err != nil {
 			return nil, err
 		}
 		older := countOlder(ctx, conn, opt.Tables)

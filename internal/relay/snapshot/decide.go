@@ -58,7 +58,7 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 		return 0, err
 	}
 	if !info.Exists && left.Checkpoint != nil {
-		// Another instance may have ended its snapshot since info was read. It makes the slot first, and then writes the checkpoint.
+		// Another instance may have created the slot since info was read. It creates the slot first, and then records its position.
 		if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {
 			return 0, err
 		} else if now.Exists {
@@ -117,7 +117,8 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left, lost bool) (plan, error) {
 	name, there := r.Config.Postgres.Slot, info.Exists
 	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
-	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone)
+	owed := left.owesSnapshot(mode)
+	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone || owed && left.Began > 0)
 	mayBeMissing := r.Translation.DropsSlot || mode == modeAlways || mode == modeWhenNeeded
 	switch {
 	case mode == ModeInitialOnly && before:
@@ -130,9 +131,8 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	case !there && hadSlot && !mayBeMissing:
 		// I6: what was committed since is missed, and must not be skipped.
 		return 0, missed(name, left.Checkpoint)
-	case left.snapshot == checkpoint.SnapshotBegun && mode != modeNone:
-		// A relay of ours was stopped in the middle of it. What that one has sent is
-		// found in Kafka.
+	case owed:
+		// What an interrupted snapshot has sent is found in Kafka.
 		return planSnapshot, nil
 	case !there && (mode == modeNoData || mode == modeNone):
 		return planSlot, nil
@@ -148,7 +148,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 		return planNothing, nil
 	case mode == modeAsked && left.snapshot == checkpoint.SnapshotUnknown && r.Translation.SnapshotMode == "":
 		r.Log.Warn("no snapshot: the slot exists, and no checkpoint records whether the rows older than it were published", zap.String("slot", name),
-			zap.String("hint", `to publish them, create the checkpoint tables with "walpost init", then stop walpost, `+forgetSnapshot(name)+", and start again"))
+			zap.String("hint", `to publish them, create the checkpoint tables with "walpost init --grant-relay ROLE", then stop walpost, `+forgetSnapshot(name)+", and start again"))
 		return planNothing, nil
 	case mode == modeAsked:
 		return planSnapshot, nil
@@ -214,6 +214,13 @@ type left struct {
 	snapshot               checkpoint.Snapshot
 }
 
+// owesSnapshot reports whether a snapshot is noted as owed and is still wanted. snapshot.mode=no_data
+// withdraws it only until a relay has claimed the checkpoint, and so may have published a part.
+func (l left) owesSnapshot(mode string) bool {
+	claimed := l.Checkpoint != nil && l.Epoch > 0
+	return l.snapshot == checkpoint.SnapshotBegun && mode != modeNone && (mode != modeNoData || claimed)
+}
+
 func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 	c, err := r.Store.Load(ctx)
 	switch {
@@ -221,10 +228,13 @@ func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 		return left{snapshot: checkpoint.SnapshotUnknown}, nil
 	case err != nil:
 		return left{}, err
-	case c != nil && fromDump(c, info.SystemID):
-		return left{snapshot: checkpoint.SnapshotNone}, nil
 	}
 	note, err := r.Store.Snapshot(ctx)
+	if c != nil && fromDump(c, info.SystemID) {
+		if c = nil; note != checkpoint.SnapshotBegun { // an owed snapshot is owed in any cluster
+			note = checkpoint.SnapshotNone
+		}
+	}
 	return left{c, note}, err
 }
 

@@ -31,7 +31,11 @@ func TestChoose(t *testing.T) {
 	}
 	claimed, streamed := with(0, checkpoint.SnapshotNone), with(1, checkpoint.SnapshotNone)
 	begun, begunLater := with(0, checkpoint.SnapshotBegun), with(1, checkpoint.SnapshotBegun)
-	deliveredLast := with(0, checkpoint.SnapshotDelivered) // and killed then
+	noted := left{&checkpoint.Checkpoint{}, checkpoint.SnapshotBegun} // and killed before the slot was created
+	owed := left{&checkpoint.Checkpoint{PublishedBefore: "7", Began: 1}, checkpoint.SnapshotBegun}
+	printed := left{&checkpoint.Checkpoint{PublishedBefore: "7"}, checkpoint.SnapshotBegun} // the script could not create the slot
+	temporary := left{&checkpoint.Checkpoint{Epoch: 1, Began: 1}, checkpoint.SnapshotBegun} // an earlier release, in its snapshot
+	deliveredLast := with(0, checkpoint.SnapshotDelivered)                                  // and killed then
 	delivered, older := with(1, checkpoint.SnapshotDelivered), with(1, checkpoint.SnapshotUnknown)
 	published := func(yes, known bool) func(context.Context) (bool, bool, string) {
 		return func(context.Context) (bool, bool, string) { return yes, known, "why" }
@@ -82,6 +86,18 @@ func TestChoose(t *testing.T) {
 		{modeInitial, true, there, nothing, published(false, true), question},
 		{modeInitial, true, there, nothing, published(false, false), question},
 		{modeInitial, true, there, noTables, published(false, true), question},
+
+		{modeAsked, false, missing, noted, nil, planSnapshot},
+		{modeAsked, false, missing, printed, nil, planSnapshot},
+		{modeAsked, false, missing, owed, nil, gap},
+		{modeInitial, true, missing, temporary, nil, planSnapshot},
+		{modeInitial, true, there, owed, nil, planSnapshot},
+		{modeInitial, true, missing, owed, nil, gap},
+		{modeWhenNeeded, true, there, owed, nil, planSnapshot},
+		{modeWhenNeeded, true, missing, owed, nil, planSnapshot},
+		{modeNone, true, there, owed, nil, planNothing},
+		{modeNoData, true, there, owed, published(true, true), planNothing}, // the mode was changed after init
+		{modeNoData, true, missing, noted, nil, planSlot},
 
 		{modeWhenNeeded, true, missing, streamed, nil, planSnapshot},
 		{modeWhenNeeded, true, there, nothing, nil, question},

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -21,7 +23,7 @@ type plan uint8
 const (
 	planNothing  plan = iota
 	planSlot          // make the slot
-	planSnapshot      // publish the rows that are there, then make the slot unless it is there
+	planSnapshot      // publish the existing rows, and create the slot unless it exists
 	planReplace       // drop the slot, which is lost, and do the same
 )
 
@@ -114,7 +116,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	only := r.Translation.SnapshotMode == ModeInitialOnly
 	// Roles may have few connections.
 	_ = conn.Close(ctx)
-	s, err := r.openSnapshot(ctx, slot.SnapshotOptions{
+	opt := slot.SnapshotOptions{
 		Config: at, Application: r.Application, Slot: cfg.Postgres.Slot, Failover: failover,
 		Existing: info.Exists, NoSlot: only, LongRow: int(cfg.Relay.MaxEventBytes), Tables: tables, Order: cfg.Postgres.SnapshotOrder,
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
@@ -128,22 +130,33 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 			}
 			return err
 		},
-	})
+	}
+	i := &initial{r: r, tables: tables, unread: unread}
+	if info.Exists || only {
+		i.Snapshot, err = r.openSnapshot(ctx, opt)
+	} else {
+		err = i.openWithSlot(ctx, opt, info.SystemID)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if info.Exists && r.mode() == modeAsked {
 		r.warnOfLateSnapshot(ctx, info)
 	}
-	return &initial{Snapshot: s, r: r, tables: tables, unread: unread, only: only}, nil
+	return i, nil
 }
 
 // leaveOlder records that the operator does not want the rows from before the slot. If that fails, status keeps
 // asking.
 func (r *Reader) leaveOlder(ctx context.Context) {
-	if note, err := r.Store.Snapshot(ctx); err == nil && note == checkpoint.SnapshotUndecided {
+	if note, err := r.Store.Snapshot(ctx); err == nil && isOpen(note) {
 		_, _ = r.note(ctx, checkpoint.SnapshotNone)
 	}
+}
+
+// isOpen reports whether a note says that the older rows are neither delivered nor declined.
+func isOpen(note checkpoint.Snapshot) bool {
+	return note == checkpoint.SnapshotUndecided || note == checkpoint.SnapshotBegun
 }
 
 // warnOfLateSnapshot warns if a relay has already published from the slot.
@@ -163,11 +176,41 @@ select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_
 // initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
 type initial struct {
 	*slot.Snapshot
-	r      *Reader
-	tables []*slot.Definition
-	unread *checkpoint.Gap // see initialTables
-	only   bool            // no stream follows, and a slot without a reader would keep the WAL
-	begun  bool
+	r         *Reader
+	tables    []*slot.Definition
+	unread    *checkpoint.Gap // see initialTables
+	laterSlot bool            // the slot is created after the delivery, because only its absence shows that the snapshot is owed
+	begun     bool
+}
+
+// openWithSlot takes the snapshot, notes that it is owed, and then creates the slot at its position. From then on
+// the slot retains every event, whatever happens to this process.
+func (i *initial) openWithSlot(ctx context.Context, opt slot.SnapshotOptions, systemID string) error {
+	conn, err := pg.Connect(ctx, i.r.Hosts.Writable(), i.r.Application)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	_, err = checkpoint.Begin(ctx, conn, opt.Slot, systemID, func() (_ pglogrepl.LSN, err error) { // Begin reads the oldest transaction first
+		if i.Snapshot, err = i.r.openSnapshot(ctx, opt); err != nil {
+			return 0, err
+		}
+		if err := checkpoint.NoteOwed(ctx, conn, opt.Slot, systemID); err != nil {
+			i.laterSlot = errors.Is(err, checkpoint.ErrNoStore)
+			return 0, pg.Describe(err)
+		}
+		failpoint.Hit("snapshot.owed")
+		return i.Start(), i.Snapshot.MakeSlot(ctx)
+	})
+	if i.laterSlot {
+		i.r.Log.Warn("the slot is only temporary until the snapshot is delivered: a restart before then loses the events whose rows were deleted",
+			zap.Error(err), zap.String("hint", `"walpost init" creates walpost's tables and a permanent slot; add --grant-relay ROLE if another role owns them`))
+		return nil
+	}
+	if err != nil && i.Snapshot != nil {
+		i.Close(context.WithoutCancel(ctx))
+	}
+	return err
 }
 
 func (i *initial) Tables() []*slot.Definition { return i.tables }
@@ -196,7 +239,7 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 	if err := i.noteUnread(ctx); err != nil {
 		return err
 	}
-	if !i.only {
+	if i.laterSlot {
 		if err := i.Snapshot.MakeSlot(ctx); err != nil {
 			return err
 		}
@@ -226,11 +269,12 @@ func (r *Reader) note(ctx context.Context, state checkpoint.Snapshot) (noted boo
 
 // giveUp records that an unfinished or undecided snapshot is not wanted.
 func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
-	if r.mode() != modeNone || info.Active {
+	mode := r.mode()
+	if mode != modeNone && mode != modeNoData || info.Active {
 		return nil
 	}
 	note, err := r.Store.Snapshot(ctx)
-	if err != nil || note != checkpoint.SnapshotBegun && note != checkpoint.SnapshotUndecided {
+	if err != nil || !isOpen(note) || mode == modeNoData && note == checkpoint.SnapshotUndecided {
 		return err
 	}
 	_, err = r.note(ctx, checkpoint.SnapshotNone)
@@ -241,7 +285,7 @@ func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
 // Only a cursor's first session can publish them.
 func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
 	cfg := r.Config
-	if note, err := r.Store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotUndecided || r.ReadOnly {
+	if note, err := r.Store.Snapshot(ctx); err != nil || !isOpen(note) || r.ReadOnly {
 		return
 	}
 	if cfg.Origin("postgres.snapshot") != "default" && (first || cfg.Postgres.Snapshot != config.SnapshotInitial) {
