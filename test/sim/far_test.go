@@ -24,13 +24,13 @@ func TestRefusedRetries(t *testing.T) {
 		inFlight int
 		repeats  bool
 	}{
-		"restart":                           {steps: []step{restart}},
-		"restart, and the replicas lag":     {steps: []step{{At: 8*s - 60*ms, For: 6 * s, Kind: "stall"}, restart}},
-		"restart, and reads fail at first":  {steps: []step{restart, {At: 9 * s, For: 10 * s, Kind: "list", N: codeNotLeader}}},
-		"restart, and the limit is lowered": {steps: []step{restart, {At: 8*s + 500*ms, For: 10 * s, Kind: "refuse"}}},
-		"duplicate sequence":                {steps: []step{restart, {At: 9 * s, For: 5 * s, Kind: "duplicate"}}},
-		"restart without READ":              {steps: []step{restart}, noRead: true, repeats: true},
-		"restart without READ, one batch":   {steps: []step{restart}, noRead: true, inFlight: 1},
+		"restart":                             {steps: []step{restart}},
+		"lowered limit, and the replicas lag": {steps: []step{{At: 8*s - 60*ms, For: 6 * s, Kind: "stall"}, restart, {At: 8*s + 500*ms, For: 10 * s, Kind: "refuse"}}},
+		"restart, and reads fail at first":    {steps: []step{restart, {At: 9 * s, For: 10 * s, Kind: "list", N: codeNotLeader}}},
+		"restart, and the limit is lowered":   {steps: []step{restart, {At: 8*s + 500*ms, For: 10 * s, Kind: "refuse"}}},
+		"duplicate sequence":                  {steps: []step{restart, {At: 9 * s, For: 5 * s, Kind: "duplicate"}}},
+		"restart without READ":                {steps: []step{restart}, noRead: true, repeats: true},
+		"restart without READ, one batch":     {steps: []step{restart}, noRead: true, inFlight: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
