@@ -1,10 +1,18 @@
 package checkpoint
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -102,4 +110,152 @@ func (g Gap) gapFlag() string {
 func apart(gaps []Gap) bool {
 	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OutOfReach() })
 	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return stored.KindOf(g.Reason).WasPublished })
+}
+
+// HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their
+// records, and no backfill has published for the gap. One that has ended in a doubt has done what it can.
+func (g Gap) HoldsTopics() bool {
+	return stored.KindOf(g.Reason).WasPublished && !stored.GapProblem(g.Problem).Published()
+}
+
+// waitHint is what a gap's hint says of the wait.
+func (g Gap) waitHint() string {
+	if !g.HoldsTopics() {
+		return ""
+	}
+	topics := "these topics"
+	if g.Reason == AnotherKafka {
+		topics = "all topics"
+	}
+	return ". Until then new events of " + topics + " wait in quarantine, unless kafka.on_lost_records is continue"
+}
+
+const setTopicReasonSQL = withMine + `
+changed as (
+  update walpost.quarantine q set reason = $4, detail = $5 from mine
+   where q.slot = mine.slot and q.topic = $3 and q.state = 'topic' and q.reason <> $4)
+select count(*) from mine`
+
+// SetTopicReason replaces the reason of the quarantined events that wait for a topic.
+func (s *Store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
+	return s.do(ctx, "record why events are quarantined", func(conn *pgx.Conn) error {
+		return s.guarded(ctx, conn, setTopicReasonSQL, topic, reason, storable(conn, detail))
+	})
+}
+
+// namesakesSQL lists the tables that may have had an outbox's name during the gap g, if tables were swapped. They
+// have the columns of one of the gap's tables, got their current name since the gap began (a rename rewrites the row
+// type), and no relay has read them.
+var namesakesSQL = `array(
+  select format('%I.%I', n.nspname, c.relname) from pg_class c join pg_namespace n on n.oid = c.relnamespace
+   where (` + stored.IsCursorSQL("g.slot") + ` and g.reason = 'publication_changed' or exists (select from ` + gapTables + ` t where t.replaced))
+     and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
+     and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
+     and c.oid not in (select t.oid from ` + stored.TablesSQL("g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)") + ` t where t.oid <> 0)
+     and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("t.oid") + ` from ` + gapTables + ` t where t.oid <> 0)
+   order by c.oid)`
+
+func columnsOf(oid string) string {
+	return `array(select attname from pg_attribute where attrelid = ` + oid + ` and attnum > 0 and not attisdropped order by attname)`
+}
+
+// polledHint is how an operator fills a gap of a relay that polls.
+func (g Gap) polledHint() string {
+	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
+	anyAge := stored.KindOf(g.Reason).WasPublished
+	var hint string
+	switch {
+	case g.Marks.Column != "":
+		hint = g.Marks.hint(g.Reason, anyAge)
+	case anyAge:
+		hint = `"walpost replay --in-topic ` + g.lackingTopics() + `" republishes all of the table's events for these topics`
+	default:
+		hint = `"walpost replay --from TIME" republishes the events written since TIME: choose a time before the first missing event`
+	}
+	if anyAge {
+		hint = "events of any age may be missing: " + hint
+	} else if !g.NotedAt.IsZero() {
+		hint += "; the gap was recorded at " + g.NotedAt.UTC().Format(time.RFC3339) + " but began earlier"
+	}
+	if g.Reason == CheckpointMissing {
+		hint += ", possibly as early as the oldest event in quarantine"
+	}
+	if g.Reason == AnotherKafka {
+		hint = "if this is the wrong cluster, correct kafka.brokers and restart the relay; otherwise " + hint
+	}
+	hint += ". These events arrive after newer events of their aggregates"
+	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON` + g.gapFlag() + `"`
+}
+
+// check says how an operator finds out that nothing is missing any more. "walpost verify" is no proof for rows that it cannot read.
+// A gap that is not written yet does not know of such rows, and none knows of all.
+func (g Gap) check() string {
+	const compare = "compare Kafka with the application's data, and have the application write the missing events again"
+	switch {
+	case len(g.Replaced) > 0:
+		return "walpost does not read the other table that had the outbox's name: copy its rows into the outbox, omitting server-generated columns. If it was dropped, " + compare
+	case len(g.Others) > 0:
+		return "walpost does not read " + strings.Join(g.Others, ", ") + ": if events were written there, copy the rows into the outbox, omitting server-generated columns. If a table was dropped, " + compare
+	case g.Unseen() != "":
+		return "walpost cannot publish the rows of a dropped table, or check whether they are in Kafka: " + compare
+	case g.Marks.Column != "": // verify cannot read rows with marks
+		return "If rows of the gap were deleted, or their table was dropped, " + compare
+	}
+	return `Check that "walpost verify --settle 0s" reports no missing events; it covers only rows that are still in the outbox and within their topic's retention. ` +
+		"If rows of the gap were deleted, or were in another table or database, " + compare
+}
+
+// Unseen tells of events of a polled gap that neither "walpost replay" nor "walpost verify" can read; empty: none are known.
+func (g Gap) Unseen() string {
+	var list []string
+	tell := func(format string, tables []string) {
+		if g.Polled && len(tables) > 0 {
+			list = append(list, fmt.Sprintf(format, strings.Join(slices.Compact(slices.Sorted(slices.Values(tables))), ", ")))
+		}
+	}
+	tell("rows written to another table while it was named %s are not in the outbox", g.Replaced)
+	tell("%s may have had the name of the outbox for a while, and was not read", g.Others)
+	if !g.FromDump() { // there each table has another OID
+		tell("events that were unpublished when %s was dropped are missing", g.Dropped)
+		tell("%s was created after the gap began, and may have replaced another table of that name", g.Younger)
+	}
+	return strings.Join(list, "; ")
+}
+
+// lackingTopics is the value of --in-topic for the topics that lack records.
+func (g Gap) lackingTopics() string {
+	var topics []string
+	if g.Reason == KafkaLost { // a gap that was read has them in Offsets
+		for _, p := range slices.AppendSeq(slices.Collect(maps.Keys(g.Lost)), maps.Keys(g.Offsets)) {
+			topics = append(topics, p.Topic)
+		}
+	}
+	slices.Sort(topics)
+	// The names come from a table, and the operator gives them to a shell. A hint has room for some of them.
+	list := strings.Join(slices.Compact(topics), ",")
+	if len(list) > 500 || strings.Trim(list, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-,") != "" {
+		list = ""
+	}
+	return cmp.Or(list, "'*'")
+}
+
+// hint is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
+func (m Marks) hint(reason string, anyAge bool) string {
+	if reason == PublicationChanged {
+		return fmt.Sprintf("insert into %s the rows of the old table whose %s is null: the relay publishes them", m.Table, m.Column)
+	}
+	take := "choose a TIME before the first missing event"
+	if anyAge {
+		take = "use -infinity as TIME to select all rows"
+	}
+	return fmt.Sprintf("restart the relay, so that it loads the quarantine's discarded events; then run update %s set %s = null where %[2]s >= 'TIME' to republish the events published since TIME; %s",
+		m.Table, m.Column, take)
+}
+
+// asNewRows says how an operator copies rows into a table that is polled. With its old tx or mark, a row counts as published.
+func (g Gap) asNewRows() string {
+	if !g.Polled {
+		return ""
+	}
+	return ", but only if you insert them in their original order and omit two columns: " + cmp.Or(g.Marks.Column, "tx") + " and the sequence-generated column. " + g.check()
 }

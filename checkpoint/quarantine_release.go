@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Group is what keeps its order: the events of a key, or all of a topic.
@@ -583,3 +584,127 @@ func (s *Store) Forget(ctx context.Context) error {
 
 // FoundInKafka is why an event has left the quarantine that the relay did not have to send. With Found, it takes the place of an operator's reason.
 const FoundInKafka = "found in Kafka"
+
+// A partition that takes nothing holds the events of its keys. Their order is kept by key,
+// because a topic that is given partitions moves keys.
+
+const unavailable = "partition_unavailable" // the reason
+
+const ofPartition = `state = 'refused' and reason = '` + unavailable + `' and not ` + releasing
+
+// partlySQL finds the topics with events of such partitions that are not to be tried yet.
+const partlySQL = `select distinct topic from walpost.quarantine where slot = $1 and ` + ofPartition + ` and (retry_at is null or retry_at > now())`
+
+const tryAgainSQL = `
+update walpost.quarantine set retry_at = now()
+ where exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $2) and id in (
+   select id from walpost.quarantine where slot = $1 and topic = $3 and ` + ofPartition + `
+    order by case when $4 > 0 then random() else id end limit nullif($4, 0))`
+
+// TryAgain lets the relay try the events of a topic that were set aside because their
+// partition took nothing: all of them, or at most so many.
+func (s *Store) TryAgain(ctx context.Context, topic string, most int) error {
+	return s.doJoins(ctx, "schedule a retry of quarantined events", func(conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, tryAgainSQL, s.slot, s.epoch, topic, most)
+		return err
+	})
+}
+
+// What is asked for by an operator is tried again by itself. What waits for a partition is
+// when that is back.
+var notTriedSQL = `
+with mine as (update walpost.checkpoint set releasing = ` + without3 + `, ` + setWrittenBy + ` where slot = $1 and epoch = $2 returning slot)
+update walpost.quarantine q set
+       state = case when id = $5 then 'refused' else state end, reason = case when id = $5 then '` + unavailable + `' else reason end,
+       detail = case when id = $5 then $4 when state = 'behind' then detail else ` + stored.WithNotTriedSQL("detail", "$4") + ` end,
+       retry_at = case when state <> 'behind' and reason <> '` + unavailable + `' then now() + 5 * ` + grown + ` end, attempts = attempts + 1
+  from mine where q.slot = mine.slot and id = any ($3) and q.` + releasing + ` and q.` + openStates
+
+// NotTried notes why events that were to be published were not even sent. Where they waited
+// for another one that is dealt with, they wait for the head from now on; else it is zero.
+func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why string) error {
+	return s.doJoins(ctx, "record a failed release from quarantine", func(conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, notTriedSQL, s.slot, s.epoch, ids, storable(conn, why), head)
+		return err
+	})
+}
+
+// NotTriedReason is why an event was not even sent when it was to be published last; empty: it was sent.
+func NotTriedReason(detail string) string { return string(stored.QuarantineDetail(detail).NotTried()) }
+
+// Words are why one of the events was refused, and what to do about it, as it was said then.
+func (r *QuarantineReason) Words() (why, hint string) {
+	refusal := stored.QuarantineDetail(r.Detail).Refusal()
+	return refusal.Cause(), refusal.Hint()
+}
+
+// String is one line for all reasons.
+func (q *QuarantineSummary) String() string {
+	if len(q.Reasons) == 0 {
+		return "the quarantine is empty"
+	}
+	text := fmt.Sprintf("%d events wait in quarantine", q.Events)
+	for _, r := range q.Reasons[:min(len(q.Reasons), 3)] {
+		text += "; " + cmp.Or(stored.QuarantineDetail(r.Detail).Latest().Cause(), r.Reason)
+	}
+	return text
+}
+
+// NewerInKafka is the reason of an event that Kafka lacks, though it has newer events of the same key. An operator may have
+// discarded the event, and the database has lost that. Nobody publishes it until an operator names it.
+const NewerInKafka = "newer_in_kafka"
+
+// ErrNewerInKafka is the same as an error.
+var ErrNewerInKafka newerInKafkaError
+
+type newerInKafkaError struct{}
+
+func (newerInKafkaError) Error() string {
+	return "Kafka has newer events of the same key: the database may have lost a discard, as in a restore or a failover"
+}
+
+// Hint says what to do.
+func (newerInKafkaError) Hint() string {
+	return `review them with "walpost quarantine list --code newer_in_kafka". If an event was never discarded, "walpost quarantine retry ID" publishes it after the newer ones; ` +
+		`for the others, see "A restore lost a quarantine decision" in docs/troubleshooting.md`
+}
+
+// isOvertaken says that an event has this reason. When an operator asks to publish it, it loses the reason, and is held like any other
+// event of its key: an older one may still wait for a decision. orphansSQL lets it go on.
+const isOvertaken = `reason = '` + NewerInKafka + `'`
+
+// Overtaken is an event in quarantine that Kafka lacks, while it has a record of the same key.
+type Overtaken struct {
+	ID int64
+	// By is the time of that record, where only the time tells that it is newer. Then the event has to be refused itself. Zero: it is newer for certain.
+	By time.Time
+}
+
+// overtakenSQL leaves keys alone that only wait for their partition. The relay publishes their events by itself, and
+// compaction may have removed very many of them. Two reasons stay, because they say where the payload is. An event
+// that an operator has replaced or taken back may well stand behind newer ones.
+//
+// It asks once about a key. What has come behind its events since was not in quarantine when the database went back.
+const overtakenSQL = withMine + `
+refused as materialized (
+  select topic, coalesce(sha256(key), '') as hash, min(id) as first from walpost.quarantine
+   where slot = $1 and state = 'refused' and reason not in ('', '` + unavailable + `') group by 1, 2 having not bool_or(` + isOvertaken + `)),
+marked as (
+  update walpost.quarantine q set state = 'refused', reason = '` + NewerInKafka + `', detail = $5, retry_at = null
+    from mine, refused r, unnest($3::bigint[], $4::timestamptz[]) as g (id, newer)
+   where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + keyedStates + `
+     and q.topic = r.topic and coalesce(sha256(q.key), '') = r.hash and q.id >= r.first
+     and q.resolved_by is null and q.reason not in ('row_too_large', '` + RowMissing + `')
+     and (g.newer is null or q.state = 'refused' and g.newer > q.committed_at)
+  returning q.id)
+select count(*) from marked`
+
+// NoteOvertaken gives the reason NewerInKafka to those of the events that were refused, or held behind a refused one. It counts them.
+func (s *Store) NoteOvertaken(ctx context.Context, list []Overtaken) (events int64, err error) {
+	err = s.doJoins(ctx, "record that Kafka has newer events than the quarantine", func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, overtakenSQL, s.slot, s.epoch,
+			column(list, func(o *Overtaken) int64 { return o.ID }), column(list, func(o *Overtaken) *time.Time { return known(o.By) }),
+			stored.NewerInKafkaDetail).Scan(&events)
+	})
+	return events, err
+}

@@ -1,9 +1,12 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -689,4 +692,243 @@ func (s *Store) prepareConn(ctx context.Context, conn *pgx.Conn, pooled bool) (n
 	}
 	_, err = conn.Exec(ctx, prepare) // a refusal has rolled the settings back
 	return true, err
+}
+
+// lostClaim is the epoch of a store whose claim the database has forgotten. It matches no checkpoint.
+const lostClaim = -1
+
+// checkClaim runs on a new connection. A restore or failover can take the epoch back, and another relay can
+// then claim the same number, so a claim that the database lacks must never become valid again.
+func (s *Store) checkClaim(ctx context.Context, conn *pgx.Conn) error {
+	if s.epoch <= 0 {
+		return nil
+	}
+	var owner string
+	var epoch int64
+	switch err := conn.QueryRow(ctx, ownerSQL, s.slot).Scan(&owner, &epoch); {
+	case errors.Is(err, pgx.ErrNoRows), err != nil && errors.Is(noStore(err), ErrNoStore):
+		// The statement that follows reports it.
+	case err != nil:
+		return err
+	case epoch < s.epoch, epoch == s.epoch && owner != s.owner:
+		s.epoch = lostClaim
+	}
+	return nil
+}
+
+// onClaimedServer fails if the server was restarted, restored or replaced since this store's claim.
+func (s *Store) onClaimedServer(ctx context.Context, conn *pgx.Conn) error {
+	return sameServer(ctx, conn, s.claimedOn, "the server was restarted or replaced during the backfill", "no action is needed: the relay repeats the backfill")
+}
+
+// sameServer fails with a passing error unless conn leads to want, as pg.ServerSQL names it. An empty want is any server.
+func sameServer(ctx context.Context, conn *pgx.Conn, want, text, hint string) error {
+	if want == "" {
+		return nil
+	}
+	var server string
+	if err := conn.QueryRow(ctx, "select "+pg.ServerSQL).Scan(&server); err != nil || server == want {
+		return err
+	}
+	return &pg.Error{Text: text, HintText: hint, Err: net.ErrClosed}
+}
+
+// held is the newest finding that a commit waits for a synchronous standby.
+type held struct {
+	at  time.Time
+	why *pg.Error
+}
+
+// heldFor is how long a finding counts. It covers the pause between two attempts.
+const heldFor = 15 * time.Second
+
+func (s *Store) heldBack(why *pg.Error) { s.held.Store(&held{time.Now(), why}) }
+
+// HeldBack says that what the Store writes waits for a synchronous standby; nil: it does not. It waits for nothing.
+func (s *Store) HeldBack() error {
+	if h := s.held.Load(); h != nil && time.Since(h.at) < heldFor {
+		return h.why
+	}
+	return nil
+}
+
+// explained gives the reason why the time of a call ran out: its own commit has waited for a standby, or the commit of
+// the call before it. Other errors stay what they are.
+func (s *Store) explained(err error) error {
+	why := s.HeldBack()
+	if why == nil || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return &pg.Error{Text: why.Error(), HintText: problem.Hint(why), Err: errors.Join(why, err)}
+}
+
+// ReadsStandby says whether the relay's positions are those of a standby, and not of the server that the Store writes to.
+func (s *Store) ReadsStandby(is bool) { s.ofStandby.Store(is && !s.polls) }
+
+// hasWAL refuses a position that the primary has not reached. It was restored then, or promoted without the end, and will give
+// that position to other transactions. They would count as published (I1).
+func (s *Store) hasWAL(ctx context.Context, conn *pgx.Conn, mark pglogrepl.LSN) error {
+	if !s.ofStandby.Load() {
+		return nil
+	}
+	var end pglogrepl.LSN
+	if err := conn.QueryRow(ctx, "select pg_current_wal_insert_lsn()::text").Scan(&end); err != nil || mark <= end {
+		return err
+	}
+	return &pg.Error{Text: fmt.Sprintf("the standby has sent WAL up to %s, but the primary's WAL ends at %s", mark, end)}
+}
+
+func formatProducers(producers []Producer) []string {
+	list := make([]string, len(producers))
+	for i, p := range producers {
+		list[i] = stored.Producer(p).String()
+	}
+	return list
+}
+
+func parseProducers(list []string) ([]Producer, error) {
+	var producers []Producer
+	for _, text := range list {
+		p, err := stored.ParseProducer(text)
+		if err != nil {
+			return nil, err
+		}
+		producers = append(producers, Producer(p))
+	}
+	return producers, nil
+}
+
+// advanced is set as long as it is not known whether an operator, or another tool, has advanced the slot while no relay was running:
+// it is the gap that there is then. The relay compares the events with Kafka, and the position of the checkpoint goes on meanwhile.
+const addAdvanced = `alter table walpost.checkpoint
+  add column if not exists advanced jsonb`
+
+// advancedOf is that column of checkpoint c, as text. It is null where the table lacks it, or came from a dump.
+const advancedOf = `case when (to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin then to_jsonb(c) ->> 'advanced' end`
+
+// What tells of deleted rows changes meanwhile, and the gap needs it as it was at first.
+const noteAdvanced = `
+with mine as (
+  update walpost.checkpoint set ` + setWrittenBy + `,
+         advanced = jsonb_build_object('recent', recent, 'deleted', deleted, 'counted_in', counted_in, 'parts', parts) ||
+                    coalesce(case when ` + notFromDump + ` then advanced end, '{}') || $3::text::jsonb
+   where slot = $1 and epoch = $2 returning slot)
+select count(*) from mine`
+
+// withoutAdvanced is for a checkpoint that came from a dump: the ids of its transactions say nothing here. It comes before the
+// checkpoint is saved, which makes the row one of this database.
+const withoutAdvanced = `
+update walpost.checkpoint set advanced = null where slot = $1 and advanced is not null and written_by::xid is distinct from xmin`
+
+// advancedGap is how the column keeps the gap.
+type advancedGap struct {
+	From, To        pglogrepl.LSN
+	PublishedBefore string
+	NotedAt         time.Time
+	Offsets         []offsetOf
+}
+
+// NoteAdvanced notes what may be missing if an operator, or another tool, has advanced the slot, until that is known; nil: it is.
+func (s *Store) NoteAdvanced(ctx context.Context, gap *Gap) error {
+	var kept *string
+	if gap != nil {
+		text, err := json.Marshal(advancedGap{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetsOf(gap.Offsets)})
+		if err != nil {
+			return err
+		}
+		kept = new(string(text))
+	}
+	return s.do(ctx, "record that the slot may have been advanced externally", func(conn *pgx.Conn) error { return s.guarded(ctx, conn, noteAdvanced, kept) })
+}
+
+// parseAdvanced reads what NoteAdvanced has written.
+func parseAdvanced(text *string) (*Gap, error) {
+	if text == nil {
+		return nil, nil
+	}
+	var kept advancedGap
+	if err := json.Unmarshal([]byte(*text), &kept); err != nil {
+		return nil, err
+	}
+	gap := &Gap{From: kept.From, To: kept.To, Reason: SlotMoved, PublishedBefore: kept.PublishedBefore, NotedAt: kept.NotedAt, Offsets: make(map[Partition]int64)}
+	for _, o := range kept.Offsets {
+		gap.Offsets[o.Partition] = o.Offset
+	}
+	return gap, nil
+}
+
+// kafkaInUse leaves a checkpoint out that was saved before the relay that has the slot now was started.
+const kafkaInUse = `
+select c.kafka_cluster from walpost.checkpoint c
+  join pg_replication_slots s on s.slot_name = c.slot
+  join pg_stat_activity a on a.pid = s.active_pid
+ where c.slot = $1 and (to_jsonb(c) ->> 'saved_at')::timestamptz > a.backend_start`
+
+// KafkaInUse is the id of the Kafka cluster to which the relay that has the slot now publishes. It is
+// empty when the relay has not noted it yet.
+func KafkaInUse(ctx context.Context, db Executor, slot string) (string, error) {
+	rows, err := db.Query(ctx, kafkaInUse, slot)
+	if err != nil {
+		return "", noSessions(err)
+	}
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil || len(ids) == 0 {
+		return "", noSessions(err)
+	}
+	return ids[0], nil
+}
+
+// late finds a relay whose oldest event has waited for five minutes, and one that has run that long and noted nothing. A
+// relay saves now and then while events wait, only to tell how old they are. Other roles may not see when it has begun.
+const late = `
+select c.updated_at, coalesce((to_jsonb(c) ->> 'saved_at')::timestamptz > a.backend_start, true)
+  from walpost.checkpoint c join pg_replication_slots s on s.slot_name = c.slot
+  join pg_stat_activity a on a.pid = s.active_pid
+ where c.slot = $1 and c.updated_at < now() - interval '5 minutes'
+   and ((to_jsonb(c) ->> 'saved_at')::timestamptz > greatest(a.backend_start, now() - interval '3 minutes')
+     or (to_jsonb(c) ->> 'saved_at')::timestamptz < a.backend_start and a.backend_start < now() - interval '5 minutes')`
+
+// Late is what the relay that has the slot has noted in the database, where that is long ago: everything that was
+// committed before this time is published. It is zero where no event waits for long. began is false while that
+// relay has noted nothing yet: then there may be no event that waits.
+func Late(ctx context.Context, db Executor, slot string) (since time.Time, began bool, err error) {
+	rows, err := db.Query(ctx, late, slot)
+	if err == nil {
+		_, err = pgx.ForEachRow(rows, []any{&since, &began}, func() error { return nil })
+	}
+	return since, began, noSessions(err)
+}
+
+// noSessions is noStore for a query that finds nothing if the server refuses to show its sessions.
+func noSessions(err error) error {
+	if err = noStore(err); pg.IsRefusal(err) && !errors.Is(err, ErrNoStore) {
+		return nil
+	}
+	return err
+}
+
+// The quarantine can grow from nothing to 100,000 events in a minute. The server's statistics still say that it is empty then.
+// So the server joined in nested loops, and read all events once for each event of a list. A start did not end in time.
+// Therefore statements that join the quarantine run without nested loops. TestNoStatementIsQuadratic watches them.
+const noNestedLoops = `enable_nestloop = off`
+
+// withoutNestedLoops runs such statements. In a transaction, as behind a pooler, the setting does not outlast that.
+func withoutNestedLoops(ctx context.Context, conn *pgx.Conn, f func() error) error {
+	set := "set local "
+	if conn.PgConn().TxStatus() == 'I' {
+		set = "set "
+	}
+	if _, err := conn.Exec(ctx, set+noNestedLoops); err != nil {
+		return err
+	}
+	failed := f()
+	_, err := conn.Exec(ctx, set+"enable_nestloop to default")
+	return cmp.Or(failed, err)
+}
+
+// doJoins calls do with nested loops off.
+func (s *Store) doJoins(ctx context.Context, doing string, f func(*pgx.Conn) error) error {
+	return s.do(ctx, doing, func(conn *pgx.Conn) error {
+		return withoutNestedLoops(ctx, conn, func() error { return f(conn) })
+	})
 }
