@@ -10,100 +10,128 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// Gap is a range of the WAL from which committed events may be missing in Kafka.
-// It is kept until it is closed: by publishing what is missing, or by an operator
-// who gives it up with a reason (I9).
+// Gap is a range of the WAL whose events may be missing in Kafka. It stays open until a backfill has published them,
+// or an operator gives them up with a reason (I9).
 type Gap struct {
 	ID   int64
 	Slot string
 	// From is the position up to which everything is published.
 	From pglogrepl.LSN
-	// To is where the stream goes on; zero while it does not.
+	// To is where the stream resumes, or zero while it does not.
 	To pglogrepl.LSN
-	// Reason is a short stable word, Detail a sentence.
+	// Reason is one of the constants below, and Detail a sentence.
 	Reason string
 	Detail string
-	// Tables are the outbox tables at that time, as far as the checkpoint knew them.
-	// NoteGap adds those that are given, each as "oid schema.name".
+	// Tables are the names of the affected tables. NoteGap takes entries of the form "oid schema.name" here, and adds
+	// the checkpoint's.
 	Tables []string
-	// Entries are the tables as they are kept, with their OIDs, where the gap was read.
+	// Entries are the tables in their stored form, in a gap that was read.
 	Entries []string
-	// Dropped are those of them that do not exist any more: rows of them that waited
-	// are nowhere.
+	// Dropped are those of Tables that no longer exist, so that their unpublished rows are lost.
 	Dropped []string
-	// Only says that the gap is of no other tables than those that NoteGap is given.
+	// Only limits the gap to the tables that NoteGap is given.
 	Only bool
-	// NewTables says that these tables were created while the slot was in use, and joined the publication late. All their
-	// rows are events that nobody has published, so NoteGap also requests the backfill.
+	// NewTables marks tables that were created while the slot was in use, and joined the publication late. None of
+	// their rows is published, so NoteGap also requests the backfill.
 	NewTables bool
-	// Replaced are names that other tables than the outbox had for a while: what was written to
-	// them is not in the outbox. NoteGap takes them among Tables, with the OID 0.
+	// Replaced are outbox names that another table had for a while. Its rows are not in the outbox. NoteGap takes
+	// these names in Tables, with the OID 0.
 	Replaced []string
-	// Younger are names that a table has which is none of Tables, and did not take the name from
-	// one of them: others may have had it in between, and are gone.
+	// Younger are outbox names that belong to an unknown table, which did not take the name directly from a known one.
+	// A table that no longer exists may have had the name in between.
 	Younger []string
-	// Others are tables that may have had the name of an outbox table, and that walpost does not read. See namesakesSQL.
+	// Others are tables that may have had an outbox's name, and that walpost does not read.
 	Others []string
-	// Recent are transactions whose events were published last before the gap was noted, and rows
-	// up to which everything was: see Checkpoint.Recent.
+	// Recent are the transactions and rows that were published last before the gap.
 	Recent []string
-	// Copied says that the tables came from a dump since.
+	// Copied reports that the tables have come from a dump since the gap began.
 	Copied bool
-	// Wanted is what an operator wants of it: see RequestRefill.
+	// Wanted are the rows that an operator has chosen. See RequestRefill.
 	Wanted Wanted
-	// Asked says that an operator has requested a refill, and has time for it.
+	// Asked reports that an operator has requested the backfill, which may therefore take longer.
 	Asked bool
-	// Deleted is how many rows had been deleted from the tables before it, in the life of the
-	// server's statistics that CountedIn names: see DeletedSince. Nil: none was counted.
+	// Deleted is the count of deleted rows before the gap, in the period of the statistics that CountedIn names. It is
+	// nil if there was no count. See DeletedSince.
 	Deleted   *int64
 	CountedIn string
-	// Deletes says that the application, or an operator, has deleted rows before it, or while it was open. It is
-	// also set if the server's statistics were reset before it, which may have hidden a deletion.
+	// Deletes reports that something other than walpost deleted rows before or during the gap, or that a reset of the
+	// statistics before it may have hidden that.
 	Deletes bool
-	// PartitionsDropped says that partitions are gone that were there before, also by walpost's cleanup.
+	// PartitionsDropped reports that partitions were dropped before the gap, also by walpost's cleanup.
 	PartitionsDropped bool
-	// PublishedBefore is a transaction id: what older transactions wrote is not
-	// missing. Empty: not known.
+	// PublishedBefore is a transaction id, or empty: what older transactions wrote is not missing.
 	PublishedBefore string
 	NotedAt         time.Time
 
-	// Messages says that the events were logical messages: no table has them, and nothing fills the
-	// gap. The table does not have this: the reader sets it by OfMessages.
+	// Messages reports that the events were logical messages, which no backfill can read. It is not stored: see OfMessages.
 	Messages bool
-	// Polled says that the relay polls: then only an operator fills the gap.
+	// Polled reports that the relay polls, so that only an operator can fill the gap.
 	Polled bool
-	// Marks are those of the rows that are polled, if they have any. The reader sets them by OfMarks.
+	// Marks names the mark column of a polled table. It is not stored: see OfMarks.
 	Marks Marks
-	// Apart says that an operator decides on each open gap by itself: see apart.
+	// Apart reports that an operator must decide on each open gap separately.
 	Apart bool
 
-	// Lengthened says that NoteGap is only to move the end of a gap that is open.
+	// Lengthened makes NoteGap move the end of an open gap, and never insert one.
 	Lengthened bool
 
-	// Requested says that an operator wants it refilled from the table: the relay does
-	// that before it streams. Problem is why it could not.
+	// Requested reports that a backfill is pending. The relay runs it before it streams. Problem is why the last one
+	// left the gap open.
 	Requested bool
 	Problem   string
-	// Read is how many rows the relay has looked at so far, while it refills.
+	// Read is how many rows the backfill has read so far.
 	Read int64
-	// Offsets are older than the gap: what was published of the transactions from
-	// PublishedBefore on lies after them. NoteGap takes those of now, where none are given.
+	// Offsets precede all records of the transactions from PublishedBefore on. NoteGap defaults to the checkpoint's.
 	Offsets map[Partition]int64
-	// Lost are partitions that have lost what they had, with the offsets at which what they have
-	// since begins. NoteGap adds them to those of an open gap, and a successor reads from there.
+	// Lost are partitions that have lost records, with the offsets at which their remaining ones begin. NoteGap adds
+	// them to the open gap, and the next deduplication scan starts there.
 	Lost map[Partition]int64
-	// Losses is how many of these were added up to when the gap was read. A partition can be among them twice.
+	// Losses is how many such entries the gap had when it was read. A partition can have several.
 	Losses int
 }
 
-// Wanted says which rows an operator wants to be published for a gap. Zero: those that nothing tells
-// of as published.
+// The reasons of gaps.
+const (
+	SlotMissing        = "slot_missing"        // the slot was dropped, or a promoted or restored server lacks it
+	SlotLost           = "slot_lost"           // the server invalidated the slot
+	SlotMoved          = "slot_moved"          // something other than walpost recreated or advanced the slot
+	PublicationChanged = "publication_changed" // the stream left out rows for a while
+	AnotherCluster     = "another_cluster"     // the database came from a dump
+	AnotherKafka       = "another_kafka"       // earlier events went to another Kafka cluster
+	KafkaLost          = "kafka_lost"          // Kafka has lost records that it acknowledged
+	Upgraded           = "upgraded"            // pg_upgrade did not keep the slot
+	TableUnknown       = "table_unknown"       // the publication has a table that looks like an outbox and is not configured
+	Released           = "released"            // the guard gave up the slot's WAL
+	OldPrimary         = "old_primary"         // a former primary has commits that this server lacks
+	CheckpointMissing  = "checkpoint_missing"  // walpost's tables were dropped, including the quarantine
+)
+
+// Wanted is an operator's choice of the rows to backfill. The zero value selects those not known to be published.
 type Wanted struct {
-	From time.Time // when the first one was written
+	From time.Time // the rows written since then
 	All  bool
 }
 
-// Anew is the gap as NoteGap takes it, for a database that does not have it.
+// Marks names the column in which a polled table records when each row was published. Both names are quoted for SQL.
+type Marks struct{ Table, Column string }
+
+// OfMarks sets Marks in each of the gaps, and returns them.
+func OfMarks(gaps []Gap, marks Marks) []Gap {
+	for i := range gaps {
+		gaps[i].Marks = marks
+	}
+	return gaps
+}
+
+// OfMessages sets Messages in each of the gaps, and returns them.
+func OfMessages(gaps []Gap) []Gap {
+	for i := range gaps {
+		gaps[i].Messages = true
+	}
+	return gaps
+}
+
+// Anew returns what NoteGap needs to record g in a database that has lost it.
 func (g Gap) Anew() Gap {
 	anew := Gap{From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, PublishedBefore: g.PublishedBefore, NotedAt: g.NotedAt, Polled: g.Polled, Marks: g.Marks}
 	for _, name := range g.Replaced {
@@ -112,87 +140,104 @@ func (g Gap) Anew() Gap {
 	if g.Reason == KafkaLost {
 		anew.Lost = g.Offsets
 	}
-	if g.Reason == TableUnknown || g.ofItsTables() { // the others' are in the checkpoint
+	if g.Reason == TableUnknown || g.limitedToTables() { // other gaps get their tables from the checkpoint
 		anew.Tables, anew.Only, anew.NewTables = g.Entries, true, g.NewTables
 	}
 	return anew
 }
 
-// Marks are in a column that has the time when a row was published. Without one, a row is published.
-type Marks struct{ Table, Column string } // as SQL has them
-
-// OfMarks says of gaps that the rows have marks.
-func OfMarks(gaps []Gap, marks Marks) []Gap {
-	for i := range gaps {
-		gaps[i].Marks = marks
+// Same reports whether two values describe one gap. Gaps that are limited to tables must have the same ones, unless one
+// only moves the end.
+func (g Gap) Same(other Gap) bool {
+	switch {
+	case g.From != other.From || g.Reason != other.Reason:
+		return false
+	case g.Reason != PublicationChanged:
+		return true
+	case (g.PublishedBefore == "") != (other.PublishedBefore == ""):
+		return false
+	case g.Lengthened || other.Lengthened:
+		return true
+	case g.limitedToTables() && other.limitedToTables():
+		return slices.Equal(g.tableNames(), other.tableNames())
 	}
-	return gaps
+	return g.Only == other.Only
 }
 
-// OfMessages says of gaps that the events were logical messages.
-func OfMessages(gaps []Gap) []Gap {
-	for i := range gaps {
-		gaps[i].Messages = true
+// Unpublished reports whether the gap covers a change of the publication at a position, for all the given tables. The
+// stream may then resume after the gap.
+func (g Gap) Unpublished(at pglogrepl.LSN, tables []string) bool {
+	if g.Reason != PublicationChanged || at < g.From || at >= g.To {
+		return false
 	}
-	return gaps
+	names := g.tableNames()
+	return !g.limitedToTables() || !slices.ContainsFunc(tables, func(table string) bool { return !slices.Contains(names, table) })
 }
 
-// FromDump says that the tables are not those of the time when the gap began, and have other OIDs.
+func (g Gap) limitedToTables() bool { return g.Only || g.OfAnyAge() }
+
+// tableNames returns Tables without the OIDs that they have until the gap is stored.
+func (g Gap) tableNames() (names []string) {
+	for _, entry := range g.Tables {
+		names = append(names, stored.TableName(entry))
+	}
+	return names
+}
+
+// FromDump reports whether the tables have come from a dump, and so have other OIDs than when the gap began.
 func (g Gap) FromDump() bool { return g.Copied || stored.KindOf(g.Reason).FromDump }
 
-// Unconfigured says that rows of a table are skipped, because it is not configured.
-// The gap has no end as long as that is so.
+// Unconfigured reports whether a table's rows are still skipped because it is not configured. Such a gap has no end.
 func (g *Gap) Unconfigured() bool { return g.Reason == TableUnknown && g.To == 0 }
 
-// OutOfReach says that the events are in no table that the relay reads. So it cannot fill the gap.
+// OutOfReach reports whether the events are in no table that the relay reads, so that it cannot backfill them.
 func (g Gap) OutOfReach() bool { return g.Unconfigured() || stored.KindOf(g.Reason).OtherServer }
 
-// The reasons of gaps.
-const (
-	SlotMissing        = "slot_missing"        // dropped, or not on the server that was promoted or restored
-	SlotLost           = "slot_lost"           // invalidated by the server
-	SlotMoved          = "slot_moved"          // created again, or advanced, by something else than walpost
-	PublicationChanged = "publication_changed" // rows were left out of the stream for a while
-	AnotherCluster     = "another_cluster"     // copied by a dump
-	AnotherKafka       = "another_kafka"       // published to a Kafka cluster that is not the one of now
-	KafkaLost          = "kafka_lost"          // Kafka does not have any more what it had acknowledged
-	Upgraded           = "upgraded"            // by pg_upgrade
-	TableUnknown       = "table_unknown"       // published, like an outbox, and not configured
-	Released           = "released"            // the slot was let go before it was lost
-	OldPrimary         = "old_primary"         // committed on a primary of an older timeline, and not on this server
-	CheckpointMissing  = "checkpoint_missing"  // walpost's tables were dropped, and what was in quarantine with them
-)
-
-// Refillable says whether the gap needs no operator: it is known which rows may be
-// missing, and that no operator meant to pass them over, as one does who advances a slot.
+// Refillable reports whether the relay backfills the gap without an operator: the affected rows are known, and nobody
+// can have skipped them on purpose, as by advancing the slot.
 //
-// The other gaps wait for "walpost recover". With another_kafka and kafka_lost, the cluster or topic may be
-// new on purpose, and nobody may want years of rows again. With another_cluster, checkpoint_missing and
-// a table that is new in the configuration, nothing shows which rows are old, so all are read. The events
-// of old_primary are on another server, and can only be given up.
+// The other gaps wait for "walpost recover". With another_kafka and kafka_lost, the cluster or topic may be new on
+// purpose. With another_cluster, checkpoint_missing and a newly configured table, nothing shows which rows are old.
+// The events of old_primary are on another server.
 func (g *Gap) Refillable() bool {
 	rowsKnown := g.To > 0 && g.PublishedBefore != ""
 	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Requested && g.Problem == ""
 }
 
-// OfAnyAge says that rows of any age may never have been published, as where a table is new in the configuration.
-// The gap is of its tables alone. One that names none is of all tables.
+// OfAnyAge reports whether rows of any age in the gap's own tables may be unpublished, as in a newly configured table.
 func (g Gap) OfAnyAge() bool {
 	return g.PublishedBefore == "" && (g.Reason == PublicationChanged || g.Reason == TableUnknown) && len(g.Tables)+len(g.Dropped) > 0
 }
 
-// MissingOf says from which transaction on rows of a table may be missing; empty: all. It is false when there is no
-// gap of that table.
+// HoldsTopics reports whether new events of the gap's topics wait in quarantine, if kafka.on_lost_records asks for that:
+// Kafka has lost records, and no backfill has published for the gap. One that ended in a doubt counts as published.
+func (g Gap) HoldsTopics() bool {
+	return stored.KindOf(g.Reason).WasPublished && !stored.GapProblem(g.Problem).Published()
+}
+
+// NoRows precedes, in Problem, the names of lost topics to which no row is routed any more.
+const NoRows = stored.NoRows
+
+// NeedsReplay reports whether another backfill would publish nothing, because the rows are routed to other topics.
+func (g Gap) NeedsReplay() bool { return stored.GapProblem(g.Problem).HasTopicsWithoutRows() }
+
+// needSeparateDecisions reports whether an operator may want to fill only some of the gaps. A topic or cluster can be
+// new on purpose, and its backfill would publish years of rows.
+func needSeparateDecisions(gaps []Gap) bool {
+	fillable := slices.DeleteFunc(slices.Clone(gaps), Gap.OutOfReach)
+	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return stored.KindOf(g.Reason).WasPublished })
+}
+
+// MissingOf returns OldestOf the gaps that affect a table, and whether there are any.
 func MissingOf(gaps []Gap, table string) (xid string, some bool) {
 	gaps = slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OfAnyAge() && !slices.Contains(g.Tables, table) })
 	return OldestOf(gaps), len(gaps) > 0
 }
 
-// OldestOf is the oldest transaction whose rows may be missing; empty when it is not
-// known of one of the gaps.
+// OldestOf returns the oldest transaction whose rows may be missing, or "" if rows of any age may be.
 func OldestOf(gaps []Gap) (xid string) {
 	for i, g := range gaps {
-		// Without leading zeros the longer number is the larger one.
+		// Without leading zeros, the longer number is the larger one.
 		if i == 0 || cmp.Or(cmp.Compare(len(g.PublishedBefore), len(xid)), cmp.Compare(g.PublishedBefore, xid)) < 0 {
 			xid = g.PublishedBefore
 		}

@@ -2,27 +2,23 @@ package checkpoint
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/internal/base/shell"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// HasRange says that From and To tell people where the events are. The positions of a cursor do not, nor do those of two servers.
+// HasRange reports whether From and To mean something to an operator. A cursor's positions do not, nor do those of two servers.
 func (g Gap) HasRange() bool {
 	kind := stored.KindOf(g.Reason)
 	return !g.Polled && !kind.OtherServer && !kind.FromDump && (g.To == 0 || g.From < g.To)
 }
 
-// String says in one sentence what may be missing.
+// String describes in one sentence what may be missing.
 func (g Gap) String() string {
 	if unseen := g.Unseen(); unseen != "" {
 		g.Detail += "; " + unseen
@@ -40,7 +36,7 @@ func (g Gap) String() string {
 	return fmt.Sprintf("events committed between %s and %s may be missing in Kafka: %s", g.From, to, g.Detail)
 }
 
-// Hint is what an operator does about it. A command that gives events up names the gap: others may be open.
+// Hint returns the operator's next step. A command that gives events up names the gap, because others may be open.
 func (g Gap) Hint() string {
 	giveUp := `"walpost recover --give-up REASON` + g.gapFlag() + `"`
 	fill := `"walpost recover"`
@@ -55,7 +51,7 @@ func (g Gap) Hint() string {
 	case g.Unconfigured() && len(g.Dropped) > 0:
 		return "if the dropped table was not an outbox (a backup table, for example), nothing is missing; otherwise have the application write its events again. Then close the gap: " + giveUp
 	case g.Unconfigured():
-		return "if the table is an outbox, add it to the configuration (" + shell.Flags("--table", g.names()) + ") and restart walpost; " +
+		return "if the table is an outbox, add it to the configuration (" + shell.Flags("--table", g.tableNames()) + ") and restart walpost; " +
 			"for the alternative (--give-up" + g.gapFlag() + "), see docs/operator-commands.md#when-a-gap-closes"
 	case g.Messages:
 		again := "logical messages are not stored in a table, so walpost cannot backfill them: " +
@@ -105,20 +101,7 @@ func (g Gap) gapFlag() string {
 	return fmt.Sprintf(" --gap %d", g.ID)
 }
 
-// apart says that not all of these gaps may be meant to be filled: a topic or a cluster can be new on purpose, and years of rows would
-// be published again.
-func apart(gaps []Gap) bool {
-	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OutOfReach() })
-	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return stored.KindOf(g.Reason).WasPublished })
-}
-
-// HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their
-// records, and no backfill has published for the gap. One that has ended in a doubt has done what it can.
-func (g Gap) HoldsTopics() bool {
-	return stored.KindOf(g.Reason).WasPublished && !stored.GapProblem(g.Problem).Published()
-}
-
-// waitHint is what a gap's hint says of the wait.
+// waitHint returns the sentence about topics that wait for the gap, or "".
 func (g Gap) waitHint() string {
 	if !g.HoldsTopics() {
 		return ""
@@ -130,36 +113,7 @@ func (g Gap) waitHint() string {
 	return ". Until then new events of " + topics + " wait in quarantine, unless kafka.on_lost_records is continue"
 }
 
-const setTopicReasonSQL = withMine + `
-changed as (
-  update walpost.quarantine q set reason = $4, detail = $5 from mine
-   where q.slot = mine.slot and q.topic = $3 and q.state = 'topic' and q.reason <> $4)
-select count(*) from mine`
-
-// SetTopicReason replaces the reason of the quarantined events that wait for a topic.
-func (s *Store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
-	return s.do(ctx, "record why events are quarantined", func(conn *pgx.Conn) error {
-		return s.guarded(ctx, conn, setTopicReasonSQL, topic, reason, storable(conn, detail))
-	})
-}
-
-// namesakesSQL lists the tables that may have had an outbox's name during the gap g, if tables were swapped. They
-// have the columns of one of the gap's tables, got their current name since the gap began (a rename rewrites the row
-// type), and no relay has read them.
-var namesakesSQL = `array(
-  select format('%I.%I', n.nspname, c.relname) from pg_class c join pg_namespace n on n.oid = c.relnamespace
-   where (` + stored.IsCursorSQL("g.slot") + ` and g.reason = 'publication_changed' or exists (select from ` + gapTables + ` t where t.replaced))
-     and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
-     and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
-     and c.oid not in (select t.oid from ` + stored.TablesSQL("g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)") + ` t where t.oid <> 0)
-     and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("t.oid") + ` from ` + gapTables + ` t where t.oid <> 0)
-   order by c.oid)`
-
-func columnsOf(oid string) string {
-	return `array(select attname from pg_attribute where attrelid = ` + oid + ` and attnum > 0 and not attisdropped order by attname)`
-}
-
-// polledHint is how an operator fills a gap of a relay that polls.
+// polledHint returns how an operator fills the gap of a polling relay.
 func (g Gap) polledHint() string {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
 	anyAge := stored.KindOf(g.Reason).WasPublished
@@ -187,8 +141,8 @@ func (g Gap) polledHint() string {
 	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON` + g.gapFlag() + `"`
 }
 
-// check says how an operator finds out that nothing is missing any more. "walpost verify" is no proof for rows that it cannot read.
-// A gap that is not written yet does not know of such rows, and none knows of all.
+// check returns how an operator confirms that nothing is missing. "walpost verify" proves nothing about rows that it cannot
+// read, and a gap does not know of all such rows.
 func (g Gap) check() string {
 	const compare = "compare Kafka with the application's data, and have the application write the missing events again"
 	switch {
@@ -205,7 +159,7 @@ func (g Gap) check() string {
 		"If rows of the gap were deleted, or were in another table or database, " + compare
 }
 
-// Unseen tells of events of a polled gap that neither "walpost replay" nor "walpost verify" can read; empty: none are known.
+// Unseen describes the events of a polled gap that neither "walpost replay" nor "walpost verify" can read, or returns "".
 func (g Gap) Unseen() string {
 	var list []string
 	tell := func(format string, tables []string) {
@@ -239,7 +193,8 @@ func (g Gap) lackingTopics() string {
 	return cmp.Or(list, "'*'")
 }
 
-// hint is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
+// hint returns how to make the relay publish marked rows again. "walpost replay" cannot select them: marking rewrites a row,
+// which hides when it was inserted.
 func (m Marks) hint(reason string, anyAge bool) string {
 	if reason == PublicationChanged {
 		return fmt.Sprintf("insert into %s the rows of the old table whose %s is null: the relay publishes them", m.Table, m.Column)
@@ -252,7 +207,7 @@ func (m Marks) hint(reason string, anyAge bool) string {
 		m.Table, m.Column, take)
 }
 
-// asNewRows says how an operator copies rows into a table that is polled. With its old tx or mark, a row counts as published.
+// asNewRows returns how to copy rows into a polled table, where a row with its old tx or mark would count as published.
 func (g Gap) asNewRows() string {
 	if !g.Polled {
 		return ""

@@ -2,8 +2,8 @@ package checkpoint
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -15,286 +15,82 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// Tables are those that Statements make.
-var Tables = []string{
-	"walpost.checkpoint", "walpost.checkpoint_offset", "walpost.gap", "walpost.quarantine", "walpost.quarantine_part", "walpost.operator_log",
-	"walpost.maintenance", "walpost.replay", "walpost.kafka_only", "walpost.cleaned", "walpost.hold", "walpost.readers",
-}
+// Tables are the qualified names of the tables that Statements creates.
+var Tables = objectsCreatedBy("create table if not exists ")
 
-// Functions are those that they need.
-var Functions = []string{"walpost.keep_unpublished()", "walpost.sign_operation()"}
+// Functions are the signatures of the trigger functions that Statements creates.
+var Functions = objectsCreatedBy("create or replace function ")
 
-// Statements create both in a new installation. The schema walpost must exist.
-func Statements() []string {
-	return []string{createHeader, createOffsets, createGap, createQuarantine, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, createCleaned, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows, storeVersion()}
-}
+func relaySchema() []string { return splitStatements(readSQL("sql/schema/relay.sql")) }
 
-// Upgrade runs all migrations: it upgrades older tables and creates missing ones, with the privileges
-// of walpost.checkpoint. It may be run any number of times.
-func Upgrade() []string { return []string{migrateFrom(0)} }
-
-// Current is an SQL condition: no table, column or trigger of version 2 is missing. ReadSchema
-// reports the version.
-const Current = `((select count(*) = 17 from pg_attribute
-          where attrelid = to_regclass('walpost.checkpoint') and attname in ('epoch', 'producers', 'newer_before', 'snapshot', 'ahead_epoch', 'in_doubt', 'compare_to', 'advanced', 'written_by', 'in_vain', 'deleted', 'counted_in', 'releasing', 'parts', 'dropped', 'topic', 'database_id') and not attisdropped)
-        and (select count(*) = 2 from pg_attribute
-          where attrelid = to_regclass('walpost.checkpoint_offset') and attname in ('first_offset', 'topic_id') and not attisdropped)
-        and (select count(*) = 6 from pg_attribute
-          where attrelid = to_regclass('walpost.gap') and attname in ('recent', 'rows_read', 'deleted', 'counted_in', 'parts', 'dropped') and not attisdropped)
-        and (select count(*) = 3 from pg_attribute
-          where attrelid = to_regclass('walpost.quarantine') and attname in ('number', 'committed_at', 'value_sha256') and not attisdropped)
-        and to_regclass('walpost.quarantine_due') is not null and to_regclass('walpost.operator_log') is not null
-        and to_regclass('walpost.maintenance') is not null and to_regclass('walpost.replay') is not null
-        and exists (select from pg_attribute where attrelid = to_regclass('walpost.kafka_only') and attname = 'version' and not attisdropped)
-        and exists (select from pg_attribute where attrelid = to_regclass('walpost.cleaned') and attname = 'dropped' and not attisdropped)
-        and to_regclass('walpost.hold') is not null and to_regclass('walpost.readers') is not null
-        and to_regclass('walpost.quarantine_part') is not null
-        and (select count(*) = 2 from pg_trigger where tgrelid = to_regclass('walpost.quarantine') and tgname in ('keep_truncated', 'keep_deleted')))`
-
-// logColumns are the columns of walpost.operator_log that a relay may insert.
-const logColumns = "run, at, slot, role, operator, command, arguments, reason, plan, outcome"
-
-// Grants are the rights that the relay's role needs on the tables.
-func Grants(role string) []string {
-	const log = "walpost.operator_log" // what is in it, stays
-	const hold = "walpost.hold"        // the relay obeys holds, and ends none
-	others := slices.DeleteFunc(slices.Clone(Tables), func(name string) bool { return name == log || name == hold })
-	return []string{
-		"grant usage on schema walpost to " + role,
-		"grant select, insert, update, delete on " + strings.Join(others, ", ") + " to " + role,
-		"grant select on " + hold + " to " + role,
-		// Not the log's id, nor its sequence: with the last number there is, no command could be logged any more.
-		"grant select, insert (" + logColumns + ") on " + log + " to " + role,
-		"grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to " + role,
+// objectsCreatedBy returns the names that follow a command in the schema.
+func objectsCreatedBy(command string) (names []string) {
+	for _, statement := range relaySchema() {
+		if rest, ok := strings.CutPrefix(statement, command); ok {
+			name, _, _ := strings.Cut(rest, " ")
+			names = append(names, name)
+		}
 	}
+	return names
 }
 
-// BeginSQL is what Begin notes, for an operator who makes the slot right afterwards.
-func BeginSQL(slot string) string {
-	return `insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, database_id)
-values (` + pg.QuoteLiteral(slot) + `, '', 0, '0/0', '', pg_snapshot_xmin(pg_current_snapshot()), ` + databaseID + `)`
+// migrations are the files that take the tables from each version to the next, beginning at 0. A migration only adds,
+// so that an older relay keeps working. It is idempotent, so that running all of them restores what was dropped. A
+// released one never changes.
+var migrations, _ = fs.Glob(sqlFiles, "sql/migrations/*.sql")
+
+// Statements create the relay's tables in a new installation. The schema walpost must exist.
+func Statements() []string { return append(relaySchema(), storeVersionSQL()) }
+
+// Upgrade returns the statement that runs all migrations. It upgrades older tables, and creates missing ones with the
+// privileges of walpost.checkpoint. It may be run any number of times.
+func Upgrade() []string { return []string{migrateSQL(0)} }
+
+func storeVersionSQL() string {
+	return bind("storeVersion", nil).fill("comment", stored.VersionComment(len(migrations))).sql()
 }
 
-// BeganSQL notes where that slot begins, right after it was made. What is noted already stays: should the
-// slot be made anew before the first relay has run, that one finds another position.
-func BeganSQL(slot string) string {
-	return `update walpost.checkpoint c set next_before = published_before, next_lsn = s.confirmed_flush_lsn, saved_at = now(),
-       system_identifier = (select system_identifier::text from pg_control_system()),
-       counted_in = ` + countedIn + `
-  from pg_replication_slots s where s.slot_name = c.slot and c.slot = ` + pg.QuoteLiteral(slot) + ` and c.epoch = 0 and c.next_lsn is null`
-}
-
-const createHeader = `create table if not exists walpost.checkpoint (
-  slot              text primary key,
-  system_identifier text not null,
-  timeline          integer not null,
-  lsn               pg_lsn not null,
-  kafka_cluster     text not null,
-  updated_at        timestamptz not null default now(),
-  owner             text not null default '',
-  epoch             bigint not null default 0,
-  producers         text[] not null default '{}',
-  saved_at          timestamptz,
-  publication       text not null default '',
-  tables            text[] not null default '{}',
-  published_before  xid8,
-  next_before       xid8,
-  next_lsn          pg_lsn,
-  newer_before      xid8,
-  shifted_at        timestamptz,
-  snapshot          text not null default 'none',
-  recent            text[] not null default '{}',
-  ahead             bigint,
-  ahead_epoch       bigint,
-  database_id       text not null default '',
-  installation      text not null default '',
-  in_doubt          text not null default '',
-  compare_to        pg_lsn,
-  advanced          jsonb,
-  written_by        xid8,
-  role              text not null default '',
-  in_vain           text[] not null default '{}',
-  deleted           bigint,
-  counted_in        text not null default '',
-  deletes           boolean not null default false,
-  parts             jsonb,
-  dropped           boolean not null default false,
-  releasing         bigint[] not null default '{}',
-  topic             text[] not null default '{}'
-) with (fillfactor = 50)`
-
-const addOwner = `alter table walpost.checkpoint
-  add column if not exists owner text not null default '',
-  add column if not exists epoch bigint not null default 0`
-
-const addHistory = `alter table walpost.checkpoint
-  add column if not exists saved_at timestamptz,
-  add column if not exists publication text not null default '',
-  add column if not exists tables text[] not null default '{}',
-  add column if not exists published_before xid8,
-  add column if not exists next_before xid8,
-  add column if not exists next_lsn pg_lsn,
-  add column if not exists newer_before xid8,
-  add column if not exists shifted_at timestamptz`
-
-const addGapRecent = `alter table walpost.gap
-  add column if not exists recent text[] not null default '{}',
-  add column if not exists rows_read bigint not null default 0,
-  add column if not exists deleted bigint,
-  add column if not exists counted_in text not null default '',
-  add column if not exists deletes boolean not null default false`
-
-const addAhead = `alter table walpost.checkpoint
-  add column if not exists recent text[] not null default '{}',
-  add column if not exists ahead bigint,
-  add column if not exists ahead_epoch bigint`
-
-const addOlderOffsets = `alter table walpost.checkpoint_offset
-  add column if not exists older_offset bigint,
-  add column if not exists newer_offset bigint,
-  add column if not exists first_offset bigint`
-
-// written_by is the transaction that has written the row. Where that is not the one that the
-// server names, the row came from a dump.
-const addWrittenBy = `alter table walpost.checkpoint
-  add column if not exists written_by xid8`
-
-// role is whose rights the relay has, and in_vain what it has waited for in vain at its start.
-const addRole = `alter table walpost.checkpoint
-  add column if not exists role text not null default '',
-  add column if not exists in_vain text[] not null default '{}'`
-
-// setWrittenBy is for an update that may come before a relay has looked at written_by.
-const setWrittenBy = `written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end`
-
-const addProducers = `alter table walpost.checkpoint
-  add column if not exists producers text[] not null default '{}'`
-
-const createOffsets = `create table if not exists walpost.checkpoint_offset (
-  slot         text not null,
-  topic        text not null,
-  partition    integer not null,
-  log_offset   bigint not null,
-  older_offset bigint,
-  newer_offset bigint,
-  first_offset bigint,
-  topic_id     text,
-  primary key (slot, topic, partition)
-) with (fillfactor = 50)`
-
-// migrations[n] takes the tables from version n to n+1. A migration only adds, so that an older relay
-// keeps working, and it is idempotent, so that running all of them restores what was dropped. To
-// change the tables, append a migration and extend Statements; never edit a released migration.
-var migrations = [][]string{
-	// Version 1. A new installation gets these two tables with the columns of version 2.
-	{createHeader, createOffsets},
-	// Version 2.
-	append([]string{
-		addOwner, addProducers, addHistory, addOlderOffsets, addTopicID, addAhead, addInstallation, createGap, addGapRecent,
-		createQuarantine, addNumber, addReference, dropIndexOfKeys, indexKeys, indexTopics, indexDue,
-		createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion,
-		addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic,
-		createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows,
-	}, addSnapshot...),
-}
-
-// migrateFrom returns one statement that runs the migrations after a version and stores the new
-// version. It never lowers the stored one.
-func migrateFrom(version int) string {
-	var statements []string
-	for i := version; i < len(migrations); i++ {
-		statements = append(statements, fmt.Sprintf("-- Version %d.\n%s", i+1, strings.Join(migrations[i], ";\n")))
+// migrateSQL returns one statement that runs the migrations after a version. It raises the stored version, and never
+// lowers it.
+func migrateSQL(version int) string {
+	var steps []string
+	for _, file := range migrations[min(version, len(migrations)):] {
+		steps = append(steps, strings.TrimSuffix(readSQL(file), ";\n"))
 	}
-	stored := storedVersion("'walpost.checkpoint'::regclass")
-	return WithGrants(append(statements, fmt.Sprintf("if coalesce(%s, 0) < %d then\n  %s;\nend if", stored, len(migrations), storeVersion()))...)
+	storedVersion := stored.VersionSQL("obj_description('walpost.checkpoint'::regclass, 'pg_class')")
+	return WithGrants(append(steps, fmt.Sprintf("if coalesce(%s, 0) < %d then\n  %s;\nend if", storedVersion, len(migrations), storeVersionSQL()))...)
 }
-
-// WithGrants returns one statement that runs the given ones. What they create in the schema walpost
-// gets the owner of walpost.checkpoint, and each role gets the privileges that it has on that table,
-// up to what a relay needs.
-func WithGrants(statements ...string) string {
-	return `do $walpost$ declare
-  tables_before oid[] := array(select oid from pg_class where relnamespace = 'walpost'::regnamespace);
-  functions_before oid[] := array(select oid from pg_proc where pronamespace = 'walpost'::regnamespace);
-  command text;
-begin
-` + strings.Join(statements, ";\n") + `;
--- In an upgrade, new objects get the owner and the privileges of walpost.checkpoint.
-for command in
-  with model as (select relowner as owner, coalesce(relacl, acldefault('r', relowner)) as acl from pg_class
-                  where oid = 'walpost.checkpoint'::regclass and oid = any (tables_before)),
-  added as (select oid::regclass as name, relname, relkind, relowner from pg_class
-             where relnamespace = 'walpost'::regnamespace and relkind in ('r', 'S') and oid <> all (tables_before))
-  select format('alter table %s owner to %s', name, owner::regrole) from added, model where relkind = 'r' and relowner <> owner
-  union all
-  select format('alter function %s owner to %s', oid::regprocedure, owner::regrole) from pg_proc, model
-   where pronamespace = 'walpost'::regnamespace and oid <> all (functions_before) and proowner <> owner
-  union all
-  select format('grant %s %s on %s to %s', privilege_type,
-                case when relname = 'operator_log' and privilege_type = 'INSERT' then '(` + logColumns + `)' end,
-                name, case when grantee = 0 then 'public' else grantee::regrole::text end)
-    from added, model, aclexplode(acl)
-   where grantee <> owner and privilege_type = any (case
-           when relname in ('gap_id_seq', 'quarantine_id_seq') then '{UPDATE}'::text[] when relkind = 'S' then '{}'
-           when relname = 'hold' then '{SELECT}' when relname = 'operator_log' then '{SELECT,INSERT}'
-           when relname = 'poll_cursor' then '{SELECT,INSERT,UPDATE}' else '{SELECT,INSERT,UPDATE,DELETE}' end)
-loop
-  execute command;
-end loop;
-end $walpost$`
-}
-
-// storeVersion writes the version of the tables into the comment of walpost.checkpoint: every role can read that
-// without a grant, pg_dump keeps it, and it is dropped with the table.
-func storeVersion() string {
-	return "comment on table walpost.checkpoint is '" + stored.VersionComment(len(migrations)) + "'"
-}
-
-func storedVersion(table string) string {
-	return stored.VersionSQL(`obj_description(` + table + `, 'pg_class')`)
-}
-
-// schemaSQL needs no privilege. Releases that stored no version wrote version 1 or 2, and one column
-// tells them apart. Version 2 with a dropped table must not pass for version 1: a relay would then
-// recreate the table, and hide that its rows are lost.
-var schemaSQL = `
-select coalesce(stored, case when exists (select from pg_attribute where attrelid = c.oid and attname = 'releasing') then 2 else 1 end),
-       stored is not null, pg_has_role(relowner, 'usage') and has_schema_privilege(n.oid, 'create') and not pg_is_in_recovery(),
-       has_schema_privilege(n.oid, 'usage')
-  from pg_class c join pg_namespace n on n.oid = relnamespace, lateral (select ` + storedVersion("c.oid") + `) v (stored)
- where nspname = 'walpost' and relname = 'checkpoint'`
 
 // Schema is the state of the relay's tables.
 type Schema struct {
-	// Version is 0 if there are no tables. It may be newer than this release, which works with such
-	// tables because migrations only add.
+	// Version is 0 if there are no tables. A newer version than this release's works, because migrations only add.
 	Version int
 
-	stored     bool // else Version was recognised
+	stored     bool // Version was read from the table's comment, and not inferred
 	owned      bool // the role can alter the tables
-	incomplete bool // something of version 2 is missing
+	incomplete bool // a table, column, index or trigger is missing
 }
 
-// ReadSchema reads the state of the tables, with any role.
+// ReadSchema returns the state of the tables. It needs no privilege.
 func ReadSchema(ctx context.Context, conn *pgx.Conn) (s Schema, err error) {
-	var visible bool
-	err = conn.QueryRow(ctx, schemaSQL).Scan(&s.Version, &s.stored, &s.owned, &visible)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return s, nil
-	}
-	if err == nil && visible {
-		err = conn.QueryRow(ctx, "select not "+Current).Scan(&s.incomplete)
+	row, err := oneOrZero[struct {
+		Version                int
+		Stored, Owned, Visible bool
+	}](ctx, conn, bind("readSchema", nil).plainErrors())
+	s = Schema{Version: row.Version, stored: row.Stored, owned: row.Owned}
+	if err == nil && row.Visible {
+		s.incomplete, err = one[bool](ctx, conn, bind("schemaIncomplete", nil).plainErrors())
 	}
 	return s, err
 }
 
-func (s Schema) older() bool { return s.Version > 0 && s.Version < len(migrations) }
+func (s Schema) outdated() bool { return s.Version > 0 && s.Version < len(migrations) }
 
 // Check returns an error if the tables are older than this release, or incomplete.
 func (s Schema) Check() error {
 	const hint = `run "walpost init" as the owner of the tables`
 	switch {
-	case s.older():
+	case s.outdated():
 		return &pg.Error{HintText: hint, Text: fmt.Sprintf(
 			"the tables in schema walpost have version %d, and this release needs version %d: a crash of the relay can duplicate events", s.Version, len(migrations))}
 	case s.incomplete:
@@ -303,22 +99,34 @@ func (s Schema) Check() error {
 	return nil
 }
 
-// Migrate upgrades older tables in one transaction and stores their version, if the role owns them.
-// It returns their state before and after. It neither creates tables nor restores dropped ones,
-// because events may be missing then: that is left to "walpost init".
+// Migration returns the statement that brings existing tables up to date, or "" if they are. A missing version is
+// stored only by the owner, since the tables work without it.
+func (s Schema) Migration() string {
+	switch {
+	case s.incomplete:
+		return migrateSQL(0)
+	case s.outdated(), s.owned && !s.stored:
+		return migrateSQL(s.Version)
+	}
+	return ""
+}
+
+// Migrate upgrades older tables in one transaction and stores their version, if the role owns them. It returns their
+// state before and after. It neither creates tables nor restores dropped ones: events may be missing then, which
+// "walpost init" deals with.
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 	err = s.do(ctx, "upgrade the tables", func(conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
-		if after = before; err != nil || !before.owned || before.stored && !before.older() {
+		if after = before; err != nil || !before.owned || before.stored && !before.outdated() {
 			return err
 		}
 		migrate := func() error {
 			if err := pg.CheckSchemaOwners(ctx, conn.PgConn()); err != nil {
 				return err
 			}
-			// The first ALTER TABLE locks walpost.checkpoint, as a running relay does first, and a second
-			// migration that has waited for it finds nothing to add. The session has a lock timeout.
-			if _, err := conn.Exec(ctx, migrateFrom(before.Version)); err != nil {
+			// The first ALTER TABLE locks walpost.checkpoint, as a running relay does first, and a second migration
+			// that has waited for it finds nothing to add. The session has a lock timeout.
+			if _, err := conn.Exec(ctx, migrateSQL(before.Version)); err != nil {
 				return err
 			}
 			after, err = ReadSchema(ctx, conn)
@@ -335,66 +143,100 @@ func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 	return before, after, err
 }
 
-// Migration returns the statement that brings existing tables up to date, or "" if there is nothing
-// to do. Only the owner stores a version that is missing: the tables work without it.
-func (s Schema) Migration() string {
-	switch {
-	case s.incomplete:
-		return migrateFrom(0)
-	case s.older(), s.owned && !s.stored:
-		return migrateFrom(s.Version)
-	}
-	return ""
-}
-
-// Logical replication copies rows, and not how far the sequences are that number them. On
-// the new server the next row would get a number that is taken.
-
-const (
-	// renumber sets a sequence past the newest row.
-	renumber = `setval(pg_get_serial_sequence('walpost.TABLE', 'id'),
-       greatest(nextval(pg_get_serial_sequence('walpost.TABLE', 'id')), (select max(id) from walpost.TABLE)))`
-
-	behind = `case when has_sequence_privilege(pg_get_serial_sequence('walpost.TABLE', 'id'), 'usage, select')
-       then (select coalesce(max(id) > coalesce(pg_sequence_last_value(pg_get_serial_sequence('walpost.TABLE', 'id')::regclass), 0), false) from walpost.TABLE)
-       else false end`
-)
-
+// numberedTables have an identity column. Logical replication copies their rows but not their sequences, so the next
+// row on the new server would get an id that is taken.
 var numberedTables = []string{"gap", "quarantine", "operator_log"}
 
-func ofNumbered(sql, separator string) string {
-	var list []string
-	for _, table := range numberedTables {
-		list = append(list, strings.ReplaceAll(sql, "TABLE", table))
-	}
-	return strings.Join(list, separator)
+// Renumber returns the statement that advances the tables' sequences past their rows. It needs UPDATE on the sequences.
+func Renumber() string { return bind("advanceSequences", nil).sql() }
+
+// NumbersBehind returns an SQL condition: one of the sequences would yield an id that is taken.
+func NumbersBehind() string {
+	return strings.Join(column(numberedTables, func(table *string) string {
+		return bind("sequenceBehind", nil).fill("table", "walpost."+*table).sql()
+	}), "\n    or ")
 }
 
-// Renumber sets the sequences. It needs their owner, or the right to update them.
-func Renumber() string { return "select " + ofNumbered(renumber, ",\n       ") }
-
-// NumbersBehind is an SQL condition: a next row would get a number that is taken.
-func NumbersBehind() string { return ofNumbered(behind, "\n    or ") }
-
-// numbered calls a statement, and again when it failed because its number was taken. In a
-// transaction that is too late.
-func numbered(ctx context.Context, db Executor, statement func() error) error {
-	err := statement()
-	taken, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || taken.Code != pgerrcode.UniqueViolation || !slices.Contains(numberedTables, taken.TableName) {
-		return err
+// advanceSequence repairs the one sequence that caused a unique violation: a relay has no privilege on that of the log.
+// It fails within a transaction, which the violation has aborted.
+func advanceSequence(ctx context.Context, db Executor, taken *pgconn.PgError) error {
+	if bind("advanceSequence", nil).fill("table", "walpost."+taken.TableName).exec(ctx, db) == nil {
+		return nil
 	}
-	// Only that sequence: the relay's role may not set the one of the log.
-	rows, failed := db.Query(ctx, "select "+strings.ReplaceAll(renumber, "TABLE", taken.TableName))
-	if failed == nil {
-		rows.Close()
-		failed = rows.Err()
+	return &pg.Error{
+		Text:     "the sequences of walpost's tables are behind the existing rows, for example after logical replication: " + taken.Error(),
+		HintText: `run "walpost init" as the owner of schema walpost to advance the sequences`,
 	}
-	if failed != nil {
-		return &pg.Error{
-			Text:     "the sequences of walpost's tables are behind the existing rows, for example after logical replication: " + err.Error(),
-			HintText: `run "walpost init" as the owner of schema walpost to advance the sequences`,
+}
+
+// Grants returns the statements that give a role the privileges of a relay. role is a quoted identifier.
+func Grants(role string) []string {
+	writable := slices.DeleteFunc(slices.Clone(Tables), func(name string) bool { return name == "walpost.operator_log" || name == "walpost.hold" })
+	return bind("grantRelay", nil).fill("role", role).fill("tables", strings.Join(writable, ", ")).list()
+}
+
+// GrantWorkers returns the statement that gives a role the privileges on the table of CreateWorkers.
+func GrantWorkers(role string) string { return bind("grantWorkers", nil).fill("role", role).sql() }
+
+// WithGrants returns one statement that runs the given ones. What they create in the schema walpost gets the owner of
+// walpost.checkpoint, and each role gets the privileges that it has on that table, up to what a relay needs.
+func WithGrants(statements ...string) string {
+	return bind("withGrants", nil).fill("statements", strings.Join(statements, ";\n")).sql()
+}
+
+// Usable returns ErrNoStore if a relay could not claim or save the checkpoint. It changes nothing.
+func (s *Store) Usable(ctx context.Context) error {
+	// refusal is the error that a write would get, from which accessHint derives its hint.
+	refusal := func(code, message string) error {
+		return &pgconn.PgError{Severity: "ERROR", Code: code, Message: message}
+	}
+	return s.do(ctx, "check access to the checkpoint", func(conn *pgx.Conn) error {
+		access, err := one[struct {
+			Standby, Complete, RowSecurity bool
+			DeniedTable                    string
+		}](ctx, conn, bind("checkAccess", nil))
+		switch {
+		case err != nil:
+			return err
+		case access.Standby:
+			return refusal(pgerrcode.ReadOnlySQLTransaction, "the server is a standby")
+		case access.RowSecurity:
+			return refusal(pgerrcode.InsufficientPrivilege, "row-level security hides walpost's tables")
+		case access.DeniedTable != "":
+			return refusal(pgerrcode.InsufficientPrivilege, "permission denied for table "+access.DeniedTable)
+		case !access.Complete:
+			return ErrNoStore
 		}
+		return nil
+	})
+}
+
+// accessHint returns the remedy for an ErrNoStore.
+func accessHint(err error, conn *pgx.Conn) string {
+	switch state := pg.SQLState(err); {
+	case state == pgerrcode.InsufficientPrivilege && strings.Contains(err.Error(), "row-level security"):
+		return "alter table " + strings.Join(Tables, " disable row level security; alter table ") + " disable row level security"
+	case state == pgerrcode.InsufficientPrivilege:
+		return strings.Join(Grants(pg.QuoteIdent(conn.Config().User)), "; ")
+	case state == pgerrcode.ReadOnlySQLTransaction, conn.PgConn().ParameterStatus("in_hot_standby") == "on":
+		return "also name the primary in postgres.dsn: a standby is read-only"
 	}
-	return statement()
+	return `run "walpost init" to create or upgrade walpost's tables`
+}
+
+// Hidden is what a role can tell about walpost's tables without reading them. It covers all slots of the database.
+type Hidden struct {
+	Quarantine bool // events may be in quarantine
+	History    bool // a relay has published, or a gap was recorded
+}
+
+// ReadHidden reports which of walpost's tables may have rows. It needs no privilege on them.
+func ReadHidden(ctx context.Context, conn *pgx.Conn) (h Hidden, err error) {
+	h, _, err = inquireOne[Hidden](ctx, conn, bind("guessContents", nil).plainErrors())
+	return h, err
+}
+
+// Hidden is ReadHidden on the Store's connection.
+func (s *Store) Hidden(ctx context.Context) (h Hidden, err error) {
+	return fetch(ctx, s, "check which of walpost's tables have rows", func(conn *pgx.Conn) (Hidden, error) { return ReadHidden(ctx, conn) })
 }

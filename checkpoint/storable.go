@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"encoding/json"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -11,8 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// isPlain says whether each database can store a text: none takes NUL, and one of another encoding
-// than UTF-8 lacks most characters.
+// isPlain reports whether every database can store a text. None accepts NUL, and most encodings lack most characters.
 func isPlain(text string) bool {
 	for i := range len(text) {
 		if text[i] == 0 || text[i] >= utf8.RuneSelf {
@@ -22,8 +22,8 @@ func isPlain(text string) bool {
 	return true
 }
 
-// storable gives a text as this database can store it, for people to read, and without secrets. One event of which the
-// database does not take the text would keep all others out of the quarantine.
+// storable returns a message without secrets, and without the characters that this database would refuse. One refused
+// text would keep a whole list of events out of the quarantine.
 func storable(conn *pgx.Conn, text string) string {
 	switch text = logging.Mask(text); {
 	case isPlain(text):
@@ -42,7 +42,7 @@ func storable(conn *pgx.Conn, text string) string {
 	return strings.ReplaceAll(text, "\x00", "?")
 }
 
-// storableID leaves an event's id as it is in its table, and changes only what no table has.
+// storableID returns an event id without the bytes that no table of this database can contain.
 func storableID(conn *pgx.Conn, id string) string {
 	if !pg.AnyBytes(conn.PgConn()) {
 		id = strings.ToValidUTF8(id, "?")
@@ -50,7 +50,7 @@ func storableID(conn *pgx.Conn, id string) string {
 	return strings.ReplaceAll(id, "\x00", "?")
 }
 
-// storableTime is the nearest time that everything can store and print: that of an event may be any number.
+// storableTime limits an event's time, which can be any number, to the years 1 to 9999.
 func storableTime(t time.Time) time.Time {
 	switch {
 	case t.Year() > 9999:
@@ -59,4 +59,49 @@ func storableTime(t time.Time) time.Time {
 		return time.Time{}
 	}
 	return t
+}
+
+// storedHeader is an element of quarantine.headers. It uses text where that is safe and short, and otherwise base64.
+type storedHeader struct {
+	Name       string  `json:"name,omitempty"`
+	NameBase64 []byte  `json:"name_base64,omitempty"`
+	Text       *string `json:"text,omitempty"`
+	Base64     []byte  `json:"base64,omitempty"`
+}
+
+func encodeHeaders(list []Header) string {
+	document, _ := json.Marshal(column(list, func(h *Header) (stored storedHeader) { // strings and bytes cannot fail
+		if suitsJSON(h.Name) {
+			stored.Name = h.Name
+		} else {
+			stored.NameBase64 = []byte(h.Name)
+		}
+		switch text := string(h.Value); {
+		case h.Value == nil:
+		case len(text) <= 4096 && suitsJSON(text):
+			stored.Text = &text
+		default:
+			stored.Base64 = h.Value
+		}
+		return stored
+	}))
+	return string(document)
+}
+
+func (h *storedHeader) decode() Header {
+	if h.Text != nil {
+		return Header{h.Name + string(h.NameBase64), []byte(*h.Text)}
+	}
+	return Header{h.Name + string(h.NameBase64), h.Base64}
+}
+
+// suitsJSON reports whether a text is plain, and has few of the characters that take six bytes in JSON.
+func suitsJSON(text string) bool {
+	escaped := 0
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c == '<' || c == '>' || c == '&' {
+			escaped++
+		}
+	}
+	return escaped <= 4+len(text)/8 && isPlain(text)
 }

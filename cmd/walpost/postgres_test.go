@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -25,6 +26,7 @@ func TestInitPrint(t *testing.T) {
 		"--table=public.outbox_events", `--table=My-App."Out.Box"`)
 	want, err := os.ReadFile(filepath.Join("testdata", "init.sql"))
 	must.OK(t, err)
+	got.stdout = strings.Replace(got.stdout, checkpoint.Upgrade()[0], "CHECKPOINT.UPGRADE", 1)
 	if diff := cmp.Diff(result{0, string(want), ""}, got, cmp.AllowUnexported(result{})); diff != "" {
 		t.Errorf("result differs (-want +got):\n%s", diff)
 	}

@@ -249,7 +249,8 @@ func TestTakeoverPlan(t *testing.T) {
 		if now := r.confirmed("free"); now != before {
 			t.Errorf("%s: the slot moved from %s to %s", test.name, before, now)
 		}
-		text := steady("exit code " + fmt.Sprint(got.code) + "\n" + got.stdout + "--- stderr\n" + got.stderr)
+		schema := strings.ReplaceAll(strings.Join(checkpoint.Statements(), ";\n"), "\n", "\n   ")
+		text := steady("exit code " + fmt.Sprint(got.code) + "\n" + strings.Replace(got.stdout, schema, "CHECKPOINT.STATEMENTS", 1) + "--- stderr\n" + got.stderr)
 		golden := filepath.Join("testdata", "takeover", test.name+".golden")
 		if *updatePlans {
 			must.OK(t, os.WriteFile(golden, []byte(text), 0o644))

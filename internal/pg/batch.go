@@ -21,20 +21,20 @@ func (b *Batch) Add(sql string, args, dest []any, each func() error) {
 	if each == nil {
 		each = func() error { return nil }
 	}
-	b.addRows(sql, args, func(rows pgx.Rows) error {
+	b.AddRows(sql, args, func(rows pgx.Rows) error {
 		_, err := pgx.ForEachRow(rows, dest, each)
 		return err
 	})
 }
 
-// addRows appends a query whose rows are passed to read.
-func (b *Batch) addRows(sql string, args []any, read func(pgx.Rows) error) {
+// AddRows appends a query whose rows are passed to read.
+func (b *Batch) AddRows(sql string, args []any, read func(pgx.Rows) error) {
 	b.sql, b.args, b.read = append(b.sql, sql), append(b.args, args), append(b.read, read)
 }
 
 // Collect appends a query whose rows replace list. The fields of T are in the order of the columns.
 func Collect[T any](b *Batch, list *[]T, sql string, args ...any) {
-	b.addRows(sql, args, func(rows pgx.Rows) (err error) {
+	b.AddRows(sql, args, func(rows pgx.Rows) (err error) {
 		*list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
 		return err
 	})

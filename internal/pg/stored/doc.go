@@ -4,14 +4,17 @@
 //	tables                                 Table
 //	recent                                 LastTransaction, LastRow, GapFlags
 //	counted_in                             StatsPeriod
+//	parts                                  PartitionsSQL
 //	slot                                   Source
 //	checkpoint.in_vain                     InVain
 //	checkpoint.producers                   Producer
 //	checkpoint.publication                 MarkTablesSQL, RewrittenPartition
+//	checkpoint.topic                       Templates, Routing
 //	checkpoint_offset.topic_id             TopicID
 //	gap.reason                             GapKind
 //	gap.detail, problem, closed_because    GapDetail, GapProblem, BackfillSummary, GivenUp
 //	quarantine.detail                      QuarantineDetail
+//	quarantine.committed_at, ordinal       CommitTime, UnplacedOrdinal
 //	the comment of walpost.checkpoint      VersionComment
 //
 // A column that holds one JSON document is decoded by encoding/json, into a struct of the package that writes it.

@@ -20,6 +20,9 @@ const (
 // DeletedTopicPrefix precedes the name of a deleted topic.
 const DeletedTopicPrefix = "topic "
 
+// DeletedTopicSQL is the entry of a deleted topic.
+func DeletedTopicSQL(topic string) string { return `'` + DeletedTopicPrefix + `' || ` + topic }
+
 // Entries returns the column's value. It is never nil, which would be NULL.
 func (v InVain) Entries() []string {
 	entries := []string{}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 const mapMarker = " with topics.map #"
@@ -26,4 +27,24 @@ func Routing(template string, topics map[string]string) string {
 func ParseRouting(routing string) (template string, mapped bool) {
 	template, _, mapped = strings.Cut(routing, mapMarker)
 	return template, mapped
+}
+
+// Templates is checkpoint.topic: the current Routing and, after a change, the previous one and the time of the change.
+type Templates []string
+
+// Current returns the current Routing, or "".
+func (t Templates) Current() string {
+	if len(t) == 0 {
+		return ""
+	}
+	return t[0]
+}
+
+// Changed reports whether there is a previous Routing.
+func (t Templates) Changed() bool { return len(t) >= 3 }
+
+// Previous returns the previous Routing and when it was replaced. Changed must hold.
+func (t Templates) Previous() (routing string, until time.Time, err error) {
+	until, err = time.Parse(time.RFC3339, t[2])
+	return t[1], until, err
 }

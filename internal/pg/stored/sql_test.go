@@ -31,8 +31,7 @@ func TestSQL(t *testing.T) {
 			var got Table
 			must.OK(t, conn.QueryRow(t.Context(), "select oid, name, replaced, dumped"+from+" where entry = $1", entry).Scan(&got.OID, &got.Name, &got.Replaced, &got.Dumped))
 			equal(t, entry, got, want)
-			equal(t, "OID", value[int64](t, conn, EntryOIDSQL+" from cast($1 as text) t", entry), int64(want.OID))
-			equal(t, "dumped", value[string](t, conn, EntryAsDumpedSQL+" from cast($1 as text) t", entry), Table{Name: want.Name, Dumped: true}.String())
+			equal(t, "dumped", value[string](t, conn, DumpedTableSQL("$1::text"), want.Name), Table{Name: want.Name, Dumped: true}.String())
 		}
 		equal(t, "no OID in a bare name", value[bool](t, conn, "oid is null and name = $1"+from, `"7 up".outbox`), true)
 	})
@@ -61,7 +60,6 @@ func TestSQL(t *testing.T) {
 		equal(t, "no mark", value[int](t, conn, "count(*) from "+MarkTablesSQL("$1")+" t", ""), 0)
 		for oid, want := range map[uint32]bool{4294967295: true, 16423: false} {
 			equal(t, "has table", value[bool](t, conn, MarkHasTableSQL("$1", "$2::oid"), mark, oid), want)
-			equal(t, "has entry", value[bool](t, conn, EntryInMarkSQL+" from cast($1 as text) publication, cast($2 as text) t", mark, Table{OID: oid, Name: "a.b"}.String()), want)
 		}
 		equal(t, "no mark has a table", value[bool](t, conn, MarkHasTableSQL("$1", "1"), ""), false)
 

@@ -68,13 +68,5 @@ func TablesSQL(array string) string {
   entry like '` + replacedOID + ` %' as replaced, entry like '` + dumpedOID + ` %' as dumped from unnest(` + array + `) entry)`
 }
 
-// Fragments on an entry named t, and on the mark in a column named publication. They are constants because
-// the exported checkpoint.AnewSQL is one. Other statements use TablesSQL.
-const (
-	// EntryOIDSQL is the entry's OID.
-	EntryOIDSQL = `split_part(t, ' ', 1)::bigint`
-	// EntryAsDumpedSQL is the entry in the Dumped form.
-	EntryAsDumpedSQL = `'` + dumpedOID + ` ' || regexp_replace(t, '^[0-9]+ ', '')`
-	// EntryInMarkSQL is the condition that the mark has the entry's table.
-	EntryInMarkSQL = `nullif(publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', ` + EntryOIDSQL + `))`
-)
+// DumpedTableSQL is the Dumped entry of a name.
+func DumpedTableSQL(name string) string { return `'` + dumpedOID + ` ' || ` + name }

@@ -133,8 +133,8 @@ func (q *Keeper) Keep(ctx context.Context, list []sink.Quarantined) error {
 			out.Committed = in.Time
 		case !in.Dated:
 			out.Time = out.Committed
-		case out.Time.Equal(out.Committed):
-			out.Committed = out.Committed.Add(time.Microsecond)
+		default:
+			out.Committed = stored.CommitTime(out.Committed, out.Time)
 		}
 		if out.State == checkpoint.StateTopic {
 			continue // ReleaseDue retries the topic

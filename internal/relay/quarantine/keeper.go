@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -111,7 +112,7 @@ func (q *Keeper) Handled(t *decoder.Transaction, ordinal uint32) bool {
 	}
 	timed := !q.polls && t.XID != 0 // polled rows and messages outside a transaction have the time of their session
 	for _, committed := range q.handled[checkpoint.Position{Commit: t.CommitLSN, Ordinal: ordinal}] {
-		if !timed || committed.IsZero() || committed.Sub(t.CommitTime).Abs() <= time.Microsecond { // Keep may add one
+		if !timed || committed.IsZero() || stored.SameCommitTime(committed, t.CommitTime) {
 			return true
 		}
 	}

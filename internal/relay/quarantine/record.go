@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
@@ -65,7 +66,7 @@ func (q *Keeper) Allowed(topic string) error {
 // RecordOf gives an event as it is sent from quarantine.
 func RecordOf(q *checkpoint.Quarantined) *sink.Record {
 	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
-	r.Dated = !q.Time.Equal(q.Committed)
+	r.Dated = stored.TimeWasChosen(q.Time, q.Committed)
 	r.Headers = slices.Grow(r.Headers, len(q.Headers))
 	for _, h := range q.Headers {
 		r.Headers = append(r.Headers, sink.Header(h))

@@ -1,0 +1,415 @@
+package checkpoint
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
+)
+
+// Partition is a partition of a Kafka topic.
+type Partition struct {
+	Topic  string
+	Number int32
+}
+
+// Producer is a Kafka producer id with its epoch.
+type Producer struct {
+	ID    int64
+	Epoch int16
+}
+
+// Checkpoint is what a relay leaves for its successor. docs/reference/tables.md describes the columns behind it.
+type Checkpoint struct {
+	SystemID     string
+	Timeline     int32
+	LSN          pglogrepl.LSN // the low-water mark
+	KafkaCluster string        // the cluster that the offsets belong to
+	// Offsets has every partition that the slot's relays may have written to. Their records below these offsets are
+	// at or below LSN.
+	Offsets map[Partition]int64
+	// Foreign are partitions without events of this slot, whose offsets Save deletes. None may be in Offsets.
+	Foreign []Partition
+	// Older are offsets that precede all records of the transactions from PublishedBefore on. Only Load sets them.
+	Older map[Partition]int64
+	// Producers may have written after Offsets. It is empty if they are not known.
+	Producers []Producer
+	// Publication is the fingerprint of the publication and its outbox tables at the relay's last check.
+	Publication string
+	// Tables are or were outboxes of the slot, each as "oid schema.name" with its configured name. Save replaces the
+	// whole list, unless it is nil.
+	Tables []string
+	// Ahead is how many bytes beyond LSN the slot may be confirmed before the next save. It is zero after a clean
+	// shutdown, and nil if it is not known.
+	Ahead *int64
+	// Recent are the transactions whose events were published last, each as "xid schema.table". Load does not set it.
+	Recent []string
+	// Unpublished is the age of the oldest event that may be unpublished. If it is nil, Save keeps the stored time.
+	Unpublished *time.Duration
+
+	// Save ignores the remaining fields.
+
+	// TopicIDs are the ids in KafkaCluster of the topics that have records. See KeepTopicIDs.
+	TopicIDs map[string]string
+	// SavedAt is the time of the last save, or zero.
+	SavedAt time.Time
+	// Owner is the instance that claimed the checkpoint last.
+	Owner string
+	// PublishedBefore is a transaction id, or empty: what older transactions wrote is published or predates the slot.
+	PublishedBefore string
+	// Began is where the slot begins, if that is known and nothing has been published from it.
+	Began pglogrepl.LSN
+	// WentBack reports that the database lacks this process's latest writes to the quarantine.
+	WentBack bool
+	// Epoch is the number of claims. It is zero if no relay has used the slot.
+	Epoch int64
+	// Gaps are the open gaps.
+	Gaps []Gap
+	// Original reports that the checkpoint is known not to come from a dump. The database may have been upgraded or
+	// copied as files.
+	Original bool
+	// DatabaseID is a random id that all slots of a database and its clones share. Old checkpoints have none.
+	DatabaseID string
+	// Installation is empty, except in a database that an operator has declared a clone.
+	Installation string
+	// InDoubt is why this database may be a clone. No relay starts unless it is empty.
+	InDoubt string
+	// Role is the role that the last relay logged in as.
+	Role string
+	// InVain is what the last relay found missing in Kafka. See Store.WaitedInVain.
+	InVain []string
+	// CompareTo is set until the events that only Kafka has are listed. See Store.CompareTo.
+	CompareTo pglogrepl.LSN
+	// Advanced is set while a relay checks whether something else advanced the slot. See Store.NoteAdvanced.
+	Advanced *Gap
+}
+
+// Known reports whether the slot has existed, so that events may be missing if it is gone. c may be nil.
+func (c *Checkpoint) Known() bool { return c != nil && (c.LSN > 0 || c.PublishedBefore != "") }
+
+// checkpointRow is the result of loadCheckpoint.
+type checkpointRow struct {
+	Checkpoint
+	Saved              *time.Time
+	ProducerEntries    []string
+	AdvancedJSON       *string
+	UnpublishedSeconds *float64
+	HasGaps            bool
+}
+
+type offsetRow struct {
+	Partition
+	LogOffset, OlderOffset int64
+	TopicID                stored.TopicID
+}
+
+// Read returns the checkpoint of a slot, or nil if there is none.
+func Read(ctx context.Context, conn *pgx.Conn, slot string) (*Checkpoint, error) {
+	var row *checkpointRow
+	read := func(checkpoint query) error {
+		var b pg.Batch
+		queue(&b, checkpoint, func(r *checkpointRow) error {
+			row, r.Offsets, r.Older = r, map[Partition]int64{}, map[Partition]int64{}
+			return nil
+		})
+		queue(&b, bind("loadOffsets", args{"slot": slot}), func(o *offsetRow) error {
+			if row != nil {
+				row.addOffset(o)
+			}
+			return nil
+		})
+		return classify(b.Run(ctx, conn))
+	}
+	version1 := bind("loadCheckpointVersion1", args{"slot": slot})
+	err := pg.Savepoint(ctx, conn, func() error { return read(bind("loadCheckpoint", args{"slot": slot})) })
+	switch {
+	case pg.SQLState(err) == pgerrcode.UndefinedColumn:
+		// Only a missing column means version 1. If a missing privilege on walpost.gap did, open gaps would go unnoticed.
+		err = read(version1)
+	case row == nil && errors.Is(err, ErrNoStore):
+		if _, absent := one[checkpointRow](ctx, conn, version1); errors.Is(absent, pgx.ErrNoRows) {
+			err = nil // without a checkpoint, the other tables do not matter
+		}
+	}
+	if err == nil && row != nil && row.HasGaps {
+		row.Gaps, err = OpenGaps(ctx, conn, slot)
+	}
+	if err != nil || row == nil {
+		return nil, err
+	}
+	return row.decode()
+}
+
+func (c *Checkpoint) addOffset(o *offsetRow) {
+	c.Offsets[o.Partition], c.Older[o.Partition] = o.LogOffset, o.OlderOffset
+	if id, ok := o.TopicID.In(c.KafkaCluster); ok {
+		if c.TopicIDs == nil {
+			c.TopicIDs = make(map[string]string)
+		}
+		c.TopicIDs[o.Topic] = id
+	}
+}
+
+func (r *checkpointRow) decode() (*Checkpoint, error) {
+	c := &r.Checkpoint
+	c.SavedAt = zeroIfNull(r.Saved)
+	if r.UnpublishedSeconds != nil {
+		c.Unpublished = new(time.Duration(*r.UnpublishedSeconds * float64(time.Second)))
+	}
+	for _, entry := range r.ProducerEntries {
+		producer, err := stored.ParseProducer(entry)
+		if err != nil {
+			return nil, err
+		}
+		c.Producers = append(c.Producers, Producer(producer))
+	}
+	if r.AdvancedJSON != nil {
+		var a advance
+		if err := json.Unmarshal([]byte(*r.AdvancedJSON), &a); err != nil {
+			return nil, err
+		}
+		c.Advanced = &Gap{From: a.From, To: a.To, Reason: SlotMoved, PublishedBefore: a.PublishedBefore, NotedAt: a.NotedAt, Offsets: offsetMap(a.Offsets)}
+	}
+	return c, nil
+}
+
+// Load returns the checkpoint, or nil if there is none.
+func (s *Store) Load(ctx context.Context) (*Checkpoint, error) {
+	return fetch(ctx, s, "load checkpoint", func(conn *pgx.Conn) (*Checkpoint, error) {
+		c, err := Read(ctx, conn, s.slot)
+		if c != nil {
+			err = s.detectLostWrites(ctx, conn)
+			c.WentBack = s.wentBack
+		}
+		return c, err
+	})
+}
+
+// Claim takes the checkpoint over and returns it. From then on, no earlier relay can save it. of supplies Ahead,
+// and the history and Kafka cluster if the checkpoint has none. owner names this relay for operators.
+func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkpoint, error) {
+	type result struct {
+		Epoch  int64
+		Unused bool
+		Server string
+	}
+	return fetch(ctx, s, "claim checkpoint", func(conn *pgx.Conn) (*Checkpoint, error) {
+		if err := failpoint.Fail("checkpoint.before-claim"); err != nil {
+			return nil, err
+		}
+		if err := s.checkOnlyServer(ctx, conn); err != nil {
+			return nil, err
+		}
+		claim := func(cleaned bool) (result, error) {
+			return one[result](ctx, conn, s.bind("claim", args{
+				"system_id": of.SystemID, "timeline": of.Timeline, "kafka_cluster": of.KafkaCluster, "owner": owner, "ahead": of.Ahead, "cleaned": cleaned,
+			}))
+		}
+		claimed, err := claim(false)
+		if errors.Is(err, pgx.ErrNoRows) {
+			if err = s.bind("forgetForeignPositions", args{"system_id": of.SystemID}).execIfUsable(ctx, conn); err == nil {
+				err = s.bind("forgetDumpedAdvance", nil).execIfUsable(ctx, conn)
+			}
+			if err == nil {
+				claimed, err = claim(true)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.epoch, s.owner, s.claimedOn = claimed.Epoch, owner, claimed.Server
+		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
+			return nil, err
+		}
+		s.lastDigest, s.lastPublished, s.wentBack = "", 0, false
+		if claimed.Unused {
+			if _, err := s.bind("beginCounting", nil).inquire(ctx, conn, func(q query) error { return q.execIfUsable(ctx, conn) }); err != nil {
+				return nil, err
+			}
+		}
+		return Read(ctx, conn, s.slot) // a new snapshot shows what was saved while the claim waited
+	})
+}
+
+// Save stores c durably. Partitions that c lacks keep their offsets, and neither the position nor an offset goes
+// back. With fresh, c replaces the position and all offsets.
+//
+// After another relay's claim, Save writes nothing and returns ErrTakenOver. A relay that was frozen must not add a
+// partition that its successor has not scanned.
+func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
+	offsets := offsetList(c.Offsets)
+	var unpublished *float64
+	if c.Unpublished != nil {
+		unpublished = new(c.Unpublished.Seconds())
+	}
+	return s.do(ctx, "save checkpoint", func(conn *pgx.Conn) error {
+		if err := failpoint.Fail("checkpoint.before-save"); err != nil {
+			return err
+		}
+		lsn, err := s.checkPosition(ctx, conn, c.LSN)
+		if err != nil {
+			return err
+		}
+		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", args{
+			"system_id": c.SystemID, "timeline": c.Timeline, "lsn": lsn.String(), "kafka_cluster": c.KafkaCluster, "fresh": fresh,
+			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent, "unpublished": unpublished,
+			"producers":          column(c.Producers, func(p *Producer) string { return stored.Producer(*p).String() }),
+			"topics":             column(offsets, func(o *partitionOffset) string { return o.Topic }),
+			"partitions":         column(offsets, func(o *partitionOffset) int32 { return o.Number }),
+			"offsets":            column(offsets, func(o *partitionOffset) int64 { return o.Offset }),
+			"foreign_topics":     column(c.Foreign, func(p *Partition) string { return p.Topic }),
+			"foreign_partitions": column(c.Foreign, func(p *Partition) int32 { return p.Number }),
+		}))
+		if err != nil {
+			return err
+		}
+		if !result.Saved {
+			return s.claimError(ctx, conn)
+		}
+		if s.polls { // in the same transaction, since a polling relay's connection counts as pooled
+			if err := s.bind("saveCursorProgress", nil).exec(ctx, conn); err != nil {
+				return err
+			}
+		}
+		if result.ShiftDue || s.polls { // the cursor's progress may have made it due
+			if err := s.bind("shiftOffsets", nil).exec(ctx, conn); err != nil {
+				return err
+			}
+		}
+		return failpoint.Fail("checkpoint.after-save")
+	})
+}
+
+// checkPosition returns the position that Save may store on conn's server: mark, or zero to keep the stored one.
+func (s *Store) checkPosition(ctx context.Context, conn *pgx.Conn, mark pglogrepl.LSN) (pglogrepl.LSN, error) {
+	if err := s.checkOnlyServer(ctx, conn); err != nil || s.polls {
+		return mark, err
+	}
+	// A primary that is behind its standby was restored or promoted early. It will give these positions to other
+	// transactions, which would count as published (I1).
+	if s.readsStandby.Load() {
+		end, err := one[pglogrepl.LSN](ctx, conn, bind("readInsertPosition", nil))
+		if err != nil {
+			return 0, err
+		}
+		if mark > end {
+			return 0, &pg.Error{Text: fmt.Sprintf("the standby has sent WAL up to %s, but the primary's WAL ends at %s", mark, end)}
+		}
+	}
+	if s.verifiedOn != conn {
+		if err := s.detectLostWrites(ctx, conn); err != nil {
+			return 0, err
+		}
+		s.verifiedOn = conn
+	}
+	if s.wentBack && s.checkClaimedServer(ctx, conn) != nil {
+		return 0, nil // the mark would vouch for quarantined events that a restore has removed
+	}
+	return mark, nil
+}
+
+// WaitedInVain stores what the relay found missing in Kafka, such as a coordinator, so that the next start waits less.
+func (s *Store) WaitedInVain(ctx context.Context, what []string) error {
+	return s.do(ctx, "record the unavailable Kafka resources", func(conn *pgx.Conn) error {
+		return s.write(ctx, conn, s.bind("saveInVain", args{"entries": what}))
+	})
+}
+
+// advance is the gap in the column advanced.
+type advance struct {
+	From, To        pglogrepl.LSN
+	PublishedBefore string
+	NotedAt         time.Time
+	Offsets         []partitionOffset
+}
+
+// NoteAdvanced stores the gap that there is if an operator or another tool has advanced the slot, while the relay
+// compares those events with Kafka. nil clears it.
+func (s *Store) NoteAdvanced(ctx context.Context, gap *Gap) error {
+	var document *string
+	if gap != nil {
+		text, err := json.Marshal(advance{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetList(gap.Offsets)})
+		if err != nil {
+			return err
+		}
+		document = new(string(text))
+	}
+	return s.do(ctx, "record that the slot may have been advanced externally", func(conn *pgx.Conn) error {
+		return s.write(ctx, conn, s.bind("saveAdvance", args{"gap": document}))
+	})
+}
+
+// partitionOffset is an element of the JSON lists of offsets.
+type partitionOffset struct {
+	Partition
+	Offset int64
+}
+
+func offsetList(offsets map[Partition]int64) (list []partitionOffset) {
+	for p, offset := range offsets {
+		list = append(list, partitionOffset{p, offset})
+	}
+	return list
+}
+
+// offsetMap is the inverse of offsetList. A partition's last entry counts.
+func offsetMap(list []partitionOffset) map[Partition]int64 {
+	offsets := make(map[Partition]int64, len(list))
+	for _, o := range list {
+		offsets[o.Partition] = o.Offset
+	}
+	return offsets
+}
+
+// WrittenUpTo returns a WAL position after everything that the Store has written.
+func (s *Store) WrittenUpTo(ctx context.Context) (pglogrepl.LSN, error) {
+	return s.readPosition(ctx, bind("readFlushPosition", nil))
+}
+
+// StandbysNeed is WrittenUpTo if logical slots wait for standbys (synchronized_standby_slots), and otherwise zero.
+func (s *Store) StandbysNeed(ctx context.Context) (pglogrepl.LSN, error) {
+	return s.readPosition(ctx, bind("readPositionForStandbys", nil))
+}
+
+func (s *Store) readPosition(ctx context.Context, q query) (pglogrepl.LSN, error) {
+	return fetch(ctx, s, "read the end of the WAL", func(conn *pgx.Conn) (pglogrepl.LSN, error) { return one[pglogrepl.LSN](ctx, conn, q) })
+}
+
+// PublishedBefore returns Checkpoint.PublishedBefore, or "" if there is no checkpoint.
+func PublishedBefore(ctx context.Context, db Executor, slot string) (xid string, err error) {
+	return oneOrZero[string](ctx, db, bind("readPublishedBefore", args{"slot": slot}))
+}
+
+// KafkaInUse returns the id of the Kafka cluster to which the slot's current relay publishes, or "" until that relay
+// has saved it.
+func KafkaInUse(ctx context.Context, db Executor, slot string) (string, error) {
+	cluster, err := oneOrZero[string](ctx, db, bind("readKafkaInUse", args{"slot": slot}))
+	return cluster, ignoreRefusedSessions(err)
+}
+
+// Late returns the time before which everything is published, if the slot's current relay is more than five minutes
+// behind, and otherwise zero. began is false if that relay has not saved yet, in which case no event need be waiting.
+func Late(ctx context.Context, db Executor, slot string) (since time.Time, began bool, err error) {
+	row, err := oneOrZero[struct {
+		Since time.Time
+		Began bool
+	}](ctx, db, bind("readLateness", args{"slot": slot}))
+	return row.Since, row.Began, ignoreRefusedSessions(err)
+}
+
+// ignoreRefusedSessions drops the error of a server that refuses to show its sessions.
+func ignoreRefusedSessions(err error) error {
+	if pg.IsRefusal(err) && !errors.Is(err, ErrNoStore) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,96 @@
+-- name: countDeletions
+-- countDeletions reads PostgreSQL's count of rows deleted from the checkpoint's tables and the given ones, with everything that
+-- decides whether the count is complete. It is one statement, so that all parts describe one moment. It locks no table.
+with recursive outbox (relid) as (
+  select t.oid from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot union select unnest(@tables::bigint[])::oid),
+tree (relid) as (select relid from outbox union select i.inhrelid from pg_inherits i join tree on i.inhparent = tree.relid),
+cleanup (cleaned, lately) as (
+  {{if ledger}}select coalesce(sum(counted), 0)::bigint, coalesce(max(last_at) > now() - interval '10.5 seconds', false) from walpost.cleaned
+   where source_table in (select t.name from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot){{else}}select 0::bigint, false{{end}}),
+-- Without pg_read_all_stats, the type and the state of other roles' sessions are null.
+others as (
+  select pid, state, state_change, query_start from pg_stat_activity
+   where datname = current_database() and usesysid is not null and coalesce(backend_type, 'client backend') = 'client backend'
+     and application_name not like 'walpost/%')
+select (select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint from tree) as rows, cleaned, lately,
+       ({{if wal}}pg_current_wal_insert_lsn(){{else}}'FFFFFFFF/FFFFFFFF'::pg_lsn{{end}})::text as at,
+       {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}} as in,
+       not exists (select from others where state is distinct from 'idle' or state_change > now() - interval '10.5 seconds') as all,
+       array(select pid || ' ' || virtualtransaction from pg_locks join others using (pid) where locktype = 'virtualxid'
+             union all select pid || ' ' || query_start from others where state = 'active') as busy,
+       {{stored.Partitions(select relid from outbox)}}::text as parts,
+       array(select virtualtransaction from pg_locks join pg_stat_activity using (pid)
+              where locktype = 'virtualxid' and pid <> pg_backend_pid() and datid = (select oid from pg_database where datname = current_database())
+             union all select 'prepared' from pg_prepared_xacts where database = current_database()) as running,
+       current_setting('server_version_num')::int < 150000 as delayed,
+       current_setting('server_version_num')::int < 150000 and exists (select from others) as silent
+  from cleanup;
+
+-- name: beginCounting
+-- beginCounting stores the period of the statistics in a checkpoint that beginCheckpoint has not written. Without it, the first
+-- count could not rule out a reset.
+update walpost.checkpoint set counted_in = {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}},
+       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+ where slot = @slot and counted_in = '' and lsn = '0/0' and published_before is null;
+
+-- name: saveDeletions
+-- saveDeletions stores a count, the partitions and the last published rows, if any of them has changed. A new period of the
+-- statistics may hide deletions, so it sets deletes. As in save, a count from another timeline than the mark's is ignored.
+update walpost.checkpoint set deleted = @rows, counted_in = @period,
+       deletes = deletes or not {{stored.StatsPeriodContinues(@period::text, counted_in)}} or @rows > coalesce(deleted, 0),
+       recent = array(select kept.entry from {{stored.Recent(recent)}} kept
+                       where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)) || @newest::text[],
+       parts = @parts::jsonb, dropped = dropped or exists (select from jsonb_array_elements(parts) p where not {{stored.HasPartition(@parts::jsonb, p)}}),
+       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+ where slot = @slot and epoch = @epoch
+   {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = timeline{{end}}
+   and ((deleted, counted_in, parts) is distinct from (@rows, @period, @parts::jsonb) or @newest::text[] <> '{}');
+
+-- name: addPartitions
+-- addPartitions appends the partitions that the checkpoint lacks.
+update walpost.checkpoint set parts = parts || (select jsonb_agg(p) from jsonb_array_elements(@parts::jsonb) p where not {{stored.HasPartition(parts, p)}}),
+       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+ where slot = @slot and epoch = @epoch and exists (select from jsonb_array_elements(@parts::jsonb) p where not {{stored.HasPartition(parts, p)}});
+
+-- name: markGapsWithDeletions
+-- markGapsWithDeletions records in the open gaps that rows are being deleted. A crash resets the server's count, and the doubt
+-- has to survive that (I9).
+update walpost.gap set deletes = true where slot = @slot and closed_at is null and not deletes;
+
+-- name: readDeletionEvidence
+-- readDeletionEvidence returns the checkpoint's count.
+select deleted, counted_in, deletes from walpost.checkpoint where slot = @slot;
+
+-- name: listGonePartitions
+-- listGonePartitions returns the partitions of each open gap that were dropped, detached or given a new file. If a parent is
+-- among them, its children are left out. A gap that does not know its partitions gets a row without a name.
+with present as materialized (
+  select {{stored.Partitions(select t.oid from walpost.checkpoint join {{stored.Tables(tables)}} t on slot = @slot union select unnest(@tables::bigint[])::oid)}} as parts),
+gone as materialized (
+  select g.id, p, g.published_before from present, walpost.gap g, jsonb_array_elements(g.parts) p
+   where slot = @slot and closed_at is null and not {{stored.HasPartition(present.parts, p)}})
+select id as gap, coalesce(c.oid::regclass::text, p ->> 'Name') as name, p ->> 'Parent' as parent,
+       present.parts @> jsonb_build_array(jsonb_build_object('OID', p -> 'OID')) as emptied, c.oid is not null as exists,
+       {{if ledger}}exists (select from walpost.cleaned where dropped @> array[(p ->> 'OID')::bigint]){{else}}false{{end}} as cleaned,
+       coalesce(published_before::text, '') as published_before, coalesce(pg_partition_root(c.oid)::text, '') as root
+  from present, gone left join pg_class c on c.oid::bigint = (p ->> 'OID')::bigint
+ where not exists (select from gone other where other.id = gone.id and other.p -> 'Name' = gone.p -> 'Parent')
+union all
+select id, '', '', false, false, false, '', '' from present, walpost.gap g
+ where slot = @slot and closed_at is null and g.parts is null and present.parts <> '[]'
+ order by 1, 2;
+
+-- name: partitionHasOlderRow
+-- partitionHasOlderRow reports whether a partition has a row from before a transaction. It reads through the root, because the
+-- role may have no privilege on the partition itself.
+select exists (select from {{table}} where tableoid = @partition::text::regclass and age(xmin) > age(@xid::text::xid8::xid));
+
+-- name: listRewrittenTables
+-- listRewrittenTables returns the unpartitioned tables that may have been truncated since a transaction, or ever if @xid is empty.
+select c.oid::regclass::text from {{stored.Tables(@tables::text[])}} t, pg_class c
+ where c.oid = t.oid and c.relkind = 'r' and not c.relispartition and not {{pg.NeverTruncated(c.oid)}}
+   and (@xid::text = '' or {{pg.WrittenSince(nullif(@xid::text, '')::xid8)}});
+
+-- name: tableHasOlderRow
+-- tableHasOlderRow reports whether a table has a row from before a transaction.
+select exists (select from {{table}} where not {{pg.WrittenSince(@xid::text::xid8)}});
