@@ -151,7 +151,7 @@ func pollThroughPgBouncer(t *testing.T, settings func(*testing.T, *pgx.Conn)) {
 		  from walpost.checkpoint returning id::text`)
 	for _, command := range []string{
 		"init", "check", "status", "kafka-only", "quarantine list", "quarantine show " + entry, "quarantine export", "quarantine replace " + entry + " --key k --plan",
-		"quarantine retry --all", "quarantine discard " + entry + " --reason test", "hold add --tenant acme --reason audit", "hold list",
+		"quarantine retry --all --wait 0s", "quarantine discard " + entry + " --reason test", "hold add --tenant acme --reason audit", "hold list",
 		"maintenance start --reason work", "maintenance stop", "recover --give-up test", "init --copy",
 	} {
 		if stdout, stderr, code := o.run(strings.Fields(command)...); code != 0 && code != cli.Findings || strings.Contains(stderr, "SQLSTATE") {
