@@ -56,6 +56,8 @@ func TestTenantWithCode(t *testing.T) {
 			o.statements("grant usage on schema tenant_b to " + role + "; grant select on tenant_b.outbox to " + role + "; alter publication PUB add table tenant_b.outbox")
 			if r == nil {
 				r = o.relay(flags)
+				testkit.Await(t, "the gap of the table that the snapshot left out", func() bool { return o.gaps() > 0 })
+				o.command(3, flags, "recover") // the relay does not backfill such a gap by itself
 			}
 			testkit.Await(t, "a gap that names the function", func() bool {
 				return query[bool](o.outbox, `select exists (select from walpost.gap g where closed_at is null and g::text like '%tenant_b.f() belongs to%')`)
@@ -70,8 +72,7 @@ func TestTenantWithCode(t *testing.T) {
 			}
 
 			o.exec("drop index tenant_b.code")
-			stdout, stderr, _ := o.runPlain(append([]string{"recover"}, flags...)...) // a doubt may keep the gap open
-			t.Log(stdout, stderr)
+			_, _, _ = o.runPlain(append([]string{"recover"}, flags...)...) // on PostgreSQL 14 a doubt keeps the gap open
 			o.awaitCount("order", o.events)
 			r.stop()
 		})
