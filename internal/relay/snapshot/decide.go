@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
@@ -147,6 +148,12 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 			zap.String("hint", "to repeat the snapshot, stop walpost, "+forgetSnapshot(name)+", and start again"))
 		return planNothing, nil
 	case mode == modeAsked && left.snapshot == checkpoint.SnapshotUnknown && r.Translation.SnapshotMode == "":
+		if left.forbidden && r.Config.Postgres.Snapshot == config.SnapshotInitial {
+			// init may have noted the snapshot where this role cannot read. It is owed unless a relay has streamed.
+			if used, err := slot.Used(ctx, conn, name); err != nil || !used {
+				return planSnapshot, err
+			}
+		}
 		r.Log.Warn("no snapshot: the slot exists, and no checkpoint records whether the rows older than it were published", zap.String("slot", name),
 			zap.String("hint", `to publish them, create the checkpoint tables with "walpost init --grant-relay ROLE", then stop walpost, `+forgetSnapshot(name)+", and start again"))
 		return planNothing, nil
@@ -212,6 +219,7 @@ func missed(name string, left *checkpoint.Checkpoint) error {
 type left struct {
 	*checkpoint.Checkpoint // nil: nothing
 	snapshot               checkpoint.Snapshot
+	forbidden              bool // walpost's tables exist, and the role may not read them
 }
 
 // owesSnapshot reports whether a snapshot is noted as owed and is still wanted. snapshot.mode=no_data
@@ -225,7 +233,7 @@ func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 	c, err := r.Store.Load(ctx)
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
-		return left{snapshot: checkpoint.SnapshotUnknown}, nil
+		return left{snapshot: checkpoint.SnapshotUnknown, forbidden: pg.SQLState(err) == pgerrcode.InsufficientPrivilege}, nil
 	case err != nil:
 		return left{}, err
 	}
@@ -235,7 +243,7 @@ func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 			note = checkpoint.SnapshotNone
 		}
 	}
-	return left{c, note}, err
+	return left{Checkpoint: c, snapshot: note}, err
 }
 
 // fromDump reports whether a checkpoint belongs to another database cluster. pg_upgrade also changes the system

@@ -27,14 +27,14 @@ func TestChoose(t *testing.T) {
 	nothing := left{snapshot: checkpoint.SnapshotNone}
 	noTables := left{snapshot: checkpoint.SnapshotUnknown}
 	with := func(lsn pglogrepl.LSN, note checkpoint.Snapshot) left {
-		return left{&checkpoint.Checkpoint{LSN: lsn, Epoch: 1}, note}
+		return left{Checkpoint: &checkpoint.Checkpoint{LSN: lsn, Epoch: 1}, snapshot: note}
 	}
 	claimed, streamed := with(0, checkpoint.SnapshotNone), with(1, checkpoint.SnapshotNone)
 	begun, begunLater := with(0, checkpoint.SnapshotBegun), with(1, checkpoint.SnapshotBegun)
-	noted := left{&checkpoint.Checkpoint{}, checkpoint.SnapshotBegun} // and killed before the slot was created
-	owed := left{&checkpoint.Checkpoint{PublishedBefore: "7", Began: 1}, checkpoint.SnapshotBegun}
-	printed := left{&checkpoint.Checkpoint{PublishedBefore: "7"}, checkpoint.SnapshotBegun} // the script could not create the slot
-	temporary := left{&checkpoint.Checkpoint{Epoch: 1, Began: 1}, checkpoint.SnapshotBegun} // an earlier release, in its snapshot
+	noted := left{Checkpoint: &checkpoint.Checkpoint{}, snapshot: checkpoint.SnapshotBegun} // and killed before the slot was created
+	owed := left{Checkpoint: &checkpoint.Checkpoint{PublishedBefore: "7", Began: 1}, snapshot: checkpoint.SnapshotBegun}
+	printed := left{Checkpoint: &checkpoint.Checkpoint{PublishedBefore: "7"}, snapshot: checkpoint.SnapshotBegun} // the script could not create the slot
+	temporary := left{Checkpoint: &checkpoint.Checkpoint{Epoch: 1, Began: 1}, snapshot: checkpoint.SnapshotBegun} // an earlier release, in its snapshot
 	deliveredLast := with(0, checkpoint.SnapshotDelivered)                                  // and killed then
 	delivered, older := with(1, checkpoint.SnapshotDelivered), with(1, checkpoint.SnapshotUnknown)
 	published := func(yes, known bool) func(context.Context) (bool, bool, string) {
@@ -175,5 +175,32 @@ func TestSnapshotBeforeAnUpgrade(t *testing.T) {
 		if got := fromDump(&checkpoint.Checkpoint{SystemID: "7000", Original: test.original}, test.systemID); got != test.want {
 			t.Errorf("%+v: %t", test, got)
 		}
+	}
+}
+
+// TestOwedSnapshotThatTheRoleCannotRead: init has created the slot, and the relay's role has no privilege on the note.
+func TestOwedSnapshotThatTheRoleCannotRead(t *testing.T) {
+	t.Parallel()
+	server, name := testkit.Postgres(t, 0), testkit.Unique("owed")
+	dsn := server.NewDB(t)
+	conn := testkit.Connect(t, dsn)
+	testkit.Exec(t, dsn, append([]string{"create role " + name + " login", "create schema walpost"}, checkpoint.Statements()...)...)
+	testkit.Exec(t, dsn, "select pg_create_logical_replication_slot('"+name+"', 'pgoutput')", "create publication p", "create table t (n int)")
+	defer testkit.ExecOn(t, conn, "select pg_drop_replication_slot('"+name+"')")
+	at, err := pg.ParseDSN(server.DSNAs(conn.Config().Database, name, ""))
+	must.OK(t, err)
+	cfg := &config.Config{}
+	cfg.Postgres.Slot, cfg.Postgres.Snapshot = name, config.SnapshotInitial
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Store: checkpoint.NewStore(at, name, "walpost/test"), Translation: &rows.Translation{}}
+	defer r.Store.Close(t.Context())
+	info := &slot.Info{Exists: true}
+	left, err := r.left(t.Context(), info)
+	must.OK(t, err)
+	if what, err := r.choose(t.Context(), conn, modeAsked, info, left, false); what != planSnapshot || err != nil {
+		t.Errorf("with an unused slot: %v, %v", what, err)
+	}
+	testkit.ExecOn(t, conn, "select pg_logical_slot_get_binary_changes('"+name+"', null, null, 'proto_version', '1', 'publication_names', 'p')")
+	if what, err := r.choose(t.Context(), conn, modeAsked, info, left, false); what != planNothing || err != nil {
+		t.Errorf("with a used slot: %v, %v", what, err)
 	}
 }
