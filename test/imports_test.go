@@ -98,9 +98,10 @@ var mayImport = map[string][]string{
 		"internal/wire",
 	},
 
-	"internal/config":            {"internal/pg", "internal/pg/stored", "internal/record/template"},
+	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},
 	"internal/config/cloudlogin": {"internal/config"},
 	"internal/config/connection": {"internal/config", "internal/config/cloudlogin", "internal/kafka/client", "internal/pg", "sink"},
+	"internal/config/template":   {},
 
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
@@ -168,19 +169,18 @@ var mayImport = map[string][]string{
 	"internal/pg/setup":     {"checkpoint", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/relay/poll", "outbox", "slot"},
 	"internal/pg/stored":    {},
 
-	"internal/record/event":     {"decoder", "internal/record/template"},
+	"internal/record/event":     {"decoder", "internal/config/template"},
 	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
-	"internal/record/route":     {"decoder", "internal/record/event", "internal/record/template", "sink"},
+	"internal/record/route":     {"decoder", "internal/config/template", "internal/record/event", "sink"},
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/record/event",
 		"internal/record/mapping", "internal/record/route", "internal/record/rowchange", "sink", "slot",
 	},
 	"internal/record/tablecheck": {
-		"decoder", "internal/config", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/record/rowchange",
-		"internal/record/rows", "internal/record/template", "slot",
+		"decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "slot",
 	},
-	"internal/record/template": {},
 
 	"internal/relay": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/pg/stored", "internal/record/event",
@@ -249,7 +249,7 @@ var onlyIn = []struct {
 var pure = []string{
 	"decoder", "internal/record/event", "internal/record/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
-	"internal/record/rowchange", "internal/record/template", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored",
+	"internal/record/rowchange", "internal/config/template", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored",
 }
 
 // testOnly modules never reach the product's binary.

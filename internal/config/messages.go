@@ -1,6 +1,6 @@
 package config
 
-import "github.com/walpost/walpost/internal/record/template"
+import "github.com/walpost/walpost/internal/config/template"
 
 // Messages says that events are logical messages, which no table has.
 func (c *Config) Messages() bool { return c.Source == SourceMessage }

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/template"
 )
 
 // Records has the header options that apply to all tables and to logical messages.

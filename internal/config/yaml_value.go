@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/internal/record/template"
+	"github.com/walpost/walpost/internal/config/template"
 )
 
 const quoteHint = "write text; in quotes if it looks like a number, a date, true or false"

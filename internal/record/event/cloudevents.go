@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/record/template"
+	"github.com/walpost/walpost/internal/config/template"
 )
 
 // The headers of a CloudEvent in the binary mode of its Kafka binding.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/record/template"
+	"github.com/walpost/walpost/internal/config/template"
 )
 
 // The formats of a time in a header. Any other value leaves it as PostgreSQL prints it.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/internal/record/template"
 	"github.com/walpost/walpost/sink"
 )
 

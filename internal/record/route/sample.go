@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/internal/record/template"
 )
 
 // maxSampled bounds the events that a Sample keeps.

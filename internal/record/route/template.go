@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/record/template"
+	"github.com/walpost/walpost/internal/config/template"
 )
 
 // DefaultTopic is the template that is used when none is given.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walpost/walpost/internal/record/template"
+	"github.com/walpost/walpost/internal/config/template"
 )
 
 // MaxTopic is Kafka's limit for a topic's name

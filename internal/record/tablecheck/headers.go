@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/internal/record/template"
 	"github.com/walpost/walpost/slot"
 )
 
