@@ -52,18 +52,18 @@ var mayImport = map[string][]string{
 	"internal/command": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/start", "internal/debezium/takeover", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
-		"internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/setup", "internal/pg/stored", "internal/record/route", "internal/record/rows",
-		"internal/relay", "internal/relay/continuity", "internal/source", "internal/wire", "sink", "slot",
+		"internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows",
+		"internal/relay", "internal/relay/continuity", "internal/source", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg",
 		"internal/relay/cleanup", "internal/relay/retention",
 	},
-	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/pg/setup", "outbox", "outbox/outboxkafka", "slot"},
+	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/initcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/observe/health", "internal/pg", "internal/pg/selection",
-		"internal/pg/setup", "internal/record/event", "internal/record/rows", "internal/record/tablecheck", "internal/source", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/observe/health", "internal/pg", "internal/record/event",
+		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/source", "internal/source/setup", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/observe/status"},
 	"internal/command/peekcmd": {
@@ -71,14 +71,14 @@ var mayImport = map[string][]string{
 		"internal/record/rows", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/observe/health", "internal/pg/setup", "internal/pg/stored",
-		"internal/record/route", "internal/record/rows", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/observe/health", "internal/pg/stored", "internal/record/route",
+		"internal/record/rows", "internal/source/setup", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/kafka/client",
-		"internal/kafka/dedup", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/setup",
-		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill",
-		"internal/relay/quarantine", "internal/relay/snapshot", "internal/relay/topology", "sink", "slot",
+		"internal/kafka/dedup", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/stored",
+		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/quarantine",
+		"internal/relay/snapshot", "internal/relay/topology", "internal/source/setup", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
@@ -106,7 +106,7 @@ var mayImport = map[string][]string{
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
-		"internal/pg/selection", "internal/record/route", "sink", "slot",
+		"internal/record/route", "internal/record/selection", "sink", "slot",
 	},
 	"internal/debezium/catalog": {"internal/debezium/column"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
@@ -124,7 +124,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/debezium/start": {
 		"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg",
-		"internal/pg/selection", "slot",
+		"internal/record/selection", "slot",
 	},
 	"internal/debezium/takeover":  {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
@@ -141,9 +141,9 @@ var mayImport = map[string][]string{
 	"internal/observe/check": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
-		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/topology", "internal/source",
-		"slot",
+		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay",
+		"internal/relay/topology", "internal/source", "internal/source/setup", "slot",
 	},
 	"internal/observe/health": {
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
@@ -154,8 +154,8 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/relay/guard",
 	},
 	"internal/observe/status": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin",
-		"internal/observe/health", "internal/pg", "internal/pg/setup", "internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/topology", "internal/source",
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/observe/health",
+		"internal/pg", "internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/topology", "internal/source", "internal/source/setup",
 		"sink", "slot",
 	},
 	"internal/observe/tracing": {"internal/config", "sink"},
@@ -164,19 +164,18 @@ var mayImport = map[string][]string{
 		"internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot",
 	},
 
-	"internal/pg":           {},
-	"internal/pg/selection": {"internal/pg", "slot"},
-	"internal/pg/setup":     {"checkpoint", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/relay/poll", "outbox", "slot"},
-	"internal/pg/stored":    {},
+	"internal/pg":        {},
+	"internal/pg/stored": {},
 
 	"internal/record/event":     {"decoder", "internal/config/template"},
 	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
 	"internal/record/route":     {"decoder", "internal/config/template", "internal/record/event", "sink"},
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/record/event",
-		"internal/record/mapping", "internal/record/route", "internal/record/rowchange", "sink", "slot",
+		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
+		"internal/record/route", "internal/record/rowchange", "internal/record/selection", "sink", "slot",
 	},
+	"internal/record/selection": {"internal/pg", "slot"},
 	"internal/record/tablecheck": {
 		"decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route",
 		"internal/record/rowchange", "internal/record/rows", "slot",
@@ -189,8 +188,9 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
 	"internal/relay/cleanup": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/pg/selection", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/retention", "internal/relay/topology", "sink", "slot",
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/retention",
+		"internal/relay/topology", "sink", "slot",
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "slot"},
@@ -209,15 +209,17 @@ var mayImport = map[string][]string{
 
 	"internal/source": {
 		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/verify", "internal/pg",
-		"internal/pg/setup", "internal/record/event", "internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity",
-		"internal/relay/guard", "internal/relay/poll", "slot",
+		"internal/record/event", "internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
+		"internal/relay/poll", "internal/source/setup", "slot",
 	},
+	"internal/source/setup": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
 
 	"internal/wire": {
-		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin",
-		"internal/observe/health", "internal/observe/metrics", "internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/route", "internal/record/rows",
-		"internal/record/tablecheck", "internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/poll", "internal/relay/quarantine",
-		"internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "internal/source", "sink", "slot",
+		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
+		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/health", "internal/observe/metrics",
+		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck",
+		"internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
+		"internal/relay/snapshot", "internal/relay/topology", "internal/source", "internal/source/setup", "sink", "slot",
 	},
 }
 
@@ -229,12 +231,12 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/pg/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
+			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/observe/check", "internal/pg/selection",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/observe/check", "internal/record/selection",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},

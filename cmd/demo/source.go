@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )

@@ -13,10 +13,10 @@ import (
 	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/setup"
 )
 
 // initFlags are those that only init has.

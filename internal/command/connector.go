@@ -14,9 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/wire"
 )
 

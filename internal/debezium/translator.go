@@ -26,8 +26,8 @@ import (
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

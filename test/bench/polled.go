@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/slot"
 )

@@ -12,12 +12,12 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/selection"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
 

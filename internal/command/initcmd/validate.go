@@ -7,9 +7,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/source/setup"
 )
 
 // CheckTables checks the outbox tables as "walpost run" would, for "walpost config validate --connect".

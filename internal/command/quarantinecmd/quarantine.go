@@ -15,9 +15,9 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

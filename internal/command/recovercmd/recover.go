@@ -24,9 +24,9 @@ import (
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/slot"
 )
 

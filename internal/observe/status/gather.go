@@ -19,10 +19,10 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
 

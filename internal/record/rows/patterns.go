@@ -7,9 +7,9 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

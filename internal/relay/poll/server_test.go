@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
