@@ -52,49 +52,49 @@ var mayImport = map[string][]string{
 	"internal/command": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/start", "internal/debezium/takeover", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
-		"internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows",
-		"internal/relay", "internal/relay/continuity", "internal/source", "internal/source/setup", "internal/wire", "sink", "slot",
+		"internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
+		"internal/relay/continuity", "internal/relay/health", "internal/source", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg",
-		"internal/relay/cleanup", "internal/relay/retention",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/status", "internal/pg", "internal/relay/health",
+		"internal/relay/retention", "internal/source/cleanup",
 	},
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/initcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/observe/health", "internal/pg", "internal/record/event",
-		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/source", "internal/source/setup", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
+		"internal/record/selection", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/observe/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/status",
-		"internal/record/rows", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/status", "internal/record/rows",
+		"internal/relay/health", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/observe/health", "internal/pg/stored", "internal/record/route",
-		"internal/record/rows", "internal/source/setup", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/pg/stored", "internal/record/route", "internal/record/rows",
+		"internal/relay/health", "internal/source/setup", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/kafka/client",
-		"internal/kafka/dedup", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/quarantine",
-		"internal/relay/snapshot", "internal/relay/topology", "internal/source/setup", "sink", "slot",
+		"internal/kafka/dedup", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
+		"internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/health", "internal/relay/quarantine",
+		"internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
-		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
-		"internal/observe/health", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine",
-		"internal/relay/retention", "internal/relay/topology", "sink", "slot",
+		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg",
+		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/health", "internal/relay/quarantine",
+		"internal/relay/retention", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/slotcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/stored",
-		"internal/record/rows", "internal/relay/continuity", "internal/relay/guard", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/rows",
+		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "slot",
 	},
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium/takeover",
 		"internal/pg", "internal/record/rows", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/health", "internal/observe/verify", "internal/pg", "internal/source",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/relay/health", "internal/source",
 		"internal/wire",
 	},
 
@@ -137,26 +137,22 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin": {"checkpoint", "internal/observe/health", "internal/observe/metrics", "internal/relay", "sink", "slot"},
+	"internal/observe/admin": {"checkpoint", "internal/observe/metrics", "internal/relay", "internal/relay/health", "sink", "slot"},
 	"internal/observe/check": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
-		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay",
-		"internal/relay/topology", "internal/source", "internal/source/setup", "slot",
-	},
-	"internal/observe/health": {
-		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
-		"internal/relay/retention", "sink", "slot",
+		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
+		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
+		"internal/source/setup", "internal/source/topology", "slot",
 	},
 	"internal/observe/metrics": {"sink", "slot"},
 	"internal/observe/page": {
-		"checkpoint", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/relay/guard",
+		"checkpoint", "internal/observe/admin", "internal/observe/status", "internal/pg", "internal/relay/guard", "internal/relay/health",
 	},
 	"internal/observe/status": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/observe/health",
-		"internal/pg", "internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/topology", "internal/source", "internal/source/setup",
-		"sink", "slot",
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
+		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
+		"internal/source/topology", "sink", "slot",
 	},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
@@ -182,44 +178,48 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/relay": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/observe/health", "internal/pg", "internal/pg/stored", "internal/record/event",
-		"internal/record/route", "internal/record/rowchange", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/quarantine", "sink",
-		"slot",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
+		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/relay/backfill", "internal/relay/continuity",
+		"internal/relay/health", "internal/relay/quarantine", "sink", "slot",
 	},
-	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
-	"internal/relay/cleanup": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/retention",
-		"internal/relay/topology", "sink", "slot",
-	},
+	"internal/relay/backfill":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "slot"},
-	"internal/relay/poll":       {"checkpoint", "internal/pg", "slot"},
+	"internal/relay/health": {
+		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
+		"internal/relay/retention", "sink", "slot",
+	},
+	"internal/relay/poll": {"checkpoint", "internal/pg", "slot"},
 	"internal/relay/quarantine": {
-		"checkpoint", "decoder", "internal/observe/health", "internal/pg/stored", "internal/record/event", "internal/record/route",
-		"internal/record/rowchange", "internal/relay/continuity", "sink", "slot",
+		"checkpoint", "decoder", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rowchange",
+		"internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/snapshot": {
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
 	},
-	"internal/relay/topology": {
+
+	"internal/source": {
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/event",
+		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
+		"internal/relay/poll", "internal/source/setup", "slot",
+	},
+	"internal/source/cleanup": {
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/retention",
+		"internal/source/topology", "sink", "slot",
+	},
+	"internal/source/setup": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
+	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
 	},
 
-	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/verify", "internal/pg",
-		"internal/record/event", "internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
-		"internal/relay/poll", "internal/source/setup", "slot",
-	},
-	"internal/source/setup": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
-
 	"internal/wire": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/health", "internal/observe/metrics",
-		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck",
-		"internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
-		"internal/relay/snapshot", "internal/relay/topology", "internal/source", "internal/source/setup", "sink", "slot",
+		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
+		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay",
+		"internal/relay/guard", "internal/relay/health", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
+		"internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 }
 
@@ -231,10 +231,10 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
+			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/observe/check", "internal/record/selection",
 		}},

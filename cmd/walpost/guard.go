@@ -8,8 +8,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newQuarantineCommand(a *app) *cobra.Command {

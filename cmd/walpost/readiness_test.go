@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -38,7 +38,7 @@ func TestReferencePageOfReadiness(t *testing.T) {
 			t.Errorf("%s: the reason %s is listed twice, or is not in the code", source, row[1])
 		}
 		if !health.Known(row[1]) {
-			t.Errorf("the reason %s has no entry in internal/observe/health/codes.go", row[1])
+			t.Errorf("the reason %s has no entry in internal/relay/health/codes.go", row[1])
 		}
 		delete(inCode, row[1])
 	}
@@ -61,7 +61,7 @@ func readinessReasons(t *testing.T) map[string]string {
 	fset := token.NewFileSet()
 	constants := map[string]string{} // by package.name
 	sites := map[ast.Expr]string{}   // with their package
-	for _, dir := range []string{".", "../../internal/observe/admin", "../../internal/observe/health", "../../internal/relay", "../../internal/wire", "../../sink"} {
+	for _, dir := range []string{".", "../../internal/observe/admin", "../../internal/relay/health", "../../internal/relay", "../../internal/wire", "../../sink"} {
 		names, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, name := range names {

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/command/recovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 type recoverFlags struct {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot"
 )

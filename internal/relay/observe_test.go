@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

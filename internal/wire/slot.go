@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/topology"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -29,10 +29,10 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/cleanup"
 	"github.com/walpost/walpost/internal/relay/snapshot"
-	"github.com/walpost/walpost/internal/relay/topology"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/cleanup"
+	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"

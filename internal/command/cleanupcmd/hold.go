@@ -13,10 +13,10 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/cleanup"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/internal/source/cleanup"
 )
 
 // Legal holds, which exempt outbox rows from cleanup.

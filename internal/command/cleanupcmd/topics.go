@@ -13,8 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/relay/cleanup"
 	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/internal/source/cleanup"
 )
 
 // Before cleanup deletes rows, it asks the relay or Kafka whether the topics still have their records.

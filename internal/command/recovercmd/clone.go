@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // refuseClone is an error if a relay has marked the database as a possible clone, or if the original's relay is

@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // The publishing of a replay, with progress that is saved for --resume.

@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // Options are the options of replay.

@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // "walpost verify --daily" compares whole days, and keeps the results in a file.

@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // Options of Run.

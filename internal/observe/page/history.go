@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // mostRows bounds the quarantine's table and the list of findings.

@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // Kafka is asked for probePatience. If it has neither answered nor failed by then, it gets slowPatience more.

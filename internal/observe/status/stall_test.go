@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func TestStallRoundTrip(t *testing.T) {

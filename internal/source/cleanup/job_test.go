@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
 )
 

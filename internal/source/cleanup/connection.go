@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // sessionAge is how long one connection is reused. The server keeps its cached plans for that time.
