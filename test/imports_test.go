@@ -51,12 +51,12 @@ var mayImport = map[string][]string{
 
 	"internal/command": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
-		"internal/debezium/start", "internal/debezium/takeover", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
-		"internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
+		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup",
+		"internal/observe/admin", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
 		"internal/relay/continuity", "internal/relay/health", "internal/source", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/status", "internal/pg", "internal/relay/health",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/health",
 		"internal/relay/retention", "internal/source/cleanup",
 	},
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
@@ -65,9 +65,9 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
 		"internal/record/selection", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
 	},
-	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/observe/status"},
+	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/status", "internal/record/rows",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/record/rows",
 		"internal/relay/health", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
@@ -75,8 +75,8 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "internal/source/setup", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
-		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/kafka/client",
-		"internal/kafka/dedup", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
+		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
+		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
 		"internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/health", "internal/relay/quarantine",
 		"internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
@@ -86,7 +86,7 @@ var mayImport = map[string][]string{
 		"internal/relay/retention", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/slotcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/status", "internal/pg", "internal/pg/stored", "internal/record/rows",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/record/rows",
 		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "slot",
 	},
 	"internal/command/takeovercmd": {
@@ -129,6 +129,22 @@ var mayImport = map[string][]string{
 	"internal/debezium/takeover":  {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
 
+	"internal/diagnose/check": {
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
+		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
+		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
+		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
+		"internal/source/setup", "internal/source/topology", "slot",
+	},
+	"internal/diagnose/page": {
+		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
+	},
+	"internal/diagnose/status": {
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
+		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
+		"internal/source/topology", "sink", "slot",
+	},
+
 	"internal/kafka/client":        {"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/responsecheck"},
 	"internal/kafka/codec":         {},
 	"internal/kafka/dedup":         {"internal/kafka/client", "internal/kafka/codec"},
@@ -137,23 +153,8 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin": {"checkpoint", "internal/observe/metrics", "internal/relay", "internal/relay/health", "sink", "slot"},
-	"internal/observe/check": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
-		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
-		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
-		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
-		"internal/source/setup", "internal/source/topology", "slot",
-	},
+	"internal/observe/admin":   {"checkpoint", "internal/observe/metrics", "internal/relay", "internal/relay/health", "sink", "slot"},
 	"internal/observe/metrics": {"sink", "slot"},
-	"internal/observe/page": {
-		"checkpoint", "internal/observe/admin", "internal/observe/status", "internal/pg", "internal/relay/guard", "internal/relay/health",
-	},
-	"internal/observe/status": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
-		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
-		"internal/source/topology", "sink", "slot",
-	},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
 		"checkpoint", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
@@ -231,12 +232,12 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
+			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/observe/check", "internal/record/selection",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/selection",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},
@@ -244,7 +245,7 @@ var onlyIn = []struct {
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry, a token service or a collector", []string{"internal/observe/tracing", "internal/observe/page", "internal/observe/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command"}},
+	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry, a token service or a collector", []string{"internal/observe/tracing", "internal/diagnose/page", "internal/diagnose/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command"}},
 }
 
 // pure packages do no I/O themselves. internal/record/route takes only the type of a record from sink.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/observe/check"
+	"github.com/walpost/walpost/internal/diagnose/check"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 

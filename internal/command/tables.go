@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
-	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/cleanup"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/diagnose/status"
 )
 
 // longestMaintenance keeps alarms from being forgotten.

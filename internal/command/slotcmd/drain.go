@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
