@@ -18,9 +18,16 @@ import (
 
 const modulePath = "github.com/walpost/walpost/"
 
+// folderOrder lists the top-level packages and the folders of internal/, lowest first. A package may import
+// only from its own folder and from earlier ones. Tests and the test kit are exempt.
+var folderOrder = []string{
+	"outbox", "decoder", "internal/base", "internal/pg", "internal/kafka", "slot", "sink", "checkpoint",
+	"internal/config", "internal/record", "internal/debezium", "internal/relay", "internal/observe",
+	"internal/source", "internal/diagnose", "internal/wire", "internal/command",
+}
+
 // mayImport says which of our packages a package may import. A package that is
-// not listed fails the test: what it may import has to be decided. Keep the direction:
-// record does not import relay, observe does not import wire, and kafka does not import sink.
+// not listed fails the test: what it may import has to be decided. No entry may go against folderOrder.
 var mayImport = map[string][]string{
 	"checkpoint":         {"internal/pg", "internal/pg/stored"},
 	"decoder":            {},
@@ -346,6 +353,25 @@ func TestImports(t *testing.T) {
 	for name := range mayImport {
 		if !seen[name] {
 			t.Errorf("%s is in the import table and does not exist", name)
+		}
+	}
+}
+
+// TestImportsFollowFolderOrder checks the import table, which TestImports keeps equal to the code.
+func TestImportsFollowFolderOrder(t *testing.T) {
+	t.Parallel()
+	rank := func(name string) int {
+		return slices.IndexFunc(folderOrder, func(folder string) bool { return matchesAny([]string{folder + "/..."}, name) })
+	}
+	for name, imports := range mayImport {
+		if rank(name) < 0 {
+			t.Errorf("the folder of %s is not in folderOrder", name)
+			continue
+		}
+		for _, imported := range imports {
+			if rank(imported) < 0 || rank(imported) > rank(name) {
+				t.Errorf("%s imports %s, against folderOrder: move one of them", name, imported)
+			}
 		}
 	}
 }
