@@ -154,10 +154,7 @@ func listGonePartitions(ctx context.Context, conn *pgx.Conn, slot string, tables
 	for _, p := range rows {
 		hasOlderRow := false
 		if p.Emptied && p.PublishedBefore != "" {
-			err := pg.Savepoint(ctx, conn, func() (err error) {
-				hasOlderRow, err = one[bool](ctx, conn, bind("partitionHasOlderRow", args{"partition": p.Name, "xid": p.PublishedBefore}).fill("table", p.Root))
-				return err
-			})
+			hasOlderRow, err = findOutboxRow(ctx, conn, p.Root, bind("partitionHasOlderRow", args{"partition": p.Name, "xid": p.PublishedBefore}))
 			if ignoreNoStore(err) != nil {
 				return nil, err
 			}
@@ -168,6 +165,20 @@ func listGonePartitions(ctx context.Context, conn *pgx.Conn, slot string, tables
 		}
 	}
 	return list, nil
+}
+
+// findOutboxRow runs a query that tests for a row of a table. It finds none in a table that could run another role's code.
+func findOutboxRow(ctx context.Context, conn *pgx.Conn, table string, q query) (found bool, err error) {
+	err = pg.Savepoint(ctx, conn, func() error {
+		if err = pg.MayRead(ctx, conn, table); err == nil {
+			found, err = one[bool](ctx, conn, q.fill("table", table))
+		}
+		return err
+	})
+	if pg.IsNotPlain(err) {
+		return false, nil
+	}
+	return found, classify(err)
 }
 
 // NoteReleased records a slot's gap before its WAL is given up. If rows may have left the tables since the checkpoint,
@@ -215,7 +226,7 @@ func describeGoneRows(ctx context.Context, conn *pgx.Conn, g *Gap, lacking []fea
 	for _, table := range rewritten {
 		hasOlderRow := false // such a row shows that the table was not truncated
 		if g.PublishedBefore != "" {
-			if hasOlderRow, err = one[bool](ctx, conn, bind("tableHasOlderRow", args{"xid": g.PublishedBefore}).fill("table", table)); err != nil {
+			if hasOlderRow, err = findOutboxRow(ctx, conn, table, bind("tableHasOlderRow", args{"xid": g.PublishedBefore})); err != nil {
 				return "", err
 			}
 		}
