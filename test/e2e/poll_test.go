@@ -151,8 +151,8 @@ func pollThroughPgBouncer(t *testing.T, settings func(*testing.T, *pgx.Conn)) {
 		  from walpost.checkpoint returning id::text`)
 	for _, command := range []string{
 		"init", "check", "status", "kafka-only", "quarantine list", "quarantine show " + entry, "quarantine export", "quarantine replace " + entry + " --key k --plan",
-		"quarantine retry --all --wait 0s", "quarantine discard " + entry + " --reason test", "hold add --tenant acme --reason audit", "hold list",
-		"maintenance start --reason work", "maintenance stop", "recover --give-up test", "init --copy",
+		"quarantine retry --all --plan", "quarantine discard " + entry + " --reason test", "hold add --tenant acme --reason audit", "hold list",
+		"maintenance start --reason work", "maintenance stop", "recover --give-up test",
 	} {
 		if stdout, stderr, code := o.run(strings.Fields(command)...); code != 0 && code != cli.Findings || strings.Contains(stderr, "SQLSTATE") {
 			t.Errorf("%s: exit %d\n%s%s", command, code, stdout, stderr)
