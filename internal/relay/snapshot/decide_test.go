@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 	owed := left{Checkpoint: &checkpoint.Checkpoint{PublishedBefore: "7", Began: 1}, snapshot: checkpoint.SnapshotBegun}
 	printed := left{Checkpoint: &checkpoint.Checkpoint{PublishedBefore: "7"}, snapshot: checkpoint.SnapshotBegun} // the script could not create the slot
 	temporary := left{Checkpoint: &checkpoint.Checkpoint{Epoch: 1, Began: 1}, snapshot: checkpoint.SnapshotBegun} // an earlier release, in its snapshot
-	deliveredLast := with(0, checkpoint.SnapshotDelivered)                                  // and killed then
+	deliveredLast := with(0, checkpoint.SnapshotDelivered)                                                        // and killed then
 	delivered, older := with(1, checkpoint.SnapshotDelivered), with(1, checkpoint.SnapshotUnknown)
 	published := func(yes, known bool) func(context.Context) (bool, bool, string) {
 		return func(context.Context) (bool, bool, string) { return yes, known, "why" }
