@@ -70,7 +70,7 @@ type eventRow struct {
 	Number         *int64
 	State          State
 	CommitLSN      pglogrepl.LSN
-	Ordinal        uint32
+	Ordinal        int64 // without a position, it can be an id
 	Digest         [16]byte
 	Reason, Detail string
 	EventID        string
@@ -91,7 +91,7 @@ type eventRow struct {
 
 func (r *eventRow) decode() (Quarantined, error) {
 	q := Quarantined{
-		ID: r.ID, Number: r.ID, State: r.State, Commit: r.CommitLSN, Ordinal: r.Ordinal, Digest: r.Digest, Reason: r.Reason, Detail: r.Detail,
+		ID: r.ID, Number: r.ID, State: r.State, Commit: r.CommitLSN, Ordinal: uint32(r.Ordinal), Digest: r.Digest, Reason: r.Reason, Detail: r.Detail,
 		EventID: r.EventID, Table: r.SourceTable, Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Bytes: r.Bytes,
 		Reference: r.ValueSHA256, Row: r.IsRow, Headers: column(r.Headers, (*storedHeader).decode), Time: r.RecordTime,
 		Committed: zeroIfNull(r.CommittedAt), Since: r.NotedAt, Attempts: r.Attempts, RetryAt: zeroIfNull(r.RetryAt),

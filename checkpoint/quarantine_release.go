@@ -195,7 +195,7 @@ func (s *Store) Orphans(ctx context.Context) error {
 	})
 }
 
-// Forget deletes the events that were published more than a week ago.
+// Forget deletes the events that were published more than a week ago and precede the checkpoint. Operators' decisions stay.
 func (s *Store) Forget(ctx context.Context) error {
 	return s.do(ctx, "remove published events from the quarantine", func(conn *pgx.Conn) error {
 		deleted, err := s.bind("deleteOldPublished", nil).affected(ctx, conn)

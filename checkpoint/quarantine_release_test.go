@@ -563,3 +563,14 @@ func TestRemadeInQuarantine(t *testing.T) {
 	}
 	q.same("remade", []string{"b2 v", "c3 made of it", " v", "e5 replaced"}, got)
 }
+
+// An event that has lost its position gets its id as its ordinal, and ids have 64 bits.
+func TestOrdinalBeyond32Bits(t *testing.T) {
+	t.Parallel()
+	q := newQuarantine(t, checkpoint.Quarantined{State: checkpoint.StateRefused, Topic: "t", EventID: "e"})
+	testkit.Exec(t, q.dsn, "update walpost.quarantine set ordinal = 4294967300")
+	q.same("open at the start", 1, len(q.known().Open))
+	list, err := checkpoint.OpenQuarantined(t.Context(), testkit.Connect(t, q.dsn), "orders", 10)
+	must.OK(t, err)
+	q.same("listed", 1, len(list))
+}

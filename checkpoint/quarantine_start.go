@@ -87,15 +87,15 @@ func orderingKey(topic string, partition int32, key []byte) KeyName {
 }
 
 // binaryPosition decodes a position whose LSN is a result of pg_lsn_send.
-func binaryPosition(commit []byte, ordinal uint32) Position {
-	return Position{pglogrepl.LSN(binary.BigEndian.Uint64(commit)), ordinal}
+func binaryPosition(commit []byte, ordinal int64) Position {
+	return Position{pglogrepl.LSN(binary.BigEndian.Uint64(commit)), uint32(ordinal)}
 }
 
 // InQuarantine reads the quarantine for a stream that begins at from.
 func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuarantine, err error) {
 	type knownRow struct {
 		Commit      []byte
-		Ordinal     uint32
+		Ordinal     int64
 		CommittedAt *time.Time
 	}
 	type openRow struct {
@@ -104,7 +104,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		Topic           string
 		Partition       int32
 		Key, Commit     []byte
-		Ordinal         uint32
+		Ordinal         int64
 		Remade, NoTable bool
 	}
 	return fetch(ctx, s, "read the quarantine", func(conn *pgx.Conn) (*InQuarantine, error) {

@@ -1,6 +1,6 @@
 -- name: countDeletions
 -- countDeletions reads PostgreSQL's count of rows deleted from the checkpoint's tables and the given ones, with everything that
--- decides whether the count is complete. It is one statement, so that all parts describe one moment. It locks no table.
+-- decides whether the count is complete. It is one statement, so that all parts describe one moment. It locks no outbox table.
 with recursive outbox (relid) as (
   select t.oid from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot union select unnest(@tables::bigint[])::oid),
 tree (relid) as (select relid from outbox union select i.inhrelid from pg_inherits i join tree on i.inhparent = tree.relid),

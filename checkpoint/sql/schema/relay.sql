@@ -10,7 +10,7 @@ create table if not exists walpost.checkpoint (
   system_identifier text not null,
   -- The timeline that `lsn` belongs to, or 0.
   timeline          integer not null,
-  -- The low-water mark: every event at or below it is in Kafka or in quarantine. `0/0` until the first save.
+  -- The low-water mark: every event at or below it is in Kafka, in quarantine or in a gap. `0/0` until the first save.
   lsn               pg_lsn not null,
   -- The id of the Kafka cluster that the offsets in `checkpoint_offset` belong to.
   kafka_cluster     text not null,
@@ -29,7 +29,7 @@ create table if not exists walpost.checkpoint (
   publication       text not null default '',
   -- The tables that are or were outboxes of this slot, each as `OID schema.name`.
   tables            text[] not null default '{}',
-  -- What older transactions wrote is published, or predates the slot. A backfill starts here.
+  -- What older transactions wrote is published, quarantined or in a gap, or predates the slot. A backfill starts here.
   published_before  xid8,
   -- The next value of `published_before`: all older transactions had ended when the WAL ended at `next_lsn`.
   next_before       xid8,
@@ -64,7 +64,7 @@ create table if not exists walpost.checkpoint (
   -- of `recent`, `deleted`, `counted_in` and `parts` when the check began.
   advanced          jsonb,
   -- The transaction that wrote the row. If it differs from the row's `xmin`, the row came from a dump, and its
-  -- transaction ids and OIDs are void. Every update therefore sets this column.
+  -- transaction ids and OIDs are void. Updates keep it current. Null if it is not known.
   written_by        xid8,
   -- The role that the last relay logged in as.
   role              text not null default '',
@@ -159,13 +159,13 @@ create table if not exists walpost.gap (
   closed_at         timestamptz,
   -- The role that closed it.
   closed_by         text,
-  -- The backfill's summary, or `given up: ` and the operator's reason.
+  -- The backfill's summary, `given up: ` and the operator's reason, or which other slot or database it belongs to.
   closed_because    text
 );
 
 -- quarantine has the events that Kafka does not accept yet. The slot has passed them, so this may be their only copy,
--- and triggers refuse to delete an unpublished one. A published event stays for a week without its value, because an
--- older slot position can bring it again.
+-- and triggers refuse to delete an open one. A published event stays for up to a week without its value, because an older
+-- slot position can bring it again. Events that an operator has discarded or replaced stay for ever.
 create table if not exists walpost.quarantine (
   -- The event's place in the order of publishing. An event that has to follow a later arrival gets a new id.
   id             bigint generated always as identity primary key,
@@ -198,7 +198,7 @@ create table if not exists walpost.quarantine (
   -- The record's key.
   key            bytea,
   -- The record's value, or the row as JSON if `is_row` is set. Null for a tombstone, for a value that is kept by
-  -- reference, and after publishing, unless an operator replaced the event.
+  -- reference, and after publishing, unless an operator replaced the event or retried it after a discard.
   value          bytea,
   -- Whether the row could not be turned into a record.
   is_row         boolean not null,
