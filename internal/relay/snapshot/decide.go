@@ -51,7 +51,7 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 	if !info.Exists || mode == ModeInitialOnly {
 		broken = nil // it is not going to be used
 	}
-	if broken != nil && !(mode == modeWhenNeeded && errors.Is(broken, slot.ErrLost)) {
+	if broken != nil && (mode != modeWhenNeeded || !errors.Is(broken, slot.ErrLost)) {
 		return 0, broken
 	}
 	left, err := r.left(ctx, info)
