@@ -20,9 +20,12 @@ type rule struct {
 
 // namePattern matches the places where "token=" and the like belong to a name: quoted identifiers in
 // a SQL statement, in a qualified name or after their kind, and the names in walpost's commands and messages.
-const namePattern = `\b(?:grant|revoke|(?:alter|create|drop) [a-z]+) (?:[^;:"'=\n]*"[^"\s]*")+` +
-	`|"[^"\s]*"\.(?:"[^"\s]*"|\w)|\."[^"\s]*"|\b(?:table|schema|publication|column) "[^"\s]*"` +
+const namePattern = `\b(?:(?:grant|revoke) [a-z, ]+ on|(?:alter|create|drop) (?:publication|table|schema|index)) (?:[^;:"'=\n]*` + quotedName + `)+` +
+	`|` + quotedName + `\.(?:` + quotedName + `|\w)|\.` + quotedName + `|\b(?:table|schema|publication|column) ` + quotedName +
 	`|--(?:table|publication|event|aggregate|tenant|key)[ =](?:'[^']*'|\S+)|(?:^|\s)(?:(?:table|aggregate) [^\s"]+|event \S+ of\b)`
+
+// quotedName matches a quoted identifier, but not a URL or a connection string.
+const quotedName = `"[^"\s/?&;]*"`
 
 // The patterns never change, so they are compiled once, when the package is
 // loaded; compiling them per line would cost more than the line.
@@ -39,7 +42,7 @@ var rules = []rule{
 	// alter role … password '…'
 	{regexp.MustCompile(`(?i)\b(password\s+E?)'(?:[^'\\]|\\.|'')*'?`), "${1}" + mask, isPlaceholder},
 	// Authorization: Bearer …
-	{regexp.MustCompile(`(?i)(?:(authorization["':=\s]+)|([\w.-]*))(bearer|basic)\s+([A-Za-z0-9._~+/=-]{8,})`), "${1}${2}${3} " + mask, isProse},
+	{regexp.MustCompile(`(?i)(?:(authorization(?:["':=\s[\\]|%3A)+|\\[nrt]|\\x01)|([\w.-]*))(bearer|basic)\s+([A-Za-z0-9._~+/=-]{8,})`), "${1}${2}${3} " + mask, isProse},
 	// A JWT, and Google's access token
 	{regexp.MustCompile(`eyJ[\w-]+\.[\w-]+\.[\w-]*|\bya29\.[\w.-]{20,}`), mask, nil},
 	// The message of SASL PLAIN: NUL, user, NUL, password

@@ -96,6 +96,13 @@ func TestMaskFindsSecretsBesideNames(t *testing.T) {
 		`{"Authorization":"bearer hunterhunter"}`,
 		"refused Basic dXNlcjpodW50ZXIyMg==.",
 		"refused basic dXNlcjpodW50Z",
+		`could not create request "https://idp/token?client_secret=hunter2"`,
+		`invalid grant for "client_secret=hunter2"`,
+		`cannot create connection to "host=db;password=hunter2"`,
+		`cannot drop table "https://registry/x?token=hunter2"`,
+		"map[Authorization:[Basic hunter2hunter2]]",
+		`Authorization: \"Basic hunter2hunter2\"`,
+		`request:\nBearer hunter2hunter2`,
 	} {
 		if got := Mask(text); strings.Contains(got, "hunter") || strings.Contains(got, "odW50") {
 			t.Errorf("the secret is shown: %q", got)
