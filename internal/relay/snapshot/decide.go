@@ -193,12 +193,12 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 			return planNothing, nil
 		}
 	}
-	return 0, &slot.Error{
-		Kind: slot.ErrUnfit,
-		Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode),
-		HintText: "pass --snapshot initial to publish all rows that Kafka lacks before streaming; " +
-			"for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init",
+	hint := "pass --snapshot initial to publish all rows that Kafka lacks before streaming; " +
+		"for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init"
+	if left.forbidden {
+		hint = `walpost's tables may have the answer, but this role cannot read them: as their owner, run "walpost init --grant-relay ROLE". Or ` + hint
 	}
+	return 0, &slot.Error{Kind: slot.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), HintText: hint}
 }
 
 // forgetSnapshot is the statement after which a snapshot is taken again.
