@@ -78,3 +78,51 @@ func TestTenantWithCode(t *testing.T) {
 		})
 	}
 }
+
+// TestRefusedTenantStopsNoOther: tenant_b has a type of an untrusted role. The other tenant flows after a connector's
+// first start and after the recovery of a lost slot, and a snapshot that could not record the gap publishes nothing.
+func TestRefusedTenantStopsNoOther(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for _, mode := range []string{"first start", "lost slot", "no tables"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			o, tenant := newTenants(t, 0), testkit.Unique("tenant")
+			o.create("tenant_b")
+			o.exec("create role " + tenant)
+			t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+tenant+" cascade; drop role "+tenant) })
+			refuse := func() {
+				o.statements("create type tenant_b.kind as enum ('x'); alter type tenant_b.kind owner to " + tenant + "; alter table tenant_b.outbox add kind tenant_b.kind")
+			}
+			switch mode {
+			case "first start":
+				refuse()
+				r := o.relay(o.connector("filtered", "snapshot.mode", "no_data"))
+				o.write("tenant_a")
+				o.awaitCount("order", 3)
+				r.awaitReason("table_unpublished")
+				r.stop()
+			case "lost slot":
+				flags := o.own()
+				o.command(0, flags, "init")
+				r := o.relay(flags)
+				o.write("tenant_a")
+				o.arrived(r)
+				r.stop()
+				refuse()
+				o.exec("select pg_drop_replication_slot($1)", o.slot)
+				o.write("tenant_a")
+				o.command(3, flags, "recover", "--offline")
+				o.awaitCount("order", 6)
+			case "no tables":
+				flags := o.own()
+				o.statements("create publication PUB for table tenant_a.outbox, tenant_b.outbox with (publish = 'insert')")
+				o.write("tenant_a")
+				refuse()
+				if said := o.command(1, flags, "run", "--snapshot", "initial"); !strings.Contains(said, "tenant_b.kind") || strings.Contains(said, "snapshot started") {
+					t.Errorf("the snapshot was not refused:\n%s", said)
+				}
+			}
+		})
+	}
+}

@@ -25,6 +25,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -410,6 +411,13 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 		if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
 			return err
 		}
+	}
+	readable, err := selection.WithoutRefused(ctx, r.SlotConn, opt.Tables)
+	if err != nil {
+		return pg.Describe(err)
+	}
+	if len(readable) < len(opt.Tables) { // the backfill reports the others, which may be in the publication
+		opt.Tables, opt.Wider = readable, true
 	}
 	result, err := setup.Run(ctx, r.given, opt)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -82,6 +83,15 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	}
 	if opt.Look && !pg.IsNotPlain(err) || len(opt.Tables) > 0 || slot.IsPassing(err) && !pg.IsLocked(err) {
 		return nil, err
+	}
+	if pg.IsNotPlain(err) { // the publication gets the other tables
+		var again error
+		if found.Outbox, again = selection.WithoutRefused(ctx, conn, tables); again == nil {
+			again = ensurePublication(ctx, conn, opt, found)
+		}
+		if again != nil && !pg.IsNotPlain(again) {
+			err = again
+		}
 	}
 	// A table that cannot be added does not stop the others. The relay reports it for as long as it is missing.
 	matches, again := Selector(opt.Spec).Select(ctx, conn, false)

@@ -35,6 +35,16 @@ func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
 	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
+// WithoutRefused returns the tables that pg.CheckSelected accepts. If that would leave none, it returns all of them, so
+// that the caller's own check reports the refusal.
+func WithoutRefused(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]slot.Table, error) {
+	refused, err := Refusals(ctx, conn, tables, false)
+	if len(refused) == len(tables) {
+		return tables, err
+	}
+	return slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool { return refused[t] != nil }), err
+}
+
 // Refusals is pg.CheckSelected by table. The map is never nil.
 func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes bool) (map[slot.Table]*slot.Error, error) {
 	names, refused := QuoteEach(tables), make(map[slot.Table]*slot.Error)

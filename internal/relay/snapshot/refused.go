@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 
@@ -20,6 +21,11 @@ func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Def
 	}
 	if len(tables) == 0 || r.ReadOnly || r.Translation.SnapshotMode == ModeInitialOnly {
 		return nil, nil, refused.Err()
+	}
+	if err := r.Store.Usable(ctx); errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, nil, refused.Err()
+	} else if err != nil {
+		return nil, nil, err
 	}
 	oids, names, err := slot.Identify(ctx, conn, refused.Tables())
 	if len(oids) == 0 {
