@@ -574,3 +574,17 @@ func TestOrdinalBeyond32Bits(t *testing.T) {
 	must.OK(t, err)
 	q.same("listed", 1, len(list))
 }
+
+// A failed release postpones the blocked events too. When their blocker turns out to be in Kafka, nothing else would wake them.
+func TestUnblockedEventIsDueAtOnce(t *testing.T) {
+	t.Parallel()
+	later := time.Now().Add(time.Hour)
+	q := newQuarantine(t,
+		checkpoint.Quarantined{State: checkpoint.StateRefused, Topic: "t", Key: []byte("k"), EventID: "1", Commit: 1, RetryAt: later},
+		checkpoint.Quarantined{State: checkpoint.StateBehind, Topic: "t", Key: []byte("k"), EventID: "2", Commit: 2, RetryAt: later})
+	must.OK(t, q.Found(t.Context(), []int64{q.known().Open[0].ID}))
+	must.OK(t, q.Orphans(t.Context()))
+	due, err := q.Due(t.Context())
+	must.OK(t, err)
+	q.same("due", []checkpoint.Group{{Topic: "t", Key: []byte("k")}}, due)
+}

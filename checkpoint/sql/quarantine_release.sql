@@ -159,10 +159,11 @@ update walpost.checkpoint set releasing = '{}', written_by = case when written_b
  where slot = @slot and epoch = @epoch and releasing <> '{}';
 
 -- name: scheduleUnblocked
--- scheduleUnblocked makes each blocked event due that has become the oldest open one of its key.
+-- scheduleUnblocked makes each blocked event due that has become the oldest open one of its key, even if a failed release has
+-- postponed it: an operator's retry selects only refused events.
 with heads as materialized (
   select min(id) as id from walpost.quarantine where slot = @slot and state in ('refused', 'behind') group by topic, coalesce(sha256(key), ''))
-update walpost.quarantine q set retry_at = now() from heads where q.id = heads.id and q.state = 'behind' and q.retry_at is null;
+update walpost.quarantine q set retry_at = now() from heads where q.id = heads.id and q.state = 'behind' and (q.retry_at is null or q.retry_at > now());
 
 -- name: deleteOldPublished
 -- deleteOldPublished deletes events that were published a week ago and precede the checkpoint, so that no stream brings them again.

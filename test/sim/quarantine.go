@@ -547,12 +547,12 @@ func (s *store) Orphans(ctx context.Context) error {
 	})
 }
 
-// wakeOrphans is orphansSQL: an event that is blocked by nothing becomes due.
+// wakeOrphans is scheduleUnblocked: an event that is blocked by nothing becomes due.
 func (d *database) wakeOrphans() {
 	seen := map[[2]string]bool{}
 	for _, k := range d.quarantine {
 		if key := [2]string{k.Topic, string(k.Key)}; k.keyed() && !seen[key] {
-			if seen[key] = true; k.State == checkpoint.StateBehind && k.RetryAt.IsZero() {
+			if seen[key] = true; k.State == checkpoint.StateBehind && (k.RetryAt.IsZero() || k.RetryAt.After(time.Now())) {
 				k.RetryAt = time.Now()
 			}
 		}
