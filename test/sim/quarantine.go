@@ -123,7 +123,7 @@ func (d *database) forgetPositions(systemID string) {
 	}
 }
 
-// checkWritten is checkpoint.Store's.
+// checkWritten is Store.detectLostWrites of package checkpoint.
 func (s *store) checkWritten() {
 	s.wentBack = s.wentBack || s.kept != [16]byte{} && !slices.ContainsFunc(s.pg.quarantine, func(k *kept) bool { return k.Digest == s.kept }) ||
 		s.published > 0 && s.pg.byID(s.published).State != checkpoint.StatePublished
@@ -184,7 +184,7 @@ func (s *store) Keep(ctx context.Context, list []checkpoint.Quarantined) error {
 	return err
 }
 
-// keep is keepAmongSQL, after unplace and onceMoreSQL.
+// keep is mergeEvents, after unplace and deletePublishedDuplicates.
 func (s *store) keep(fresh []*kept) {
 	d := &s.pg.database
 	for _, q := range fresh {
@@ -317,7 +317,7 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 		if err := s.mine(); err != nil {
 			return err
 		}
-		if groups[0].All { // behindSQL
+		if groups[0].All { // blockBehindRefused
 			passed := 0
 			for i, k := range s.pg.quarantine {
 				if !wanted(k) || passed == limit {
@@ -368,7 +368,7 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 	return r.list, r.all, nil
 }
 
-// putOff is laterSQL.
+// putOff is postponeKeys.
 func (pg *postgres) putOff(groups []checkpoint.Group) {
 	for _, k := range pg.quarantine {
 		if slices.ContainsFunc(groups, k.in) && k.isDue() {
