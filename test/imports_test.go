@@ -149,7 +149,7 @@ var mayImport = map[string][]string{
 	"internal/diagnose/status": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
 		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
-		"internal/source/topology", "sink", "slot",
+		"internal/source/topology", "slot",
 	},
 
 	"internal/kafka/client":        {"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/responsecheck"},

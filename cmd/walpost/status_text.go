@@ -41,14 +41,14 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	}
 	storeRows(t, f)
 	for i, n := range r.Notes {
-		if t.Row("note", n.Code, n.Text); i > 0 || len(r.Findings) > 0 {
+		if t.Row("note", n.Code.String(), n.Text); i > 0 || len(r.Findings) > 0 {
 			t.Row("", "", a.WithFlags(n.Hint))
 		}
 	}
 	return t.Flush()
 }
 
-func instanceRows(t *cli.Table, l *health.Instance, verdict string) {
+func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
 	t.Row("in flight", health.Plural(l.InFlight, "event"), "in "+health.Plural(l.Partitions, "partition"))
 	t.Row("published", health.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s", l.PublishedSec))
 	if why := l.Protection.Fence; why != nil {

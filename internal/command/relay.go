@@ -32,7 +32,7 @@ func (s *Session) RefuseInDoubt(ctx context.Context) (*checkpoint.Checkpoint, er
 // QueryRelay returns the state of the relay that runs, in this process or at admin.listen, or nil if none answers.
 func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *health.Instance {
 	if s.Running != nil {
-		return status.LiveFrom(new(admin.StatusFrom(s.Running.Snapshot(), s.CompleteHint)))
+		return new(admin.StatusFrom(s.Running.Snapshot(), s.CompleteHint)).Live()
 	}
 	return status.FetchLive(ctx, s.Config.Admin.Listen, info)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -74,7 +75,7 @@ func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (boo
 		return false, err
 	}
 	// An open snapshot stops vacuum in the whole database, and Kafka can be down for days.
-	r.status.set(r.now(), CatchingUp, "", nil) // in this state, readiness shows what the sink waits for
+	r.status.set(r.now(), CatchingUp, health.Code{}, nil) // in this state, readiness shows what the sink waits for
 	if _, err := r.kafka.ClusterID(intake); err != nil {
 		return false, err
 	}
@@ -245,7 +246,7 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
 		return t.leaveOpen(ctx, gaps, undecided.Doubt)
 	}
-	if errors.Is(err, slot.ErrTable) || classify(err).reason == "mapping" {
+	if errors.Is(err, slot.ErrTable) || classify(err).reason == health.MappingMismatch {
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
 	if silent, ok := errors.AsType[*sink.UnreadError](err); ok { // all events of these partitions would be sent again

@@ -28,22 +28,14 @@ const (
 	yield                     // end the process: another one relays
 )
 
-// With these reasons a new session begins well, and fails again at the same place of the WAL.
-const (
-	unsendableRow   = "unsendable_row"
-	postgresRefuses = health.PostgresRefuses
-)
-
-// ErrMisnamed is an error of Source.Open, and Misnamed the reason that the relay gives for it.
+// ErrMisnamed is an error of Source.Open.
 var ErrMisnamed = errors.New("events routed by the previous topic template are in quarantine, and later events of their aggregates would overtake them")
-
-const Misnamed = health.Misnamed
 
 type kind struct {
 	action action
 	state  State
-	reason string // for readiness and metrics
-	setup  bool   // before the first session it is a fault of the set-up
+	reason health.Code // for readiness and metrics
+	setup  bool        // before the first session it is a fault of the set-up
 }
 
 // classify says what the end of a session means. What the connection does is
@@ -59,77 +51,77 @@ func classify(err error) kind {
 	var elsewhere *elsewhereError
 	switch {
 	case err == nil:
-		return kind{reconnect, Starting, "stream_ended", false}
+		return kind{reconnect, Starting, health.StreamEnded, false}
 	case IsFenced(err): // before all that looks at the cause: it has an answer of Kafka in it
-		return kind{yield, Stopped, "taken_over", false}
+		return kind{yield, Stopped, health.TakenOver, false}
 	case errors.As(err, &elsewhere) && elsewhere.final:
-		return kind{giveUp, Stopped, "copy", false}
+		return kind{giveUp, Stopped, health.Clone, false}
 	case errors.As(err, &elsewhere):
-		return kind{reconnect, Holding, "copy", false}
+		return kind{reconnect, Holding, health.Clone, false}
 	case errors.As(err, &kafka):
-		return kind{reconnect, Holding, "kafka_refuses", false}
+		return kind{reconnect, Holding, health.KafkaRefuses, false}
 	case errors.Is(err, pg.ErrStalePrimary):
-		return kind{reconnect, Holding, "stale_primary", false}
+		return kind{reconnect, Holding, health.StalePrimary, false}
 	case errors.Is(err, pg.ErrTwoPrimaries):
-		return kind{reconnect, Holding, "two_primaries", false}
+		return kind{reconnect, Holding, health.TwoPrimaries, false}
 	case errors.Is(err, pg.ErrAnotherServer):
-		return kind{reconnect, Holding, "another_server", false}
+		return kind{reconnect, Holding, health.AnotherServer, false}
 	case errors.Is(err, pg.ErrNewerPrimary):
-		return kind{reconnect, Holding, "newer_primary", false}
+		return kind{reconnect, Holding, health.NewerPrimary, false}
 	case errors.Is(err, pg.ErrDiverged):
-		return kind{reconnect, Holding, "standby_behind", false}
+		return kind{reconnect, Holding, health.StandbyBehind, false}
 	case errors.Is(err, slot.ErrOnlyPrinted):
 		return kind{waitForSlot, WaitingForSlot, health.OnlyPrinted, false}
 	case errors.Is(err, slot.ErrStranger):
 		return kind{waitForSlot, WaitingForSlot, health.AnotherProgram, false}
 	case errors.Is(err, slot.ErrInUse):
-		return kind{waitForSlot, WaitingForSlot, "waiting_for_slot", false}
+		return kind{waitForSlot, WaitingForSlot, health.SlotInUse, false}
 	case errors.Is(err, slot.ErrNotFound):
-		return kind{giveUp, Stopped, "slot_missing", false}
+		return kind{giveUp, Stopped, health.SlotMissing, false}
 	case errors.Is(err, slot.ErrLost):
-		return kind{giveUp, Stopped, "slot_lost", false}
+		return kind{giveUp, Stopped, health.SlotLost, false}
 	case errors.Is(err, slot.ErrForeign):
-		return kind{giveUp, Stopped, "foreign_history", false}
+		return kind{giveUp, Stopped, health.ForeignHistory, false}
 	case errors.Is(err, slot.ErrUnfit):
-		return kind{giveUp, Stopped, "slot_unfit", false}
+		return kind{giveUp, Stopped, health.SlotUnfit, false}
 	case errors.As(err, &gap):
-		return kind{giveUp, Stopped, "gap", false}
+		return kind{giveUp, Stopped, health.Gap, false}
 	case errors.Is(err, slot.ErrPublication):
-		return kind{hold, Holding, "publication", true}
+		return kind{hold, Holding, health.Publication, true}
 	case errors.Is(err, slot.ErrTable):
-		return kind{hold, Holding, "table", true}
+		return kind{hold, Holding, health.TableUnfit, true}
 	case errors.Is(err, slot.ErrServer):
-		return kind{hold, Holding, "server_setting", true}
+		return kind{hold, Holding, health.ServerSetting, true}
 	case errors.Is(err, slot.ErrDenied):
-		return kind{hold, Holding, "not_permitted", false}
+		return kind{hold, Holding, health.NotPermitted, false}
 	case errors.Is(err, slot.ErrUnsendable):
-		return kind{holdLong, Holding, unsendableRow, false}
+		return kind{holdLong, Holding, health.UnsendableRow, false}
 	case errors.Is(err, slot.ErrProtocol):
-		return kind{hold, Holding, "protocol", false}
+		return kind{hold, Holding, health.ProtocolError, false}
 	case errors.Is(err, quarantine.ErrNotEmpty):
-		return kind{hold, Holding, "quarantine", false}
+		return kind{hold, Holding, health.QuarantineFails, false}
 	case errors.Is(err, ErrMisnamed):
-		return kind{reconnect, Holding, Misnamed, false}
+		return kind{reconnect, Holding, health.Misnamed, false}
 	case errors.As(err, &decodeErr):
-		return kind{hold, Holding, "decode", false}
+		return kind{hold, Holding, health.Undecodable, false}
 	case event.IsRegistryAway(err):
-		return kind{reconnect, Holding, "registry_unreachable", false}
+		return kind{reconnect, Holding, health.RegistryUnreachable, false}
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
-		return kind{hold, Holding, "mapping", false}
+		return kind{hold, Holding, health.MappingMismatch, false}
 	case errors.Is(err, pg.ErrNoStandby):
 		return kind{reconnect, Holding, health.StandbyMissing, false}
 	case pg.IsLocked(err):
-		return kind{reconnect, Holding, "table_locked", false}
+		return kind{reconnect, Holding, health.TableLocked, false}
 	case pg.SQLState(err) == pgerrcode.TooManyConnections:
 		return kind{reconnect, Holding, health.TooManyConnections, false}
 	case slot.IsPassing(err) && pgerrcode.IsInsufficientResources(pg.SQLState(err)):
-		return kind{reconnect, Holding, postgresRefuses, false}
+		return kind{reconnect, Holding, health.PostgresRefuses, false}
 	case slot.IsPassing(err):
-		return kind{reconnect, Holding, "postgres_unreachable", false}
+		return kind{reconnect, Holding, health.PostgresUnreachable, false}
 	case health.FromPostgres(err):
-		return kind{hold, Holding, postgresRefuses, false}
+		return kind{hold, Holding, health.PostgresRefuses, false}
 	default:
-		return kind{hold, Holding, "unexpected", false}
+		return kind{hold, Holding, health.Unexpected, false}
 	}
 }
 
@@ -244,4 +236,4 @@ func (e *kafkaError) Unwrap() error { return e.err }
 func NeedsDecision(err error) bool { return classify(err).action == giveUp }
 
 // ReasonOf is the readiness reason of the error with which Run has ended.
-func ReasonOf(err error) string { return classify(err).reason }
+func ReasonOf(err error) string { return classify(err).reason.String() }

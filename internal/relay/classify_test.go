@@ -56,7 +56,7 @@ func TestClassifyBlamesTheRightOne(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			if got := classify(test.err); got.action != test.action || got.reason != test.reason {
+			if got := classify(test.err); got.action != test.action || got.reason.String() != test.reason {
 				t.Errorf("action %d, reason %q; want %d, %q", got.action, got.reason, test.action, test.reason)
 			}
 		})

@@ -52,11 +52,16 @@ func (r *Relay) Snapshot() Snapshot {
 	s.undated, s.unread = r.backlog.undated(), r.checkpointer.unread()
 	s.Publication = r.publication.mark()
 	if r.opt.Placement != nil {
-		s.PartitionerErr = r.opt.Placement.Mismatch()
+		s.report(health.OtherPartitioner, r.opt.Placement.Mismatch())
 	}
+	var cleanupErr error
 	if r.opt.Cleanup != nil {
-		s.CleanupErr = r.opt.Cleanup()
+		cleanupErr = r.opt.Cleanup()
 	}
+	if r.opt.Findings != nil {
+		s.Findings = append(s.Findings, r.opt.Findings()...)
+	}
+	s.report(health.CertificateInvalid, sinkStatus.Certificate)
 	if stream != nil {
 		s.Received, s.Confirmed, s.LastServerMessage = stream.Positions()
 		heldBack = stream.HeldBack()
@@ -75,15 +80,15 @@ func (r *Relay) Snapshot() Snapshot {
 	r.status.mu.Lock()
 	defer r.status.mu.Unlock()
 	t := r.status
-	s.StartedAt, s.State, s.Since, s.Reason = t.started, t.state, t.since, t.reason
+	s.StartedAt, s.State, s.Since, s.Reason = t.started, t.state, t.since, t.reason.String()
 	s.SystemID, s.Timeline = t.known.SystemID, t.known.Timeline
 	s.LastEventCommit = t.newest
 	s.ClockSkew, s.SkewKnown = t.clockSkew()
 	if ahead := sinkStatus.ClockAhead; ahead != nil && s.SkewKnown {
-		s.ClockErr = wrongClock(s.ClockSkew+*ahead, *ahead)
+		s.report(health.ClockWrong, wrongClock(s.ClockSkew+*ahead, *ahead))
 	}
 	s.selectionErr = observed.SelectionErr
-	s.HeadersErr = t.headers.err()
+	s.report(health.HeadersAbsent, t.headers.err())
 	s.Ignored = maps.Clone(t.ignored)
 	s.explain(t.err)
 	events = s.withPoison(t, events)
@@ -93,24 +98,35 @@ func (r *Relay) Snapshot() Snapshot {
 	s.findPoison(term, t)
 	s.judge(now, t, events, term.starting())
 	s.waitsForStandby(heldBack, commitWaits)
-	if (s.Ready || s.Reason == "gap") && r.opt.Source.CommitsElsewhere != nil { // first that has to end
+	if (s.Ready || s.Reason == health.Gap.String()) && r.opt.Source.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.Source.CommitsElsewhere(); err != nil {
-			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason
+			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason.String()
 			s.explain(err)
 		}
 	}
 	if t.state == WaitingForSlot { // only the relay that has the slot keeps these up
-		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.CleanupErr, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", nil, sink.Protection{}
+		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", sink.Protection{}
 		s.CleanupWaits = ""
 		if r.opt.RoutingDiffers != nil {
-			s.RoutingErr = r.opt.RoutingDiffers()
+			s.report(health.RoutingDiffers, r.opt.RoutingDiffers())
 		}
+	} else {
+		s.report(health.CleanupFailed, cleanupErr)
 	}
 	if s.Ready && s.Quarantine != nil && len(s.Quarantine.Reasons) > 0 {
 		// An operator has to act. All other events are published meanwhile.
 		s.Detail, s.Hint = s.Quarantine.String(), `"walpost status" shows the fix for each reason`
 	}
 	return s
+}
+
+// report adds a finding that only this relay can detect, unless err is nil.
+func (s *Snapshot) report(code health.Code, err error) {
+	if err != nil {
+		f := health.FindingOf(code, err)
+		f.Origin = health.RelayOnly
+		s.Findings = append(s.Findings, f)
+	}
 }
 
 // waitsForStandby names a standby that stops delivery.
@@ -215,7 +231,7 @@ func (s *Snapshot) age(now time.Time, t *status, events int, ahead bool) {
 	case !t.firstAt.IsZero():
 		s.AgeKnown, s.AgeAtLeast = true, true
 		s.Age = now.Sub(t.firstAt)
-	case s.Reason == health.OnlyPrinted: // no other instance tells
+	case s.Reason == health.OnlyPrinted.String(): // no other instance tells
 		s.AgeKnown = true
 		s.Age = now.Sub(s.Since)
 	}
@@ -273,11 +289,11 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 }
 
 func (s *Snapshot) readiness() health.Readiness {
-	return health.Readiness{State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint, Ready: s.Ready, StandbyReady: s.StandbyReady}
+	return health.Readiness{State: s.State, Since: s.Since, Reason: health.ParseCode(s.Reason), Detail: s.Detail, Hint: s.Hint, Ready: s.Ready, StandbyReady: s.StandbyReady}
 }
 
 func (s *Snapshot) setReadiness(r health.Readiness) {
-	s.State, s.Since, s.Reason, s.Detail, s.Hint, s.Ready, s.StandbyReady = r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Ready, r.StandbyReady
+	s.State, s.Since, s.Reason, s.Detail, s.Hint, s.Ready, s.StandbyReady = r.State, r.Since, r.Reason.String(), r.Detail, r.Hint, r.Ready, r.StandbyReady
 }
 
 func later(times ...time.Time) time.Time {

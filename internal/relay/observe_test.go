@@ -145,7 +145,7 @@ func TestReadyToTakeOver(t *testing.T) {
 	now := time.Now()
 	for err, want := range map[error]bool{slot.ErrInUse: true, slot.ErrOnlyPrinted: false, slot.ErrStranger: false} {
 		k := classify(&slot.Error{Kind: err})
-		s := Snapshot{State: k.state, Reason: k.reason, SlotAt: now}
+		s := Snapshot{State: k.state, Reason: k.reason.String(), SlotAt: now}
 		s.Sink.LastContact = now
 		if s.judge(now, &status{}, 0, false); s.Ready || s.StandbyReady != want {
 			t.Errorf("%v: ready %t, ready to take over %t", err, s.Ready, s.StandbyReady)
@@ -190,12 +190,12 @@ func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 	b := withLeft(t, &left{})
 	b.relay.checkpointer.disable(errors.New("no right"))
 	b.relay.opt.Cleanup = func() error { return errors.New("a lock") }
-	if s := b.relay.Snapshot(); s.CheckpointOff == "" || s.CleanupErr == nil {
-		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.CleanupErr)
+	if s := b.relay.Snapshot(); s.CheckpointOff == "" || len(s.Findings) != 1 || s.Findings[0].Code != health.CleanupFailed {
+		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
 	}
-	b.relay.status.set(time.Now(), WaitingForSlot, "waiting_for_slot", nil)
-	if s := b.relay.Snapshot(); s.CheckpointOff != "" || s.CleanupErr != nil {
-		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.CleanupErr)
+	b.relay.status.set(time.Now(), WaitingForSlot, health.SlotInUse, nil)
+	if s := b.relay.Snapshot(); s.CheckpointOff != "" || len(s.Findings) != 0 {
+		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
 	}
 }
 
@@ -223,9 +223,9 @@ func TestStandbyBeforeGap(t *testing.T) {
 		reason, want   string
 		stream, commit error
 	}{
-		{"gap", health.StandbyMissing, away, nil},
+		{"gap", health.StandbyMissing.String(), away, nil},
 		{"gap", "gap", nil, nil},
-		{"postgres_unreachable", health.StandbyMissing, nil, away},
+		{"postgres_unreachable", health.StandbyMissing.String(), nil, away},
 		{"postgres_unreachable", "postgres_unreachable", away, nil},
 		{"poison", "poison", away, away},
 	} {

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 )
@@ -106,6 +107,8 @@ type Options struct {
 	Cleanup func() error
 	// RoutingDiffers says what a takeover by this standby would change. May be nil.
 	RoutingDiffers func() error
+	// Findings returns those of jobs that run beside the relay, each with its Origin. May be nil.
+	Findings func() []health.Finding
 	// Placement checks the existing records of the partitions that the relay registers. May be nil.
 	Placement *placement.Watcher
 	// Initial gives, before the first session, the rows that are to be published

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -33,7 +34,7 @@ func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.
 	if end <= t.tracker.Mark() || r.opt.Source.Polls || r.keepsRows(ctx) {
 		return end
 	}
-	r.status.set(r.now(), Holding, "publication", cause)
+	r.status.set(r.now(), Holding, health.Publication, cause)
 	r.log.Info("searching for the first LSN from which PostgreSQL can decode again, because outbox rows may have been deleted",
 		zap.Stringer("from_lsn", at), zap.Stringer("to_lsn", end))
 	first, err := firstReadable(max(at, t.pump.newest.Commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })

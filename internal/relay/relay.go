@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // Relay is one slot's relay, and the supervisor of its terms. Create it with New, then call Run once.
@@ -105,7 +106,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 		err = cause // whatever the others say of their ends
 	}
 	r.leaveGaps(context.WithoutCancel(hard))
-	r.status.set(r.now(), Stopped, "", nil)
+	r.status.set(r.now(), Stopped, health.Code{}, nil)
 	_, confirmed := r.confirmer.current()
 	fields := []zap.Field{zap.Uint64("published", r.status.published.Load())}
 	if confirmed > 0 { // otherwise this run knows of none, and the one before it told

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // errStreamLost ends a pump that waits for something other than the stream.
@@ -135,7 +136,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 			lost = nil
 		case err := <-ended:
 			stream.Abort()
-			reason := classify(err).reason
+			reason := classify(err).reason.String()
 			if delivery.Err() != nil && !IsFenced(err) {
 				reason = "stopped" // by us; the error is no fault of either server
 			}
@@ -158,7 +159,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 				stream.Abort()
 			}
 		case <-intake.Done():
-			r.status.set(r.now(), Draining, "", nil)
+			r.status.set(r.now(), Draining, health.Code{}, nil)
 			complete := r.drain(delivery, t, stream)
 			if complete {
 				r.closeSession(intake, t, stream, ended)

@@ -93,18 +93,10 @@ type Snapshot struct {
 	MaintenanceKnown bool
 	// KafkaOnly are events that were published and that the database has lost.
 	KafkaOnly checkpoint.KafkaOnlySummary
-	// CleanupErr says why published rows have not been deleted for long, or get no marks.
-	CleanupErr error
-	// RoutingErr says that this standby routes events differently from the active relay.
-	RoutingErr error
+	// Findings are the faults that no other field shows. Each has an Origin.
+	Findings []health.Finding
 	// CleanupWaits says why no row may be deleted at the moment, where only this relay can tell; else empty.
 	CleanupWaits string
-	// ClockErr names the wrong clock for which a broker has refused the time of events.
-	ClockErr error
-	// HeadersErr names headers that events lack, because their columns are gone.
-	HeadersErr error
-	// PartitionerErr names a topic that another partitioner had filled.
-	PartitionerErr error
 	// CheckpointOff says why the checkpoint is not written; empty when it is.
 	// Together with Sink.Protection it tells when a restart can repeat events.
 	CheckpointOff string

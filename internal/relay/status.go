@@ -28,7 +28,7 @@ type status struct {
 	started time.Time
 	state   State // as set; Snapshot refines "connected" states
 	since   time.Time
-	reason  string
+	reason  health.Code
 	err     error
 	known   slot.History // of the last session
 	initial bool         // rows are published that come before the stream
@@ -64,7 +64,7 @@ type status struct {
 // failure is a fault that ends sessions. It lasts until progress disproves it; a new session does not.
 type failure struct {
 	mark        pglogrepl.LSN // the position that the relay has to pass
-	reason      string
+	reason      health.Code
 	err         error
 	recurs      bool // a new session starts well, and fails at the same position
 	since, last time.Time
@@ -92,7 +92,7 @@ func newStatus(e *env) *status {
 	return &status{env: e, started: now, since: now, state: Starting, ignored: make(map[string]uint64)}
 }
 
-func (s *status) set(now time.Time, state State, reason string, err error) {
+func (s *status) set(now time.Time, state State, reason health.Code, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != state || s.reason != reason {
@@ -102,13 +102,13 @@ func (s *status) set(now time.Time, state State, reason string, err error) {
 }
 
 // ended notes how a session has ended, at the low-water mark. It returns when that fault began.
-func (s *status) ended(now time.Time, streamed bool, mark pglogrepl.LSN, reason string, err error) time.Time {
+func (s *status) ended(now time.Time, streamed bool, mark pglogrepl.LSN, reason health.Code, err error) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.locked = nil; pg.IsLocked(err) {
 		s.locked = err
 	}
-	f := &failure{mark: max(mark, failedCommit(err)), reason: reason, err: err, recurs: streamed && health.Recurs(reason), since: now, last: now}
+	f := &failure{mark: max(mark, failedCommit(err)), reason: reason, err: err, recurs: streamed && reason.Recurs(), since: now, last: now}
 	switch old := s.unresolved(mark); {
 	case old == nil:
 	case old.reason == reason:
@@ -139,7 +139,7 @@ func (s *status) whileNaming(ctx context.Context) (_ context.Context, stop func(
 	}
 }
 
-func (s *status) is(state State, reason string) bool {
+func (s *status) is(state State, reason health.Code) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state == state && s.reason == reason
@@ -149,7 +149,7 @@ func (s *status) connected(now time.Time, h slot.History) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.known, s.initial = h, false
-	s.state, s.reason, s.err, s.since = CatchingUp, "", nil, now
+	s.state, s.reason, s.err, s.since = CatchingUp, health.Code{}, nil, now
 }
 
 // began notes what the checkpoint says of the time before the session.

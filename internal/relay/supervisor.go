@@ -158,7 +158,7 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 	t := r.current()
 	if t.skipTo = r.skipTarget(intake, t, cause); t.skipTo > t.tracker.Mark() {
 		t.took(t.skipTo) // the stream never brings what is before it
-		r.status.set(r.now(), Holding, "publication", cause)
+		r.status.set(r.now(), Holding, health.Publication, cause)
 		return pace.passing.Next(), nil
 	}
 	return r.fail(intake, t, cause, pace)
@@ -247,7 +247,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if kind.setup && !r.streamed {
 			wait = min(wait, 10*time.Second) // such an attempt costs little, and no monitor sees the repair before the first stream
 		}
-		r.log.Error("relay stalled", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
 	default:
 		if pace.outage != nil {
 			var warn bool
@@ -257,7 +257,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if wait = pace.passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
 			wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
 		}
-		r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Warn("no replication stream", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
 	}
 	return wait, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -61,16 +62,16 @@ func TestNotReadyAtEachNewTry(t *testing.T) {
 	now := time.Now()
 	status := &status{}
 	began, fault := now.Add(-time.Minute), &event.Reject{LSN: 100}
-	status.ended(began, true, 80, "mapping", fault)
-	status.ended(now, false, 80, "postgres_unreachable", errors.New("connection refused"))
-	status.ended(now, true, 90, "mapping", fault) // earlier transactions were acknowledged meanwhile
+	status.ended(began, true, 80, health.MappingMismatch, fault)
+	status.ended(now, false, 80, health.PostgresUnreachable, errors.New("connection refused"))
+	status.ended(now, true, 90, health.MappingMismatch, fault) // earlier transactions were acknowledged meanwhile
 	for mark, ready := range map[pglogrepl.LSN]bool{100: false, 101: true} {
 		s := Snapshot{State: CatchingUp, Since: now, LowWater: mark, Sink: sink.Status{LastContact: now}}
 		if s.judge(now, status, 0, false); s.Ready != ready || !ready && (s.Reason != "mapping" || !s.Since.Equal(began)) {
 			t.Errorf("at %v: ready %v, reason %q since %s", mark, s.Ready, s.Reason, s.Since)
 		}
 	}
-	if since := status.ended(now, true, 101, "mapping", &event.Reject{LSN: 200}); !since.Equal(now) {
+	if since := status.ended(now, true, 101, health.MappingMismatch, &event.Reject{LSN: 200}); !since.Equal(now) {
 		t.Errorf("a fault after progress began at %s", since)
 	}
 }

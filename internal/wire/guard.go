@@ -34,6 +34,9 @@ func (w *wiring) guard(ctx context.Context) {
 		w.guarded.Store(&admin.WALGuard{Stage: v.Stage.String(), Budget: watch.Budget, Growth: v.Rate})
 		w.metrics.Guarded(metrics.Guard{Stage: int(v.Stage), Left: v.Left, Budget: watch.Budget})
 		before := guard.Stage(w.stage.Swap(int32(v.Stage)))
+		if v.Stage != before {
+			w.surveyor.request()
+		}
 		own := *o.Info
 		own.Active = true // also while it does not stream, this relay runs
 		switch {

@@ -113,6 +113,7 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 	if err := w.store.LogRouting(ctx, instance, current, current.changesFrom(recorded)); err != nil {
 		return nil, err
 	}
+	w.surveyor.request() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)
 	return recorded, nil
 }

@@ -26,7 +26,11 @@ func (w *wiring) useSlot(opt *relay.Options) {
 		opt.Initial, opt.Backfill, opt.CountMissing = nil, nil, nil
 	}
 	w.sourceJobs = append(w.sourceJobs, w.guard, func(ctx context.Context) {
-		w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, w.metrics.StandbysSeen)
+		w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, func(wrong *int) {
+			if w.metrics.StandbysSeen(wrong); wrong != nil && *wrong > 0 {
+				w.surveyor.request()
+			}
+		})
 	})
 }
 

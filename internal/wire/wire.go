@@ -29,6 +29,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/cleanup"
@@ -56,6 +57,8 @@ type Options struct {
 	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
 	CompleteHint func(hint string) string
 	Page         admin.Page // the status page; nil: there is none
+	// Survey runs the checks of "walpost status" for a relay; nil: they are not run.
+	Survey func(ctx context.Context, current func() admin.Status) (found []health.Finding, complete bool)
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
 	Spans *tracing.Exporter
 }
@@ -144,6 +147,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		},
 		Cleanup:        w.cleanup.Overdue,
 		RoutingDiffers: w.routingDiffers,
+		Findings:       w.surveyor.findings,
 		NewSink:        w.sink,
 		Initial:        w.snapshots.Initial,
 		Backfill:       w.snapshots.Backfill(),
@@ -244,6 +248,9 @@ func (w *wiring) run(intake, hard context.Context) error {
 			w.watchRouting(ctx)
 		})
 	}
+	if w.opt.Survey != nil && !w.confirmsNothing() {
+		beside = append(beside, w.survey)
+	}
 	var cleanup func(context.Context)
 	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
 		cleanup = w.cleanup.Run
@@ -287,6 +294,7 @@ type wiring struct {
 	kafka       *sink.Kafka             // nil: the sink is another one
 	placement   *placement.Watcher      // nil if kafka is
 
+	surveyor            surveyor
 	stage               atomic.Int32                   // a guard.Stage
 	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
 	otherRouting        atomic.Pointer[problem.Error]  // see compareRouting

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // With several shares, an instance runs one whole relay for each share that is its turn. Such a relay is like any other one: it waits
@@ -209,7 +210,7 @@ func (w *worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
 	case rival.Instance != "":
 		w.alone = time.Time{}
 		why := &checkpoint.Trouble{
-			Reason: "other_template",
+			Reason: health.OtherTemplate.String(),
 			Detail: fmt.Sprintf("this instance has the topic template %s, but %s publishes with %s", w.opt.Config.Routing(), rival.Name(), rival.Topic),
 			Hint: "correct this instance's topic setting and restart it. To change the template instead, " +
 				"stop all instances that use the old one; this instance then takes over",
@@ -229,7 +230,7 @@ func (w *worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
 		switch is := w.snapshotOf(s); {
-		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == "gap":
+		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == health.Gap.String():
 			s.fine = now
 		case now.Sub(s.fine) >= troubleAfter:
 			all[s.name] = checkpoint.Trouble{Reason: is.Reason, Detail: cmp.Or(is.Detail, is.Reason), Hint: is.Hint}

@@ -14,17 +14,17 @@ func TestRoutingChange(t *testing.T) {
 	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
-	healthy := situation{health.OK, "Publishing", ""}
+	healthy := situation{health.OK, "Publishing", health.Code{}}
 	active := o.publishTen()
 	o.awaitRoutingRecorded("partition count of " + o.topic("order"))
 	o.shows(active, healthy)
 
 	r := o.start("--topic", o.topic("order"))
 	r.awaitSaid("routes events differently")
-	o.shows(r, situation{health.RoutingDiffers, "routes events differently", "waiting_for_slot"})
-	o.shows(active, situation{health.RoutingDiffers, "routes events differently", ""})
+	o.shows(r, situation{health.RoutingDiffers, "routes events differently", health.SlotInUse})
+	o.shows(active, situation{health.RoutingDiffers, "routes events differently", health.Code{}})
 	active.stop()
-	o.shows(r, situation{"routing_changed", "topic from", ""})
+	o.shows(r, situation{health.RoutingChanged, "topic from", health.Code{}})
 	o.must("maintenance", "acknowledge", "--reason", "one topic")
 	o.shows(r, healthy)
 
@@ -40,7 +40,7 @@ func TestRoutingChange(t *testing.T) {
 	o.must("maintenance", "stop", "--admin-listen", r.Admin())
 	o.shows(r, healthy)
 	growWhileStopped(21)
-	o.shows(r, situation{"routing_changed", `from "20" to "21"`, ""})
+	o.shows(r, situation{health.RoutingChanged, `from "20" to "21"`, health.Code{}})
 }
 
 // acknowledgeRouting waits until the relay has recorded its nth change of routing, and acknowledges it.

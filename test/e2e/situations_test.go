@@ -19,9 +19,9 @@ import (
 
 // situation is what status, the page and /readyz must say.
 type situation struct {
-	code   string // of the verdict
-	words  string // in the first line
-	reason string // of /readyz; empty: it answers 200
+	code   health.Code // of the verdict
+	words  string      // in the first line
+	reason health.Code // of /readyz; zero: it answers 200
 }
 
 var (
@@ -33,15 +33,15 @@ var (
 func (o *outbox) shows(r *relay, want situation, flags ...string) (output string) {
 	t := o.t
 	t.Helper()
-	testkit.Await(t, "the page and /readyz to show "+want.code, func() bool {
-		var ready struct{ Reason string }
+	testkit.Await(t, "the page and /readyz to show "+want.code.String(), func() bool {
+		var ready struct{ Reason health.Code }
 		code, body, err := r.get("/readyz")
-		if err != nil || json.Unmarshal(body, &ready) != nil || ready.Reason != want.reason || (code == 200) != (want.reason == "") {
+		if err != nil || json.Unmarshal(body, &ready) != nil || ready.Reason != want.reason || (code == 200) != (want.reason == health.Code{}) {
 			return false
 		}
 		_, body, _ = r.get("/")
 		m := pageVerdict.FindStringSubmatch(string(body))
-		return m != nil && m[1] == want.code && strings.Contains(html.UnescapeString(tags.ReplaceAllString(m[2], "")), want.words)
+		return m != nil && m[1] == want.code.String() && strings.Contains(html.UnescapeString(tags.ReplaceAllString(m[2], "")), want.words)
 	})
 	command := append([]string{"status", "--admin-listen", r.Admin()}, flags...)
 	stdout, stderr, exit := o.run(command...)
@@ -79,12 +79,11 @@ func TestTenSituations(t *testing.T) {
 		standby.awaitReason("waiting_for_slot")
 		return active, standby
 	}
-	const waits = "waiting_for_slot"
 	situations := map[string]func(*testing.T){
 		"idle": func(t *testing.T) {
 			o := shared(t)
 			r := o.start()
-			o.shows(r, situation{health.OK, "Publishing: idle", ""})
+			o.shows(r, situation{health.OK, "Publishing: idle", health.Code{}})
 			inBrowser(t, r, "healthy", "idle, no events")
 			refreshesInBrowser(t, r)
 			r.stop()
@@ -96,7 +95,7 @@ func TestTenSituations(t *testing.T) {
 		"standby relay": func(t *testing.T) {
 			o := shared(t)
 			_, standby := withStandby(o)
-			o.shows(standby, situation{health.OK, "this instance is a standby", waits})
+			o.shows(standby, situation{health.OK, "this instance is a standby", health.SlotInUse})
 			inBrowser(t, standby, "standby", "(this one)")
 		},
 		"wrong password": func(t *testing.T) {
@@ -149,16 +148,16 @@ func TestTenSituations(t *testing.T) {
 			o.insertMany("invoice", 1, 1, 1)
 			words := "topic " + o.topic("invoice") + " is missing"
 			o.shows(active, situation{health.TopicMissing, words, health.TopicMissing})
-			o.shows(standby, situation{health.TopicMissing, words, waits})
+			o.shows(standby, situation{health.TopicMissing, words, health.SlotInUse})
 			o.createTopic("invoice")
-			o.shows(standby, situation{health.OK, "Publishing", waits})
+			o.shows(standby, situation{health.OK, "Publishing", health.SlotInUse})
 		},
 		"oversized event": func(t *testing.T) {
 			o := shared(t)
 			r := o.publishTen()
 			o.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 				select gen_random_uuid(), 'order', 'large', 'Created', jsonb_build_object('private', string_agg(md5(n::text), '')), now() from generate_series(1, 100000) n`)
-			o.shows(r, situation{health.Quarantined, "too large for topic " + o.topic("order"), ""})
+			o.shows(r, situation{health.Quarantined, "too large for topic " + o.topic("order"), health.Code{}})
 			if _, page, _ := r.get("/"); strings.Contains(string(page), "private") {
 				t.Error("the page shows a payload")
 			}
@@ -173,7 +172,7 @@ func TestTenSituations(t *testing.T) {
 			for query[bool](o, `select safe_wal_size > 20 * 1024 * 1024 from pg_replication_slots`) {
 				o.exec(`select pg_logical_emit_message(false, 'filler', 'x'), pg_switch_wal()`)
 			}
-			o.shows(r, situation{health.WALNearLimit, "WAL is near its limit", ""})
+			o.shows(r, situation{health.WALNearLimit, "WAL is near its limit", health.Code{}})
 		},
 		"clone": func(t *testing.T) {
 			server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
@@ -200,7 +199,7 @@ func TestTenSituations(t *testing.T) {
 		active, standby := withStandby(o)
 		must.OK(t, kafka.Kill9(t.Context(), 0))
 		o.insertMany("order", 11, 10, 3)
-		o.shows(standby, situation{health.KafkaUnreachable, "Kafka is unreachable", waits})
+		o.shows(standby, situation{health.KafkaUnreachable, "Kafka is unreachable", health.SlotInUse})
 		o.shows(active, situation{health.KafkaUnreachable, "Kafka is unreachable", health.KafkaUnreachable})
 		inBrowser(t, active, "kafka-down", "Not publishing since")
 		var out testkit.Output

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -74,7 +73,7 @@ func (h *history) noteState(s *admin.Status) {
 	}
 	if s.StandbyReady || s.State == string(health.WaitingForSlot) {
 		change.Severity = health.Pass
-	} else if f := status.LiveFrom(s).Unready(); f != nil && f.Code != health.Recovering {
+	} else if f := s.Live().Unready(); f != nil && f.Code != health.Recovering {
 		change.Severity, change.Detail = f.Severity, f.Cause
 	}
 	h.state, h.changes = state, append(h.changes[max(len(h.changes)-mostEntries+1, 0):], change)

@@ -59,7 +59,7 @@ func (v *view) verdict() g.Node {
 	if m := v.Maintenance; m != nil {
 		answers = append(answers, term("Maintenance", g.Textf("until %s UTC: ", utc(m.Until)), scrubbed(m.Reason)))
 	}
-	return h.Section(h.ID("verdict"), h.Class(string(v.Verdict.Severity)), h.Data("code", v.Verdict.Code),
+	return h.Section(h.ID("verdict"), h.Class(string(v.Verdict.Severity)), h.Data("code", v.Verdict.Code.String()),
 		h.Span(h.Class("mark"), h.Aria("hidden", "true")),
 		h.H1(h.Strong(g.Text(v.Verdict.Headline+":")), g.Text(" "), h.Span(scrubbed(v.Verdict.Cause))),
 		h.Dl(answers),
@@ -94,7 +94,7 @@ func (v *view) flow() g.Node {
 
 func (v *view) finding(f health.Finding) g.Node {
 	return item(f.Severity,
-		h.P(h.Code(g.Text(f.Code)), g.Text(" "), scrubbed(f.Text)),
+		h.P(h.Code(g.Text(f.Code.String())), g.Text(" "), scrubbed(f.Text)),
 		g.If(f.Hint != "" && f.Hint != v.Findings[0].Next, h.P(h.Class("hint"), v.hint(f.Hint))),
 	)
 }

@@ -41,6 +41,8 @@ type Gatherer struct {
 	Operations bool
 	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
 	Instance func(context.Context) *admin.Status
+
+	uncounted bool // the rows of gaps are not counted
 }
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
@@ -69,7 +71,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 		}
 		return f, nil
 	}
-	f.Kafka, f.Relay = probe, LiveFrom(g.source().Reconcile(f, left, last))
+	f.Kafka, f.Relay = probe, g.source().Reconcile(f, left, last).Live()
 	if id := f.ActiveInstance(); id == "" && f.Clone == nil && probe.Err == nil && !probe.At.IsZero() {
 		f.Clone = g.findClone(ctx, conn, left)
 	} else if id != "" && (f.Relay == nil || !f.Relay.Streaming) {
@@ -82,7 +84,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 // Without gives the facts while PostgreSQL does not answer: what the instance, which may be nil, last knew.
 func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 	f := g.newFacts()
-	if f.Unreachable, f.Relay = cause, LiveFrom(last); last != nil {
+	if f.Unreachable, f.Relay = cause, last.Live(); last != nil {
 		g.fromInstance(f, last)
 	}
 	g.source().Recall(f, last)
@@ -166,7 +168,9 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
 		gaps = []checkpoint.Gap{{PublishedBefore: left.PublishedBefore}}
 	}
-	g.expose(ctx, conn, f, gaps)
+	if !g.uncounted {
+		g.expose(ctx, conn, f, gaps)
+	}
 	return left, nil
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -55,7 +54,7 @@ func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
 
 // FetchLive is AskInstance as facts. It is also nil for an instance that relays a slot of that name on another server.
 func FetchLive(ctx context.Context, listen string, info *slot.Info) *health.Instance {
-	return LiveFrom(askRelayOf(ctx, listen, info))
+	return askRelayOf(ctx, listen, info).Live()
 }
 
 func askRelayOf(ctx context.Context, listen string, info *slot.Info) *admin.Status {
@@ -72,52 +71,6 @@ func GuardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *s
 		stored = nil
 	}
 	return source.GuardInput(cfg, info, stored, func() *admin.Status { return askRelayOf(ctx, cfg.Admin.Listen, info) })
-}
-
-// LiveFrom converts an instance's status, which may be nil.
-func LiveFrom(s *admin.Status) *health.Instance {
-	if s == nil {
-		return nil
-	}
-	live := &health.Instance{
-		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint,
-		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
-		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
-		At: s.At, Streaming: s.Slot.Streaming, Publication: text(s.Publication), Cluster: text(s.KafkaCluster),
-		InFlightBytes: s.InFlight.Bytes, LimitBytes: s.InFlight.LimitBytes, BufferLimited: s.InFlight.BufferLimited,
-		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since, SnapshotRows: s.SnapshotRows,
-	}
-	if s.Published.LastAck != nil {
-		live.LastAck = *s.Published.LastAck
-	}
-	if s.LastKafkaContact != nil {
-		live.KafkaContact = *s.LastKafkaContact
-	}
-	if p := s.Poison; p != nil {
-		live.Poison = &health.PoisonEvent{
-			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: health.OrUnknown(text(p.Topic)), Reason: p.Reason, Since: p.Since,
-		}
-	}
-	for _, g := range s.Gaps {
-		live.UnwrittenGap = live.UnwrittenGap || g.ID == 0
-	}
-	for _, h := range s.Holds {
-		live.Holds = append(live.Holds, health.Hold{
-			Topic: text(h.Topic), Reason: h.Reason, Detail: text(h.Detail), Hint: text(h.Hint), Transient: h.Class == sink.Passing.String(), Since: h.Since,
-		})
-	}
-	add := func(code string, t *admin.Trouble) {
-		if t != nil {
-			live.Troubles = append(live.Troubles, health.Trouble{Code: code, Detail: text(t.Detail), Hint: text(t.Hint)})
-		}
-	}
-	add("cleanup_failed", s.Cleanup)
-	add("clock_wrong", s.Clock)
-	add("headers_absent", s.Headers)
-	add("other_partitioner", s.Partitioner)
-	add(health.RoutingDiffers, s.Routing)
-	add("certificate", s.Certificate)
-	return live
 }
 
 // fromInstance fills in what the instance last knew, for when PostgreSQL does not answer.

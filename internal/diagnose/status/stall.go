@@ -34,7 +34,7 @@ const (
 )
 
 // unannounced are reasons that the reader sees itself, that are part of every start, or that a new session would meet too.
-var unannounced = []string{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, "postgres_silent"}
+var unannounced = []health.Code{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, health.PostgresSilent}
 
 // AnnounceStalls runs until ctx ends. A failure to announce is not reported: the reader then has fewer facts.
 func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Status) {
@@ -43,10 +43,10 @@ func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Stat
 		if t := s.Routing; t != nil {
 			return s.Instance, health.Stall(s.Instance, health.RoutingDiffers, "", text(t.Detail), text(t.Hint), health.Attention, time.Time{})
 		}
-		live := LiveFrom(&s)
+		live := s.Live()
 		f = live.Unready()
 		active := s.Slot.Streaming || s.SnapshotRows != nil
-		if f == nil || !active && !health.Recurs(f.Code) || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
+		if f == nil || !active && !f.Code.Recurs() || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
 			f = live.Snapshotting()
 		}
 		return s.Instance, f
@@ -79,7 +79,7 @@ func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Stat
 
 // stallQuery leaves out the texts that do not fit. Percent-encoding keeps them from being SQL.
 func stallQuery(instance string, f *health.Finding) string {
-	sql := "set application_name = '" + stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(f.Code) + "' -- impact=" + strconv.Itoa(int(f.Impact))
+	sql := "set application_name = '" + stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(f.Code.String()) + "' -- impact=" + strconv.Itoa(int(f.Impact))
 	if !f.Since.IsZero() {
 		sql += "&since=" + strconv.FormatInt(f.Since.Unix(), 10)
 	}
@@ -140,5 +140,5 @@ func parseStall(instance, code, query string) *health.Finding {
 	if n, err := strconv.ParseInt(fields.Get("since"), 10, 64); err == nil {
 		since = time.Unix(n, 0).UTC()
 	}
-	return health.Stall(instance, code, fields.Get("cause"), fields.Get("text"), fields.Get("hint"), impact, since)
+	return health.Stall(instance, health.ParseCode(code), fields.Get("cause"), fields.Get("text"), fields.Get("hint"), impact, since)
 }

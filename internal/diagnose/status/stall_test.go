@@ -16,15 +16,15 @@ func TestStallRoundTrip(t *testing.T) {
 	if strings.Count(sql, "'") != 2 || strings.ContainsAny(sql, "\n;") {
 		t.Errorf("the texts became SQL: %s", sql)
 	}
-	if got := parseStall("abc", sent.Code, sql); *got != *sent {
+	if got := parseStall("abc", sent.Code.String(), sql); *got != *sent {
 		t.Errorf("got %+v, want %+v", got, sent)
 	}
 	sent.Text = strings.Repeat("x", 2000)
 	sql = stallQuery("abc", sent)
-	if got := parseStall("abc", sent.Code, sql); len(sql) > longestQuery || got.Hint != sent.Hint || !strings.Contains(got.Text, "instance abc") {
+	if got := parseStall("abc", sent.Code.String(), sql); len(sql) > longestQuery || got.Hint != sent.Hint || !strings.Contains(got.Text, "instance abc") {
 		t.Errorf("with a long text, %d bytes give %+v", len(sql), got)
 	}
-	if got := parseStall("abc", sent.Code, "<insufficient privilege>"); got.Code != sent.Code || got.Severity != health.Fail || got.Cause == "" {
+	if got := parseStall("abc", sent.Code.String(), "<insufficient privilege>"); got.Code != sent.Code || got.Severity != health.Fail || got.Cause == "" {
 		t.Errorf("without the query: %+v", got)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )
@@ -51,11 +52,12 @@ const here, elsewhere = "127.0.0.1:5000", "192.0.2.1:5000"
 func TestHintsAreComplete(t *testing.T) {
 	t.Parallel()
 	snapshot := full()
-	snapshot.HeadersErr = snapshot.Sink.Holds[0].Err
-	snapshot.CleanupErr, snapshot.ClockErr = snapshot.Sink.Holds[0].Err, snapshot.Sink.Holds[0].Err
+	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.ClockWrong} {
+		snapshot.Findings = append(snapshot.Findings, health.Received(code, health.RelayOnly, "detail", snapshot.Hint))
+	}
 	s := setup(t, snapshot, nil)
 	s.opt.CompleteHint = func(hint string) string { return hint + " of orders" }
-	for path, want := range map[string]int{"/readyz": 1, "/status.json": 5} {
+	for path, want := range map[string]int{"/readyz": 1, "/status.json": 10} {
 		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, ` of orders"`) != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)
 		}

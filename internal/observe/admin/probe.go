@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // probe answers with a status code and what becomes the body.
@@ -31,7 +33,7 @@ func (p probe) quarkus(r *http.Request) (int, any) {
 	}}
 }
 
-const locked = "status_locked"
+var locked = health.StatusLocked.String()
 
 func (s *Server) live(r *http.Request) (int, any) {
 	err, ok := s.alive.Get(r.Context())
@@ -60,6 +62,8 @@ type readiness struct {
 	Hint      *string    `json:"hint,omitempty"`
 	HolderPID *int32     `json:"holder_pid,omitempty"`
 	Since     *time.Time `json:"since,omitempty"`
+	// Others are the codes of the findings besides Reason. A relay that is ready can have some.
+	Others []health.Code `json:"other_findings,omitempty"`
 	// Maintenance explains a delay, and makes nothing ready.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 }
@@ -82,6 +86,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	if !body.Ready && body.Reason == nil {
 		body.Reason = text(string(snapshot.State))
 	}
+	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, asIs)).Codes(), func(c health.Code) bool { return c.String() == orEmpty(body.Reason) })
 	if s.isLocal(r) {
 		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.CompleteHint(snapshot.Hint)), MaintenanceFrom(snapshot.Maintenance)
 	}

@@ -28,6 +28,7 @@ type Status struct {
 	Reason        *string           `json:"reason"`
 	Detail        *string           `json:"detail"`
 	Hint          *string           `json:"hint"`
+	Findings      []Finding         `json:"findings"`
 	LagSeconds    *float64          `json:"lag_seconds"`
 	LagExact      bool              `json:"lag_exact"` // false: a bound
 	Slot          OwnSlot           `json:"slot"`
@@ -261,27 +262,10 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 		}
 	}
 	out.Maintenance = MaintenanceFrom(s.Maintenance)
-	if s.CleanupErr != nil {
-		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(complete(problem.Hint(s.CleanupErr)))}
-	}
-	if err := s.Sink.Certificate; err != nil {
-		out.Certificate = &Trouble{Detail: text(err.Error()), Hint: text(complete(problem.Hint(err)))}
-	}
-	if s.ClockErr != nil {
-		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(complete(problem.Hint(s.ClockErr)))}
-	}
-	if err := s.RoutingErr; err != nil {
-		out.Routing = &Trouble{Detail: text(err.Error()), Hint: text(complete(problem.Hint(err)))}
-	}
-	if err := s.PartitionerErr; err != nil {
-		out.Partitioner = &Trouble{Detail: text(err.Error()), Hint: text(complete(problem.Hint(err)))}
-	}
-	if s.HeadersErr != nil {
-		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(complete(problem.Hint(s.HeadersErr)))}
-	}
 	for i := range s.Sink.Holds {
 		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], complete))
 	}
+	out.addFindings(&s, complete)
 	return out
 }
 

@@ -69,6 +69,7 @@ func definitions() []definition {
 		{name: "cleanup_last_success_timestamp_seconds", kind: gauge, help: "When cleanup last finished; before the first success, when the relay first tried. Alert when it is hours old."},
 		{name: "state", kind: gauge, labels: []string{"state"}, help: "State of the relay; exactly one state is 1."},
 		{name: "ready", kind: gauge, help: "1 when /readyz returns 200."},
+		{name: "finding", kind: gauge, labels: []string{"code", "severity"}, help: "1 for each finding that the relay knows of; absent otherwise. The severity is page if events are late, misrouted or may be lost, ticket for another fault, or none."},
 		{name: "slot_streaming", kind: gauge, help: "1 when this instance streams from the slot."},
 		{name: "oldest_unpublished_age_seconds", kind: gauge, help: "Age of the oldest committed event that is not published, by PostgreSQL's clock; an upper bound while disconnected, or until the relay has caught up after a start."},
 		{name: "published_through_timestamp_seconds", kind: gauge, help: "All events committed before this time are published."},

@@ -31,7 +31,7 @@ func ptr[T any](v T) *T { return &v }
 func full() metrics.Values {
 	now := time.Unix(1_800_000_000, 0)
 	return metrics.Values{
-		State: "streaming", States: []string{"starting", "streaming"}, Ready: true, SlotStreaming: true,
+		Findings: map[metrics.Finding]bool{{Code: "gap", Severity: "page"}: true}, State: "streaming", States: []string{"starting", "streaming"}, Ready: true, SlotStreaming: true,
 		Age: ptr(time.Second), PublishedThrough: now, LastEvent: now, LastServerMessage: now, ClockSkew: ptr(time.Millisecond),
 		InFlightEvents: 1, InFlightBytes: 2, InFlightLimitBytes: 3, Received: 4, LowWater: 5,
 		Refused: ptr(int64(1)), Behind: ptr(int64(2)), OldestRefused: now,

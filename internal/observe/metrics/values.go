@@ -15,6 +15,8 @@ type Values struct {
 	Ready  bool
 	// Waiting says that another instance has the slot, and so the values that only that one keeps up.
 	Waiting bool
+	// Findings is the set of open findings.
+	Findings map[Finding]bool
 
 	SlotStreaming     bool
 	Age               *time.Duration
@@ -52,6 +54,9 @@ type Values struct {
 	PublicationOK *bool
 }
 
+// Finding has the labels of the gauge "finding".
+type Finding struct{ Code, Severity string }
+
 // Cursor of a relay that polls.
 type Cursor struct {
 	Held      bool
@@ -74,6 +79,9 @@ func (v *Values) samples() []sample {
 		add("state", truth(state == v.State), state)
 	}
 	add("ready", truth(v.Ready))
+	for f := range v.Findings {
+		add("finding", 1, f.Code, f.Severity)
+	}
 	add("slot_streaming", truth(v.SlotStreaming))
 	if v.Age != nil {
 		add("oldest_unpublished_age_seconds", v.Age.Seconds())

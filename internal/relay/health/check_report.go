@@ -15,6 +15,8 @@ import (
 
 // CheckLine is one line of "walpost check". Code and Subject identify it, whatever its severity.
 type CheckLine struct {
+	// Code names the check, and replaces the finding's.
+	Code string `json:"code"`
 	Finding
 	// Subject is the broker, topic or other object, where a check has several.
 	Subject string `json:"subject,omitempty"`
@@ -81,11 +83,11 @@ func (i checkItem) by(role string) checkItem {
 }
 
 func (i checkItem) add(severity Severity, text, next string) {
-	f := Finding{Code: i.code, Severity: severity, Part: i.to.part, Text: text, Next: next}
+	f := Finding{Severity: severity, Part: i.to.part, Text: text, Next: next}
 	if next != "" {
 		f.Role = i.role
 	}
-	i.to.Lines = append(i.to.Lines, CheckLine{f, i.subject})
+	i.to.Lines = append(i.to.Lines, CheckLine{i.code, f, i.subject})
 }
 
 func (i checkItem) pass(format string, args ...any) { i.add(Pass, fmt.Sprintf(format, args...), "") }

@@ -1,211 +1,256 @@
 package health
 
-import (
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
-)
-
-// Codes on which code acts. The table kinds has all of them.
-const (
-	AnotherProgram      = "another_program"
-	CheckpointDenied    = "checkpoint_denied"
-	Clone               = "copy"
-	Gap                 = "gap"
-	KafkaConnecting     = "kafka_connecting"
-	KafkaRefuses        = "kafka_refuses"
-	KafkaSilent         = "kafka_silent"
-	KafkaThrottled      = "kafka_throttled"
-	KafkaUnreachable    = "kafka_unreachable"
-	Misnamed            = "template_taken_back"
-	NoRelay             = "no_relay"
-	NotPermitted        = "not_permitted"
-	OnlyPrinted         = "only_printed"
-	Poison              = "poison"
-	PostgresRefuses     = "postgres_refuses"
-	PostgresUnreachable = "postgres_unreachable"
-	Publication         = "publication"
-	Quarantined         = "quarantined"
-	Recovering          = "recovering"
-	RoutingDiffers      = "routing_differs"
-	SlotLost            = "slot_lost"
-	SlotMissing         = "slot_missing"
-	Snapshot            = "snapshot"
-	StandbyMissing      = "standby_missing"
-	SynchronousStandby  = "synchronous_standby"
-	TableLocked         = "table_locked"
-	TableUnpublished    = "table_unpublished"
-	TooManyConnections  = "too_many_connections"
-	TopicMissing        = "topic_missing"
-	TwoPrimaries        = "two_primaries"
-	WALNearLimit        = "wal_near_limit"
-)
-
-// Impact is what a finding means for events.
-type Impact int
-
-// The impacts, from the mildest.
-const (
-	Attention Impact = iota // events flow
-	Loses                   // events flow, and earlier ones may be missing
-	Delays                  // some events wait
-	Stops                   // no events flow
-)
-
-// Who can take a next step.
-const (
-	byOperator = "walpost operator"
-	byRelay    = "the relay's PostgreSQL role"
-	byOwner    = "table owner"
-	byDBA      = "PostgreSQL administrator"
-	byKafka    = "Kafka administrator"
-)
-
-// kind is what all findings with one code have in common.
-type kind struct {
-	part    Part
-	impact  Impact
-	planned bool
-	role    string
-	cause   string
-}
-
-var kinds = map[string]kind{
+// The table of all findings. docs/reference/codes.md is generated from it.
+var (
 	// Reasons of /readyz.
-	string(Starting):       {Relay, Stops, true, byOperator, "the relay is starting"},
-	string(Draining):       {Relay, Stops, true, byOperator, "the relay is shutting down"},
-	string(Stopped):        {Relay, Stops, true, byOperator, "the relay has stopped"},
-	string(WaitingForSlot): {Relay, Stops, true, byOperator, "the relay is waiting for the slot"},
-	Recovering:             {Relay, Stops, true, byOperator, "the relay is running its deduplication scan"},
-	"stream_ended":         {Relay, Stops, false, byOperator, "the replication stream has ended"},
-	OnlyPrinted:            {Relay, Stops, false, byOperator, "the slot's relay only prints events (--sink stdout)"},
-	AnotherProgram:         {Postgres, Stops, false, byOperator, "another program is using the slot"},
-	"other_template":       {Relay, Stops, false, byOperator, "this instance has a different topic template"},
-	Clone:                  {Postgres, Stops, false, byOwner, "this database is a clone, or has one whose relay is running"},
-	KafkaConnecting:        {Kafka, Stops, true, byKafka, "no Kafka broker has responded yet"},
-	KafkaUnreachable:       {Kafka, Stops, true, byKafka, "Kafka is unreachable"},
-	KafkaSilent:            {Kafka, Stops, true, byKafka, "Kafka is not acknowledging events"},
-	KafkaRefuses:           {Kafka, Stops, false, byKafka, "Kafka refuses the relay"},
-	KafkaThrottled:         {Kafka, Delays, true, byKafka, "a Kafka quota throttles the relay"},
-	sink.Moved:             {Kafka, Attention, false, byOperator, "kafka.brokers leads to a different cluster"},
-	TopicMissing:           {Kafka, Delays, false, byKafka, "a topic is missing"},
-	sink.Unavailable:       {Kafka, Delays, true, byKafka, "a partition is unavailable"},
-	"registry_unreachable": {Registry, Stops, true, byKafka, "the schema registry is unreachable"},
-	Gap:                    {Relay, Loses, false, byRelay, "a gap is open, so events may be missing"},
-	Poison:                 {Relay, Delays, false, byOperator, "an event can be neither published nor quarantined"},
-	sink.NotKept:           {Relay, Stops, false, byOperator, "the quarantine cannot store refused events"},
-	Misnamed:               {Relay, Stops, false, byRelay, "the topic template was reverted while events are quarantined"},
-	"mapping":              {Relay, Stops, false, byOwner, "a row does not match the mapping"},
-	"unsendable_row":       {Postgres, Stops, false, byRelay, "PostgreSQL cannot send a row"},
-	PostgresUnreachable:    {Postgres, Stops, true, byDBA, "PostgreSQL is unreachable"},
-	"postgres_silent":      {Postgres, Stops, true, byDBA, "PostgreSQL has stopped sending replication messages"},
-	PostgresRefuses:        {Postgres, Stops, false, byDBA, "PostgreSQL returns an error"},
-	TooManyConnections:     {Postgres, Stops, true, byDBA, "PostgreSQL has reached a connection limit"},
-	NotPermitted:           {Postgres, Stops, false, byDBA, "PostgreSQL refuses the role (wrong password or missing privilege)"},
-	CheckpointDenied:       {Postgres, Attention, false, byOwner, "the role cannot read walpost's tables"},
-	"server_setting":       {Postgres, Stops, false, byDBA, "a PostgreSQL setting is unsuitable"},
-	Publication:            {Postgres, Stops, false, byOwner, "the publication is missing or does not cover the outbox"},
-	"table":                {Postgres, Stops, false, byOwner, "an outbox table is missing or unsuitable"},
-	TableUnpublished:       {Postgres, Delays, false, byOwner, "a selected table is not published"},
-	TableLocked:            {Postgres, Stops, true, byDBA, "another session has locked a table"},
-	"open_transaction":     {Postgres, Stops, true, byDBA, "an old transaction blocks the relay's snapshot"},
-	SynchronousStandby:     {Postgres, Attention, false, byDBA, "every commit waits for the relay"},
-	"decode":               {Relay, Stops, false, byOperator, "a replication message cannot be decoded"},
-	"protocol":             {Postgres, Stops, false, byOperator, "PostgreSQL sent an unexpected message"},
-	StandbyMissing:         {Postgres, Stops, true, byDBA, "PostgreSQL is waiting for a standby server"},
-	"standby_behind":       {Postgres, Stops, true, byDBA, "the standby server that the relay reads has stalled"},
-	"newer_primary":        {Postgres, Stops, true, byDBA, "the relay is moving to a promoted primary"},
-	"stale_primary":        {Postgres, Stops, false, byDBA, "the DSN leads to a former primary"},
-	TwoPrimaries:           {Postgres, Stops, false, byDBA, "the DSN leads to two primaries"},
-	"another_server":       {Postgres, Stops, false, byDBA, "the address reaches different servers"},
-	SlotMissing:            {Postgres, Stops, false, byRelay, "the replication slot is missing"},
-	SlotLost:               {Postgres, Stops, false, byRelay, "the replication slot is lost"},
-	"slot_unfit":           {Postgres, Stops, false, byOperator, "the replication slot is unsuitable"},
-	"foreign_history":      {Postgres, Stops, false, byOperator, "the server's history does not match the relay's"},
-	"taken_over":           {Relay, Stops, false, byOperator, "another instance has taken over"},
-	"status_locked":        {Relay, Stops, false, byOperator, "the relay does not report its status"},
-	"unexpected":           {Relay, Stops, false, byOperator, "the relay encountered an unexpected error"},
+	RelayStarting = define("starting", Kind{Relay, Stops, Page, true, byOperator, "the relay is starting",
+		"The relay has not begun to stream.",
+		"Wait. If it persists, read the relay's log."})
+	RelayDraining = define("draining", Kind{Relay, Stops, Page, true, byOperator, "the relay is shutting down",
+		"The relay is delivering the events in flight before it exits.",
+		"None."})
+	RelayStopped = define("stopped", Kind{Relay, Stops, Page, true, byOperator, "the relay has stopped",
+		"The relay has stopped.",
+		"Read its log, and start it again."})
+	SlotInUse = define("waiting_for_slot", Kind{Relay, Stops, Page, true, byOperator, "the relay is waiting for the slot",
+		"Another instance is streaming, or a command is creating the slot.",
+		"None. `walpost status` shows the PID."})
+	Recovering = define("recovering", Kind{Relay, Stops, Page, true, byOperator, "the relay is running its deduplication scan",
+		"The relay is running its deduplication scan: it reads from Kafka what the previous instance delivered.",
+		"Wait. If it takes long, check the brokers' load and the network."})
+	StreamEnded = define("stream_ended", Kind{Relay, Stops, Page, false, byOperator, "the replication stream has ended",
+		"The replication stream closed without an error.",
+		"None; the relay reconnects."})
+	OnlyPrinted = define("only_printed", Kind{Relay, Stops, Page, false, byOperator, "the slot's relay only prints events (--sink stdout)",
+		"A relay with `--sink stdout` has the slot, so nothing reaches Kafka.",
+		"Stop that relay. This one then publishes all events."})
+	AnotherProgram = define("another_program", Kind{Postgres, Stops, Page, false, byOperator, "another program is using the slot",
+		"Another program, such as Debezium or `pg_recvlogical`, has the slot. walpost never receives the events that it confirms. During a [migration](../from-debezium.md), this is expected until you stop the connector.",
+		"Stop that program."})
+	OtherTemplate = define("other_template", Kind{Relay, Stops, Page, false, byOperator, "this instance has a different topic template",
+		"With shares, this instance has a different topic template than those that publish.",
+		"Correct its `topic`. To change the template, stop all other instances."})
+	Clone = define("copy", Kind{Postgres, Stops, Page, false, byOwner, "this database is a clone, or has one whose relay is running",
+		"This database is a [clone](../high-availability.md) of another one whose relay is running.",
+		"Declare which is which with `walpost init --copy` or `--original`."})
+	KafkaConnecting = define("kafka_connecting", Kind{Kafka, Stops, Page, true, byKafka, "no Kafka broker has responded yet",
+		"No broker has responded yet.",
+		"Check `kafka.brokers` and the brokers. The relay keeps retrying."})
+	KafkaUnreachable = define("kafka_unreachable", Kind{Kafka, Stops, Page, true, byKafka, "Kafka is unreachable",
+		"The brokers are unreachable or do not acknowledge writes.",
+		"Restore Kafka. Meanwhile, watch `walpost_slot_retained_wal_bytes`."})
+	KafkaSilent = define("kafka_silent", Kind{Kafka, Stops, Page, true, byKafka, "Kafka is not acknowledging events",
+		"Events are pending, and Kafka has acknowledged none for 30 s.",
+		"Check the brokers' logs."})
+	KafkaRefuses = define("kafka_refuses", Kind{Kafka, Stops, Page, false, byKafka, "Kafka refuses the relay",
+		"Kafka refuses the relay: ACLs, authentication, TLS, or no support for idempotent producers.",
+		"Apply the fix in the hint."})
+	KafkaThrottled = define("kafka_throttled", Kind{Kafka, Delays, Page, true, byKafka, "a Kafka quota throttles the relay",
+		"A Kafka quota is slowing the relay down.",
+		"Raise the quota or wait. Restart the relay to skip a delay that the broker has already announced."})
+	KafkaMoved = define("kafka_moved", Kind{Kafka, Attention, Ticket, false, byOperator, "kafka.brokers leads to a different cluster",
+		"`kafka.brokers` resolves to a different cluster, while events still go to the previous one.",
+		"Correct the address, or restart the relay to move to the new cluster."})
+	TopicMissing = define("topic_missing", Kind{Kafka, Delays, Page, false, byKafka, "a topic is missing",
+		"A topic does not exist. After `quarantine.topic_missing_after`, its events are quarantined and the relay is ready again.",
+		"Create the topic, or set `topics.create`."})
+	PartitionUnavailable = define("partition_unavailable", Kind{Kafka, Delays, Page, true, byKafka, "a partition is unavailable",
+		"A partition has no leader or too few in-sync replicas. Its events are quarantined after the same delay.",
+		"Start the broker named in the hint. If its data is lost, follow the hint to elect a leader, then run `walpost recover`."})
+	RegistryUnreachable = define("registry_unreachable", Kind{Registry, Stops, Page, true, byKafka, "the schema registry is unreachable",
+		"The schema registry of a Debezium connector is unreachable.",
+		"Restore the registry. The relay keeps retrying."})
+	Gap = define("gap", Kind{Relay, Loses, Page, false, byRelay, "a gap is open, so events may be missing",
+		"Events are flowing, but a range of earlier events may be missing from Kafka. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
+		"Run `walpost recover --plan`, then `walpost recover`. After an exit, restart the relay."})
+	Poison = define("poison", Kind{Relay, Delays, Page, false, byOperator, "an event can be neither published nor quarantined",
+		"An event cannot be published and was not [quarantined](../quarantine.md).",
+		"Follow the hint."})
+	QuarantineFails = define("quarantine", Kind{Relay, Stops, Page, false, byOperator, "the quarantine cannot store refused events",
+		"The [quarantine](../quarantine.md) cannot store refused events, for example because it is full; or it is disabled but still has events.",
+		"Follow the hint."})
+	Misnamed = define("template_taken_back", Kind{Relay, Stops, Page, false, byRelay, "the topic template was reverted while events are quarantined",
+		"The topic template was reverted while events for the previous template are quarantined. Later events would overtake them.",
+		"Run the `walpost quarantine replace` command in the hint."})
+	MappingMismatch = define("mapping", Kind{Relay, Stops, Page, false, byOwner, "a row does not match the mapping",
+		"A row or its table does not match the configuration, for example after a column was dropped. Nothing is skipped.",
+		"Make the mapping match the table, and restart the relay; the hint has the details."})
+	UnsendableRow = define("unsendable_row", Kind{Postgres, Stops, Page, false, byRelay, "PostgreSQL cannot send a row",
+		"PostgreSQL cannot send a row or logical message: its text exceeds 1 GB or cannot be converted to UTF-8, a row filter failed, or the server has a [known bug](../high-availability.md#minor-releases).",
+		"Follow the hint, which names the command that skips only that transaction, or the minor release to install."})
+	PostgresUnreachable = define("postgres_unreachable", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL is unreachable",
+		"The connection failed or was lost.",
+		"Check the server and the DSN. The relay keeps retrying."})
+	PostgresSilent = define("postgres_silent", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL has stopped sending replication messages",
+		"The relay is connected, but has received nothing for 30 s.",
+		"Check the server and the network. The relay reconnects."})
+	PostgresRefuses = define("postgres_refuses", Kind{Postgres, Stops, Page, false, byDBA, "PostgreSQL returns an error",
+		"PostgreSQL returned a persistent error, such as unreadable WAL or a failed write to walpost's tables.",
+		"Follow the hint, and check the server log."})
+	TooManyConnections = define("too_many_connections", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL has reached a connection limit",
+		"PostgreSQL has reached `max_connections`, `max_wal_senders`, or the limit of the role or database.",
+		"Raise the limit, or close connections. The relay keeps retrying."})
+	NotPermitted = define("not_permitted", Kind{Postgres, Stops, Page, false, byDBA, "PostgreSQL refuses the role (wrong password or missing privilege)",
+		"Authentication failed, or the role lacks a privilege.",
+		"Fix the credentials, or grant the privilege in the hint."})
+	CheckpointDenied = define("checkpoint_denied", Kind{Postgres, Attention, Ticket, false, byOwner, "the role cannot read walpost's tables",
+		"Events are flowing, but the role cannot read walpost's tables and so cannot detect gaps.",
+		"Run the grants in the hint. The relay notices within seconds."})
+	ServerSetting = define("server_setting", Kind{Postgres, Stops, Page, false, byDBA, "a PostgreSQL setting is unsuitable",
+		"A server setting is unsuitable, such as `wal_level` or the number of replication slots.",
+		"Change the setting named in the detail."})
+	Publication = define("publication", Kind{Postgres, Stops, Page, false, byOwner, "the publication is missing or does not cover the outbox",
+		"The publication no longer covers the outbox tables.",
+		"Follow the hint. Rows written meanwhile are backfilled or reported as a gap."})
+	TableUnfit = define("table", Kind{Postgres, Stops, Page, false, byOwner, "an outbox table is missing or unsuitable",
+		"An outbox table is missing or lacks a required column.",
+		"Fix the table or its mapping. The relay resumes automatically."})
+	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, byOwner, "a selected table is not published",
+		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the publication lacks, and the relay cannot add it. Other tables are published.",
+		"Run the statement in the hint as the table's owner, or exclude the table."})
+	TableLocked = define("table_locked", Kind{Postgres, Stops, Page, true, byDBA, "another session has locked a table",
+		"Another session, such as a migration, has locked an outbox table or one of walpost's tables.",
+		"Wait, or terminate the session named in the detail."})
+	OpenTransaction = define("open_transaction", Kind{Postgres, Stops, Page, true, byDBA, "an old transaction blocks the relay's snapshot",
+		"The relay must read the tables, and PostgreSQL provides no snapshot while an older transaction is open in any database.",
+		"Wait, or terminate the transaction named in the hint."})
+	SynchronousStandby = define("synchronous_standby", Kind{Postgres, Attention, Ticket, false, byDBA, "every commit waits for the relay",
+		"PostgreSQL treats the relay as a synchronous standby, so every commit waits for it.",
+		"List the standbys by name in `synchronous_standby_names`, without `*`."})
+	Undecodable = define("decode", Kind{Relay, Stops, Page, false, byOperator, "a replication message cannot be decoded",
+		"A replication message could not be decoded.",
+		"Follow the hint. Nothing is skipped."})
+	ProtocolError = define("protocol", Kind{Postgres, Stops, Page, false, byOperator, "PostgreSQL sent an unexpected message",
+		"The server sent an unexpected replication message.",
+		"Follow the hint. Nothing is skipped."})
+	StandbyMissing = define("standby_missing", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL is waiting for a standby server",
+		"PostgreSQL is waiting for a standby before it sends events or completes the relay's commits.",
+		"Start the standby, or remove it from the setting named in the hint."})
+	StandbyBehind = define("standby_behind", Kind{Postgres, Stops, Page, true, byDBA, "the standby server that the relay reads has stalled",
+		"The relay decodes on a standby that has made no progress for 45 s although its primary has, or that has WAL the primary lacks.",
+		"Follow the hint: resume replay, or repair replication."})
+	NewerPrimary = define("newer_primary", Kind{Postgres, Stops, Page, true, byDBA, "the relay is moving to a promoted primary",
+		"A standby was promoted, so the relay closed its session to continue on the new primary.",
+		"None; the relay reconnects."})
+	StalePrimary = define("stale_primary", Kind{Postgres, Stops, Page, false, byDBA, "the DSN leads to a former primary",
+		"The DSN leads to a former primary.",
+		"Stop that server, or point the DSN at the current primary."})
+	TwoPrimaries = define("two_primaries", Kind{Postgres, Stops, Page, false, byDBA, "the DSN leads to two primaries",
+		"The DSN leads to two primaries, and walpost cannot determine which is current.",
+		"Stop the wrong one, or remove it from the DSN."})
+	AnotherServer = define("another_server", Kind{Postgres, Stops, Page, false, byDBA, "the address reaches different servers",
+		"The server has just restarted, or one address leads to several servers.",
+		"If it persists, put the primary's own address in the DSN."})
+	SlotMissing = define("slot_missing", Kind{Postgres, Stops, Page, false, byRelay, "the replication slot is missing",
+		"The slot does not exist (exit code 4).",
+		"Run `walpost recover`, or `walpost init` for a new installation."})
+	SlotLost = define("slot_lost", Kind{Postgres, Stops, Page, false, byRelay, "the replication slot is lost",
+		"PostgreSQL invalidated the slot (exit code 4).",
+		"Run `walpost recover`."})
+	SlotUnfit = define("slot_unfit", Kind{Postgres, Stops, Page, false, byOperator, "the replication slot is unsuitable",
+		"The slot is physical, or has the wrong plugin, database or `two_phase` setting (exit code 4).",
+		"Follow the hint, or choose another `postgres.slot`."})
+	ForeignHistory = define("foreign_history", Kind{Postgres, Stops, Page, false, byOperator, "the server's history does not match the relay's",
+		"The server is a different cluster, or its history does not match the slot or cursor (exit code 4).",
+		"Check that the DSN names the intended server, then follow the hint."})
+	TakenOver = define("taken_over", Kind{Relay, Stops, Page, false, byOperator, "another instance has taken over",
+		"Another instance fenced this one (exit code 5).",
+		"None if that is intended. A restarted instance waits for the slot."})
+	StatusLocked = define("status_locked", Kind{Relay, Stops, Page, false, byOperator, "the relay does not report its status",
+		"The relay did not report its status in time.",
+		"Restart it if this persists or `/livez` fails too."})
+	Unexpected = define("unexpected", Kind{Relay, Stops, Page, false, byOperator, "the relay encountered an unexpected error",
+		"Any other error. The relay retries at least once a minute.",
+		"Read the detail, and report it as a bug."})
 
 	// Findings that do not affect /readyz, or that no instance is there to report.
-	NoRelay:               {Relay, Stops, true, byOperator, "no relay is running"},
-	"wrong_source":        {Relay, Stops, false, byOperator, "this name has a polling cursor and no slot"},
-	"other_kafka":         {Kafka, Stops, false, byOperator, "the relay uses a different Kafka cluster"},
-	"schema":              {Postgres, Attention, false, byOwner, "walpost's tables need a migration"},
-	"publication_changed": {Postgres, Loses, false, byOperator, "the publication was altered"},
-	"older_rows":          {Relay, Loses, false, byRelay, "older outbox rows await a decision"},
-	"topic_deleted":       {Kafka, Loses, false, byKafka, "a topic with records was deleted"},
-	"kafka_only":          {Postgres, Loses, false, byRelay, "the database lacks events that Kafka has"},
-	"ids_reused":          {Postgres, Attention, false, byOwner, "a sequence repeats event ids"},
-	Quarantined:           {Relay, Attention, false, byRelay, "events are quarantined"},
-	"stranded":            {Relay, Attention, false, byRelay, "another slot has quarantined events"},
-	"blocked":             {Kafka, Delays, false, byKafka, "Kafka refuses some events"},
-	Snapshot:              {Relay, Delays, true, byOperator, "the initial snapshot is running"},
-	"lagging":             {Relay, Delays, true, byOperator, "the relay is lagging"},
-	WALNearLimit:          {Postgres, Attention, false, byDBA, "retained WAL is near its limit"},
-	"standby_slot":        {Postgres, Attention, true, byDBA, "a standby server is not ready for a failover"},
-	RoutingDiffers:        {Relay, Attention, true, byOperator, "a standby relay routes events differently"},
-	"routing_changed":     {Relay, Attention, false, byRelay, "the routing has changed"},
-	"cleanup_failed":      {Relay, Attention, false, byOwner, "cleanup is failing"},
-	"clock_wrong":         {Kafka, Attention, false, byOperator, "a clock is wrong"},
-	"headers_absent":      {Relay, Attention, false, byOwner, "events lack headers"},
-	"other_partitioner":   {Kafka, Attention, false, byOperator, "keys move to other partitions"},
-	"certificate":         {Kafka, Attention, false, byOperator, "the Kafka client certificate is not valid"},
+	NoRelay = define("no_relay", Kind{Relay, Stops, Page, true, byOperator, "no relay is running",
+		"No relay has the slot or the cursor's lease, so nothing is published.",
+		"Start `walpost run`, or read its log."})
+	WrongSource = define("wrong_source", Kind{Relay, Stops, Page, false, byOperator, "this name has a polling cursor and no slot",
+		"The configuration reads a slot, but this name belongs to a polling cursor.",
+		"Set `source: poll`, or choose another `postgres.slot`."})
+	KafkaDiffers = define("other_kafka", Kind{Kafka, Stops, Page, false, byOperator, "the relay uses a different Kafka cluster",
+		"The relay that has the slot publishes to a different cluster than this configuration names.",
+		"Stop that relay, or correct `kafka.brokers` here."})
+	SchemaOutdated = define("schema", Kind{Postgres, Attention, Ticket, false, byOwner, "walpost's tables need a migration",
+		"walpost's tables were created by an earlier release.",
+		"Run `walpost init` as their owner."})
+	PublicationChanged = define("publication_changed", Kind{Postgres, Loses, Page, false, byOperator, "the publication was altered",
+		"The publication was altered since the relay last checked it.",
+		"Wait: the relay records a gap if events may be missing."})
+	OlderRows = define("older_rows", Kind{Relay, Loses, Ticket, false, byRelay, "older outbox rows await a decision",
+		"The outbox has rows from before the first start, which may never have been published.",
+		"Publish or skip them with the command in the hint."})
+	TopicDeleted = define("topic_deleted", Kind{Kafka, Loses, Page, false, byKafka, "a topic with records was deleted",
+		"A topic that had records no longer exists, or walpost's principal has lost its ACL. Cleanup keeps all rows meanwhile.",
+		"Recreate the topic and run `walpost recover`, or run `walpost cleanup --forget-topic` if it was deleted on purpose."})
+	KafkaOnly = define("kafka_only", Kind{Postgres, Loses, Ticket, false, byRelay, "the database lacks events that Kafka has",
+		"A failover or restore lost transactions whose events were already published.",
+		"List them with `walpost kafka-only`, reconcile their effects, and close them with `--close`."})
+	IDsReused = define("ids_reused", Kind{Postgres, Attention, Page, false, byOwner, "a sequence repeats event ids",
+		"After a failover or restore, a sequence issues event ids that Kafka already has, so consumers may drop new events as duplicates.",
+		"Advance the sequence with the statement in the hint."})
+	Quarantined = define("quarantined", Kind{Relay, Attention, Ticket, false, byRelay, "events are quarantined",
+		"Refused events wait in the [quarantine](../quarantine.md), along with later events of their aggregates. Other events flow.",
+		"Fix the cause that `walpost status` shows, then run `walpost quarantine retry`."})
+	Stranded = define("stranded", Kind{Relay, Attention, Ticket, false, byRelay, "another slot has quarantined events",
+		"A slot without a relay still has quarantined events of these tables.",
+		"Follow the hint to publish or discard them."})
+	Blocked = define("blocked", Kind{Kafka, Delays, Page, false, byKafka, "Kafka refuses some events",
+		"Kafka refuses the events of a further topic or partition while the relay is stalled.",
+		"Apply the fix in the hint."})
+	Snapshot = define("snapshot", Kind{Relay, Delays, NoAlert, true, byOperator, "the initial snapshot is running",
+		"The relay is publishing the existing rows. Newer events wait for it.",
+		"None."})
+	Lagging = define("lagging", Kind{Relay, Delays, Page, true, byOperator, "the relay is lagging",
+		"The oldest unpublished event is more than 5 minutes old.",
+		"Run `walpost status`: it names the bottleneck."})
+	WALNearLimit = define("wal_near_limit", Kind{Postgres, Attention, Page, false, byDBA, "retained WAL is near its limit",
+		"At the limit of [retained WAL](../operator-commands.md#retained-wal), the slot is lost or the disk fills up.",
+		"Remove what retains the WAL, as named in the hint, or raise the limit."})
+	StandbySlot = define("standby_slot", Kind{Postgres, Attention, Ticket, true, byDBA, "a standby server is not ready for a failover",
+		"A standby in the DSN lacks a usable copy of the slot, has a stale one that retains WAL, or refuses the login.",
+		"Apply the fix in the hint."})
+	RoutingDiffers = define("routing_differs", Kind{Relay, Attention, Ticket, true, byOperator, "a standby relay routes events differently",
+		"A takeover by a standby relay would change the topic, key or partition of events.",
+		"Correct its configuration, or announce the change with `walpost maintenance start`."})
+	RoutingChanged = define("routing_changed", Kind{Relay, Attention, Page, false, byRelay, "the routing has changed",
+		"Without an announcement, events began to go to another topic, key or partition. Consumers may miss them or read them out of order.",
+		"Roll the configuration back or check the consumers, then run `walpost maintenance acknowledge`."})
+	CleanupFailed = define("cleanup_failed", Kind{Relay, Attention, Ticket, false, byOwner, "cleanup is failing",
+		"Published rows have not been deleted for a long time, or are not being marked.",
+		"Run `walpost cleanup --plan`: it shows why rows are kept."})
+	ClockWrong = define("clock_wrong", Kind{Kafka, Attention, Ticket, false, byOperator, "a clock is wrong",
+		"A broker has refused the timestamps of events because two clocks disagree.",
+		"Synchronize the clock named in the detail."})
+	HeadersAbsent = define("headers_absent", Kind{Relay, Attention, Ticket, false, byOwner, "events lack headers",
+		"Events are published without some headers, because their columns no longer exist.",
+		"Restore the columns, or remove the headers from the mapping."})
+	OtherPartitioner = define("other_partitioner", Kind{Kafka, Attention, Page, false, byOperator, "keys move to other partitions",
+		"A topic's earlier records were placed by another partitioner, so an aggregate's events can be read out of order.",
+		"Set `kafka.partitioner` as the hint says."})
+	CertificateInvalid = define("certificate", Kind{Kafka, Attention, Ticket, false, byOperator, "the Kafka client certificate is not valid",
+		"The client certificate for Kafka has expired or cannot be read. New connections may fail.",
+		"Replace `kafka.tls.cert_file`; the relay rereads it."})
 
 	// Notes.
-	"standby_unseen": {Postgres, Attention, true, byDBA, "a failover may lose the slot"},
-	"lag_postgres":   {Postgres, Attention, true, byDBA, "PostgreSQL is decoding a backlog of WAL"},
-	"lag_relay":      {Relay, Attention, true, byOperator, "walpost reads more slowly than PostgreSQL sends"},
-	"lag_buffer":     {Relay, Attention, true, byOperator, "relay.in_flight_bytes limits the throughput"},
-	"lag_kafka":      {Kafka, Attention, true, byKafka, "Kafka acknowledges slowly"},
-	"lag_reading":    {Relay, Attention, true, byOperator, "reading from PostgreSQL limits the throughput"},
-}
-
-// nextSteps replace hints that go on to a last resort, which can lose events.
-var nextSteps = map[string]string{
-	"mapping": "make the mapping match the table, and restart the relay; the hint has the details",
-}
-
-// Known says whether this release has an entry for a code.
-func Known(code string) bool { return kinds[code].cause != "" }
-
-// Recurs reports whether a new session starts well despite this fault, and fails when it reaches the same position.
-func Recurs(code string) bool {
-	switch code {
-	case "mapping", "decode", "protocol", "unsendable_row", "registry_unreachable", "unexpected", PostgresRefuses:
-		return true
-	}
-	return false
-}
-
-// finding fills in what the code implies. A newer relay can report a code that is not in the table.
-func finding(code, text, hint string) Finding {
-	k, ok := kinds[code]
-	if !ok {
-		k = kind{Relay, Stops, false, byOperator, "the relay reports " + code}
-	}
-	f := Finding{Code: code, Part: k.part, Text: text, Role: k.role, Cause: k.cause, Planned: k.planned}
-	if f.advise(hint); nextSteps[code] != "" {
-		f.Next = nextSteps[code]
-	}
-	f.rate(k.impact)
-	return f
-}
-
-func findingOf(code string, err error) Finding { return finding(code, err.Error(), problem.Hint(err)) }
-
-func (f *Finding) rate(impact Impact) {
-	if f.Impact, f.Severity = impact, Fail; impact == Attention {
-		f.Severity = Warn
-	}
-}
-
-// advise sets the hint, which is also the next step until the caller names a shorter one.
-func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, hint, false }
-
-// run makes a command the next step.
-func (f *Finding) run(command string) { f.Next, f.NextIsCommand = command, true }
-
-// endTransaction makes ending a transaction the next step. A prepared one has no single command.
-func (f *Finding) endTransaction(p *slot.Pinner) {
-	f.Next, f.NextIsCommand, f.Role = p.End(), p.Prepared == "", byDBA
-}
+	StandbyUnseen = define("standby_unseen", Kind{Postgres, Attention, NoAlert, true, byDBA, "a failover may lose the slot",
+		"The primary has standbys that the DSN does not list, so the slot cannot be checked there.",
+		"List every server in the DSN."})
+	LagPostgres = define("lag_postgres", Kind{Postgres, Attention, NoAlert, true, byDBA, "PostgreSQL is decoding a backlog of WAL",
+		"The WAL sender is decoding a backlog, which includes the changes of all other tables.",
+		"Wait, or slow down bulk writes."})
+	LagRelay = define("lag_relay", Kind{Relay, Attention, NoAlert, true, byOperator, "walpost reads more slowly than PostgreSQL sends",
+		"PostgreSQL is waiting for the relay to read the stream.",
+		"Check the relay's CPU limit and the network."})
+	LagBuffer = define("lag_buffer", Kind{Relay, Attention, NoAlert, true, byOperator, "relay.in_flight_bytes limits the throughput",
+		"The relay can send only `relay.in_flight_bytes` per round trip to Kafka.",
+		"Raise it, along with the relay's memory limit."})
+	LagKafka = define("lag_kafka", Kind{Kafka, Attention, NoAlert, true, byKafka, "Kafka acknowledges slowly",
+		"Kafka is slow to acknowledge events, or a quota delays them.",
+		"Check the brokers' load, quotas and network."})
+	LagReading = define("lag_reading", Kind{Relay, Attention, NoAlert, true, byOperator, "reading from PostgreSQL limits the throughput",
+		"Kafka keeps up with all that the relay reads.",
+		"Check the CPU use of PostgreSQL and of the relay."})
+)

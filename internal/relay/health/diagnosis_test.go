@@ -43,8 +43,10 @@ func TestRightCause(t *testing.T) {
 	const limit = "relay.in_flight_bytes limits the throughput at a round-trip time of 70ms"
 	dropped := func(f *Facts) { f.exits(); f.losesSlot(); f.Dropped = &Operation{At: earlier, Reason: "retired"} }
 	for _, c := range []struct {
-		name, code, want, wrong string
-		change                  func(*Facts)
+		name        string
+		code        Code
+		want, wrong string
+		change      func(*Facts)
 	}{
 		{"locked outbox", TableLocked, "Missing: none detected", "no connection", func(f *Facts) { f.Failed = []FailedQuery{{OfPublication, refusal("55P03")}} }},
 		{"slow query", PostgresRefuses, "Missing: unknown", "unreachable", func(f *Facts) { f.Failed = []FailedQuery{{OfGaps, refusal("57014")}} }},
@@ -60,16 +62,16 @@ func TestRightCause(t *testing.T) {
 		{"slow probe", OK, "responds to the relay", "not checked", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = timedOut, noon.Add(-time.Second) }},
 		{"slow probe, from another machine", KafkaUnreachable, "reports no fault", "Not publishing", func(f *Facts) { f.Kafka.Err, f.Relay = timedOut, nil }},
 
-		{"during a retry", "mapping", "(4m 12s)", "(0s)", func(f *Facts) {
+		{"during a retry", MappingMismatch, "(4m 12s)", "(0s)", func(f *Facts) {
 			r := Process{
 				Now: noon, Readiness: Readiness{State: CatchingUp, Since: noon}, Sink: &sink.Status{LastContact: noon}, CaughtUp: true,
-				FailedReason: "mapping", FailedSince: earlier,
+				FailedReason: MappingMismatch, FailedSince: earlier,
 			}.Judge()
-			f.Relay.State, f.Relay.Since, f.Relay.Reason = string(r.State), r.Since, &r.Reason
+			f.Relay.State, f.Relay.Since, f.Relay.Reason = string(r.State), r.Since, new(r.Reason.String())
 		}},
-		{"between retries, from another machine", "mapping", "(4m 12s)", "(0s)", func(f *Facts) {
+		{"between retries, from another machine", MappingMismatch, "(4m 12s)", "(0s)", func(f *Facts) {
 			f.exits()
-			f.LastActive, f.Announced = noon, []Finding{*Stall("abc", "mapping", "", "", "", Stops, earlier)}
+			f.LastActive, f.Announced = noon, []Finding{*Stall("abc", MappingMismatch, "", "", "", Stops, earlier)}
 		}},
 
 		{"login rate", KafkaUnreachable, "rate of new connections", "password", func(f *Facts) {
@@ -82,17 +84,17 @@ func TestRightCause(t *testing.T) {
 		{"standby relay with another template", RoutingDiffers, "routes events differently", "Not publishing", func(f *Facts) {
 			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Stops, time.Time{})}
 		}},
-		{"added partitions", "routing_changed", "partition count of orders", "announced", func(f *Facts) {
+		{"added partitions", RoutingChanged, "partition count of orders", "announced", func(f *Facts) {
 			f.Maintenance, f.RoutingChanges = &checkpoint.Maintenance{}, []checkpoint.RoutingChange{{At: earlier, Text: "partition count of orders"}}
 		}},
 
 		{"bulk update", OK, "decoding 3.0 GB", "spills", lags(60, busy, nil)},
-		{"large transaction", "lagging", "spills to disk", "brokers", lags(600, Sender{Samples: 7, Spills: true}, nil)},
+		{"large transaction", Lagging, "spills to disk", "brokers", lags(600, Sender{Samples: 7, Spills: true}, nil)},
 		{"idle WAL sender", OK, "catching up", "decoding", lags(60, Sender{Samples: 7, Idle: 7}, nil)},
 		{"slow relay", OK, "walpost reads", "decoding", lags(60, blocked, nil)},
 		{"slow Kafka", OK, "Kafka acknowledges slowly", "walpost reads", lags(60, blocked, full)},
 		{"distant Kafka", OK, limit, "slowly", lags(60, blocked, limited)},
-		{"distant Kafka, long lag", "lagging", limit, "slowly", lags(600, blocked, limited)},
+		{"distant Kafka, long lag", Lagging, limit, "slowly", lags(600, blocked, limited)},
 		{"distant Kafka, short lag", OK, limit, "up to date", lags(3, blocked, func(r *Instance) { limited(r); r.State = "streaming" })},
 
 		{"retired slot", SlotMissing, `"retired"`, "recover", func(f *Facts) { dropped(f); f.Gaps = nil }},

@@ -74,6 +74,9 @@ type Facts struct {
 	Relay *Instance // nil: none answered at Listen
 	Kafka Probe
 
+	// Found are the findings of checks that need no other fact.
+	Found []Finding
+
 	Operations []Operation // the newest first
 	Skipped    []error     // checks that could not be made
 }

@@ -28,10 +28,19 @@ const (
 	Registry Part = "registry"
 )
 
+// Origin says how a relay knows of a finding. It is empty for one that follows from the relay's state.
+type Origin string
+
+// The origins.
+const (
+	RelayOnly Origin = "relay"  // no other process can detect it
+	Surveyed  Origin = "survey" // the relay's periodic run of the checks of "walpost status"
+)
+
 // Finding is one result of a check.
 type Finding struct {
 	// Code is a stable word for programs. A reason of /readyz is the code of its finding.
-	Code     string   `json:"code"`
+	Code     Code     `json:"code"`
 	Severity Severity `json:"severity"`
 	Part     Part     `json:"part"`
 	// Text is one sentence with the cause or the value seen.
@@ -54,4 +63,6 @@ type Finding struct {
 	Impact Impact    `json:"-"`
 	// Planned says that announced maintenance can explain it.
 	Planned bool `json:"-"`
+	// Origin is set in a relay's list of findings.
+	Origin Origin `json:"-"`
 }

@@ -20,30 +20,33 @@ type list []Finding
 
 func (l *list) add(found ...Finding) { *l = append(*l, found...) }
 
-func (l *list) addErr(code string, err error) {
+func (l *list) addErr(code Code, err error) {
 	if err != nil {
-		l.add(findingOf(code, err))
+		l.add(FindingOf(code, err))
 	}
 }
 
-func (l *list) addSlotErr(code string, err *slot.Error) {
+func (l *list) addSlotErr(code Code, err *slot.Error) {
 	if err != nil {
-		l.add(findingOf(code, err))
+		l.add(FindingOf(code, err))
 	}
 }
 
-func (l list) has(codes ...string) bool {
+func (l list) has(codes ...Code) bool {
 	return slices.ContainsFunc(l, func(f Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
 // singleFault lists the codes that can only stand for one fault at a time, however a finding words it.
-var singleFault = []string{
+var singleFault = []Code{
 	Clone, SlotMissing, SlotLost, PostgresUnreachable, TooManyConnections, SynchronousStandby, TableUnpublished, Publication,
-	TwoPrimaries, OnlyPrinted, AnotherProgram, "foreign_history", "slot_unfit",
+	TwoPrimaries, OnlyPrinted, AnotherProgram, ForeignHistory, SlotUnfit,
 }
 
 // sameFault reports whether a relay's finding is one that the caller has found too.
 func sameFault(own, reported Finding) bool {
+	if reported.Origin != "" && own.Code != reported.Code {
+		return false
+	}
 	sameCode := own.Code == reported.Code && slices.Contains(singleFault, own.Code)
 	sameError := reported.Text == own.Text || reported.Text == eventsWait(own.Text) || reported.Text == notPublishing(own.Text)
 	return sameCode || sameError
@@ -70,11 +73,14 @@ func (f *Facts) findings() list {
 		l.add(f.unreachable())
 	} else if final := f.Source.addFaults(f, &l, reported); final {
 		return l
+	} else {
+		l.addErr(SchemaOutdated, f.Schema.Check())
 	}
 	f.storeFindings(&l, reported)
 	if f.Unreachable == nil {
 		f.flowFindings(&l, reported)
 	}
+	l.add(f.Found...)
 	l.merge(reported)
 	f.addFailedQueries(&l)
 	f.explainFullLimit(&l)
@@ -105,8 +111,8 @@ func (f *Facts) reported() []Finding {
 }
 
 // Stall rebuilds the finding that the active relay has announced. Its texts are empty for a role that may not see them.
-func Stall(instance, code, cause, text, hint string, impact Impact, since time.Time) *Finding {
-	f := finding(code, cmp.Or(text, "instance "+instance+" reports "+code),
+func Stall(instance string, code Code, cause, text, hint string, impact Impact, since time.Time) *Finding {
+	f := finding(code, cmp.Or(text, "instance "+instance+" reports "+code.name),
 		cmp.Or(hint, `run "walpost status" on the host of instance `+instance+", or read its log"))
 	f.Cause, f.Since = cmp.Or(cause, f.Cause), since
 	f.rate(impact)
@@ -114,33 +120,30 @@ func Stall(instance, code, cause, text, hint string, impact Impact, since time.T
 }
 
 // sourceCode is the reason that a relay gives for a fault of the slot, cursor or publication.
-func sourceCode(err error) string {
+func sourceCode(err error) Code {
 	for _, k := range []struct {
 		err  error
-		code string
+		code Code
 	}{
-		{slot.ErrNotFound, SlotMissing}, {slot.ErrLost, SlotLost}, {slot.ErrForeign, "foreign_history"}, {slot.ErrPublication, Publication},
-		{slot.ErrTable, "table"}, {slot.ErrServer, "server_setting"}, {slot.ErrDenied, NotPermitted},
+		{slot.ErrNotFound, SlotMissing}, {slot.ErrLost, SlotLost}, {slot.ErrForeign, ForeignHistory}, {slot.ErrPublication, Publication},
+		{slot.ErrTable, TableUnfit}, {slot.ErrServer, ServerSetting}, {slot.ErrDenied, NotPermitted},
 	} {
 		if errors.Is(err, k.err) {
 			return k.code
 		}
 	}
-	return "slot_unfit"
+	return SlotUnfit
 }
 
 // storeFindings come from walpost's tables.
 func (f *Facts) storeFindings(l *list, reported []Finding) {
-	if f.Unreachable == nil {
-		l.addErr("schema", f.Schema.Check())
-	}
 	l.addErr(CheckpointDenied, f.GapsDenied)
 	for _, g := range f.Gaps {
 		l.add(f.gapFinding(g, *l))
 	}
 	if f.Older {
 		than, hint := f.Source.olderRows()
-		l.add(finding("older_rows", "the outbox has rows that are older than the "+than+": they may be missing in Kafka, and no decision to publish or skip them is recorded", hint))
+		l.add(finding(OlderRows, "the outbox has rows that are older than the "+than+": they may be missing in Kafka, and no decision to publish or skip them is recorded", hint))
 	}
 	if f.Source.relayExplainsQuarantine(f) {
 		l.merge(reported) // no other hint for these events helps
@@ -148,15 +151,15 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 		l.add(QuarantineFindings(f.Quarantine, f.Gaps)...)
 	}
 	for _, e := range f.Stranded {
-		l.addSlotErr("stranded", e)
+		l.addSlotErr(Stranded, e)
 	}
 	l.add(DeletedTopics(f.DeletedTopics)...)
 	if f.KafkaOnly.Events > 0 {
-		found := finding("kafka_only", f.Source.kafkaOnlyText(f), KafkaOnlyHint)
+		found := finding(KafkaOnly, f.Source.kafkaOnlyText(f), KafkaOnlyHint)
 		found.run("walpost kafka-only")
 		l.add(found)
 	}
-	l.addErr("ids_reused", f.Reused)
+	l.addErr(IDsReused, f.Reused)
 	if len(f.RoutingChanges) > 0 {
 		l.add(routingChanged(f.RoutingChanges))
 	}
@@ -167,7 +170,7 @@ func routingChanged(changes []checkpoint.RoutingChange) Finding {
 	for _, c := range changes {
 		texts = append(texts, c.Text+" at "+Stamp(c.At))
 	}
-	found := finding("routing_changed", "the routing has changed, so consumers may have missed events or read them out of order: "+FirstNames(texts),
+	found := finding(RoutingChanged, "the routing has changed, so consumers may have missed events or read them out of order: "+FirstNames(texts),
 		`check the consumers ("walpost verify" lists events in the wrong topic), then run "walpost maintenance acknowledge --reason WHY"`)
 	found.Cause, found.Since = found.Cause+" ("+changes[len(changes)-1].Text+")", changes[0].At
 	return found
@@ -179,8 +182,8 @@ func (f *Facts) backfills() bool {
 }
 
 // gapReasons maps the code of a fault to the reason of the gap that it opens.
-var gapReasons = map[string]string{
-	SlotMissing: checkpoint.SlotMissing, SlotLost: checkpoint.SlotLost, Publication: checkpoint.PublicationChanged, "table": checkpoint.PublicationChanged,
+var gapReasons = map[Code]string{
+	SlotMissing: checkpoint.SlotMissing, SlotLost: checkpoint.SlotLost, Publication: checkpoint.PublicationChanged, TableUnfit: checkpoint.PublicationChanged,
 }
 
 // recoverable reports whether "walpost recover" is the next step for a gap, with nothing to decide or fix first.
@@ -204,7 +207,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 	}
 	waits := g.Requested && g.Read == 0 && f.Slot != nil && f.Slot.Active
 	switch {
-	case said.has("other_kafka"):
+	case said.has(KafkaDiffers):
 		found.advise(`first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`)
 	case waits && f.Slot.RestartPinner != nil:
 		found.advise(OlderText(f.Slot.RestartPinner))
@@ -234,8 +237,8 @@ func (f *Facts) noRelay() Finding {
 	code, hint := NoRelay, ""
 	if r := f.Relay; r != nil {
 		hint = "check the responding instance's other findings, or its log, for why it is not streaming"
-		if Known(r.State) {
-			code = r.State
+		if _, known := kinds[Code{r.State}]; known {
+			code = Code{r.State}
 		}
 	}
 	text, hint := f.Source.inactive(f, hint)
@@ -260,7 +263,7 @@ func (f *Facts) late(l *list) {
 		return
 	}
 	text, hint := f.Source.late(f)
-	found := finding("lagging", text, hint)
+	found := finding(Lagging, text, hint)
 	if found.Since = f.WaitingSince; f.Sender.Samples > 0 {
 		found.blame(f.decoding())
 	}

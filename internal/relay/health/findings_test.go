@@ -14,7 +14,7 @@ func TestSameFault(t *testing.T) {
 		want          bool
 	}{
 		"one slot, other words":   {Finding{Code: SlotLost, Text: "a"}, Finding{Code: SlotLost, Text: "b"}, true},
-		"one error, other codes":  {Finding{Code: "schema", Text: "a"}, Finding{Code: PostgresRefuses, Text: notPublishing("a")}, true},
+		"one error, other codes":  {Finding{Code: SchemaOutdated, Text: "a"}, Finding{Code: PostgresRefuses, Text: notPublishing("a")}, true},
 		"two roles are refused":   {Finding{Code: NotPermitted, Text: "a"}, Finding{Code: NotPermitted, Text: notPublishing("b")}, false},
 		"the same gap":            {Finding{Code: Gap, Text: "a"}, Finding{Code: Gap, Text: "a"}, true},
 		"a text that only starts": {Finding{Code: Gap, Text: "gap 1"}, Finding{Code: Gap, Text: "gap 12"}, false},

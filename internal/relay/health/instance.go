@@ -34,7 +34,7 @@ type Instance struct {
 	Cluster      string    `json:"-"` // the id of its Kafka cluster
 	KafkaContact time.Time `json:"-"`
 	Holds        []Hold    `json:"-"` // worst first
-	Troubles     []Trouble `json:"-"`
+	Reported     []Finding `json:"-"` // those with an Origin
 
 	InFlightBytes int64         `json:"-"`
 	LimitBytes    int64         `json:"-"` // relay.in_flight_bytes
@@ -69,9 +69,6 @@ type Hold struct {
 	Since                       time.Time
 }
 
-// Trouble is a fault that does not stop events.
-type Trouble struct{ Code, Detail, Hint string }
-
 // InstanceID is the last part of a relay's application_name.
 func InstanceID(application string) string {
 	return application[strings.LastIndexByte(application, '/')+1:]
@@ -88,14 +85,16 @@ func (l *Instance) Findings() (list []Finding) {
 	seen := map[string]bool{}
 	for _, h := range l.Holds { // one for each other reason that needs an operator
 		if l.State == string(Holding) && !h.Transient && !seen[h.Reason] && h.Detail != l.firstDetail() {
-			f := finding("blocked", eventsWait(cmp.Or(h.Detail, h.Reason)), h.Hint)
+			f := finding(Blocked, eventsWait(cmp.Or(h.Detail, h.Reason)), h.Hint)
 			f.Since = h.Since
 			list = append(list, f)
 		}
 		seen[h.Reason] = true
 	}
-	for _, t := range l.Troubles {
-		list = append(list, finding(t.Code, t.Detail, t.Hint))
+	for _, f := range l.Reported {
+		if f.Origin == RelayOnly {
+			list = append(list, f)
+		}
 	}
 	if f := l.Snapshotting(); f != nil {
 		list = append(list, *f)
@@ -115,7 +114,7 @@ func (l *Instance) firstDetail() string {
 
 // Unready is the finding for the reason of /readyz. It is nil for a standby, and for a gap that the database shows.
 func (l *Instance) Unready() *Finding {
-	reason, detail := deref(l.Reason), deref(l.Detail)
+	reason, detail := l.reason(), deref(l.Detail)
 	var hold Hold
 	if i := slices.IndexFunc(l.Holds, func(h Hold) bool { return h.Detail == l.firstDetail() }); i >= 0 {
 		hold = l.Holds[i]
@@ -127,9 +126,9 @@ func (l *Instance) Unready() *Finding {
 		if cause := quarantineCause(hold.Reason, hold.Topic); cause != "" {
 			f.Cause, f.Role = "an event is refused: "+cause, byKafka
 		}
-	case reason == "", l.State == string(WaitingForSlot), reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
+	case l.Reason == nil, l.State == string(WaitingForSlot), reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
 		return nil
-	case reason == Gap && l.State != string(Stopped), reason == sink.Moved, reason == CheckpointDenied:
+	case reason == Gap && l.State != string(Stopped), reason == KafkaMoved, reason == CheckpointDenied:
 		f = finding(reason, detail, deref(l.Hint))
 	case reason == TwoPrimaries && l.Streaming:
 		f = finding(reason, detail, deref(l.Hint))
@@ -160,19 +159,19 @@ func (l *Instance) Unready() *Finding {
 
 // StillLooking says that the instance has yet to find out what Kafka has, or to record what it lacks.
 func (l *Instance) StillLooking() bool {
-	return l.UnwrittenGap || l.State == string(Starting) || slices.Contains([]string{PostgresUnreachable, TooManyConnections, Recovering, KafkaConnecting, KafkaUnreachable}, deref(l.Reason))
+	return l.UnwrittenGap || l.State == string(Starting) || slices.Contains([]Code{PostgresUnreachable, TooManyConnections, Recovering, KafkaConnecting, KafkaUnreachable}, l.reason())
 }
 
 // IsStandby says that the instance waits for another one to release the slot. l may be nil.
 func (l *Instance) IsStandby() bool {
-	return l != nil && l.State == string(WaitingForSlot) && deref(l.Reason) == string(WaitingForSlot)
+	return l != nil && l.State == string(WaitingForSlot) && l.reason() == SlotInUse
 }
 
-func (l *Instance) reason() string {
+func (l *Instance) reason() Code {
 	if l == nil {
-		return ""
+		return Code{}
 	}
-	return deref(l.Reason)
+	return Code{deref(l.Reason)}
 }
 
 // clusterHold is the instance's fault with Kafka as a whole, or nil.

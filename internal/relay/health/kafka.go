@@ -82,7 +82,7 @@ func OtherKafka(info *slot.Info, theirs, ours string) *Finding {
 	if !info.Active || info.ActivePID == nil || theirs == "" || ours == "" || ours == theirs {
 		return nil
 	}
-	return new(finding("other_kafka",
+	return new(finding(KafkaDiffers,
 		fmt.Sprintf("the relay using slot %q publishes to another Kafka cluster: %s instead of the configured %s (application %s on %s, PostgreSQL PID %d)",
 			info.Name, theirs, ours, info.HolderApplication, cmp.Or(info.HolderAddress, "the database host"), *info.ActivePID),
 		`stop that relay and start one with this configuration, which records a gap that "walpost recover" backfills. If the other cluster is the intended one, correct kafka.brokers here`))
@@ -99,10 +99,10 @@ func (f *Facts) otherKafka() *Finding {
 func DeletedTopics(topics []string) (list []Finding) {
 	const shown = 5
 	for _, topic := range topics[:min(len(topics), shown)] {
-		list = append(list, finding("topic_deleted", "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: its events may be missing in Kafka", retention.DeletedTopicHint("")))
+		list = append(list, finding(TopicDeleted, "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: its events may be missing in Kafka", retention.DeletedTopicHint("")))
 	}
 	if more := len(topics) - shown; more > 0 {
-		list = append(list, finding("topic_deleted", "the same applies to "+Plural(int64(more), "more topic"), "missing_topics in the relay's /status.json lists them all"))
+		list = append(list, finding(TopicDeleted, "the same applies to "+Plural(int64(more), "more topic"), "missing_topics in the relay's /status.json lists them all"))
 	}
 	return list
 }

@@ -26,7 +26,7 @@ const slowAck = time.Second
 // Back pressure travels upstream, so the stage furthest downstream that is saturated is the cause.
 func (f *Facts) bottleneck() *Finding {
 	r := f.Relay
-	if !f.besideActive() || r.State == string(Holding) || r.reason() != "" && r.reason() != Gap {
+	if !f.besideActive() || r.State == string(Holding) || r.Reason != nil && r.reason() != Gap {
 		return nil
 	}
 	if late := r.LagSeconds != nil && *r.LagSeconds >= 1; r.State != string(CatchingUp) && (!late || !r.BufferLimited) {
@@ -36,19 +36,19 @@ func (f *Facts) bottleneck() *Finding {
 	var found Finding
 	switch quota := r.quota(); {
 	case quota != nil:
-		found = finding("lag_kafka", quota.Detail, quota.Hint)
-		found.Cause = kinds[KafkaThrottled].cause
+		found = finding(LagKafka, quota.Detail, quota.Hint)
+		found.Cause = KafkaThrottled.Kind().Cause
 	case r.BufferLimited:
-		found = finding("lag_buffer", fmt.Sprintf("the relay can send only relay.in_flight_bytes (%s) per round trip to Kafka, which takes %s", Size(&r.LimitBytes), trip),
+		found = finding(LagBuffer, fmt.Sprintf("the relay can send only relay.in_flight_bytes (%s) per round trip to Kafka, which takes %s", Size(&r.LimitBytes), trip),
 			"raise relay.in_flight_bytes, and the relay's memory limit with it")
 		found.Cause += fmt.Sprintf(" at a round-trip time of %s", trip)
 	case r.InFlight > 0 && (r.RoundTrip >= slowAck || 2*r.InFlightBytes > r.LimitBytes || len(r.Holds) > 0 || r.At.Sub(r.LastAck) > stuck):
-		found = finding("lag_kafka", fmt.Sprintf("Kafka has yet to acknowledge %s; recent round trips took %s", Plural(r.InFlight, "event"), trip),
+		found = finding(LagKafka, fmt.Sprintf("Kafka has yet to acknowledge %s; recent round trips took %s", Plural(r.InFlight, "event"), trip),
 			"check the load of the brokers and the network to them")
 	case 2*f.Sender.Blocked > f.Sender.Samples:
-		found = finding("lag_relay", "PostgreSQL is waiting for the relay to read the stream, and Kafka keeps up", "check the relay's CPU limit and the network to PostgreSQL")
+		found = finding(LagRelay, "PostgreSQL is waiting for the relay to read the stream, and Kafka keeps up", "check the relay's CPU limit and the network to PostgreSQL")
 	case f.Sender.Samples == 0 && r.InFlight > 0:
-		found = finding("lag_reading", "Kafka keeps up with the events that the relay reads", "if the lag grows, check the CPU use of PostgreSQL and of the relay")
+		found = finding(LagReading, "Kafka keeps up with the events that the relay reads", "if the lag grows, check the CPU use of PostgreSQL and of the relay")
 	default:
 		return f.decoding()
 	}
@@ -62,7 +62,7 @@ func (f *Facts) decoding() *Finding {
 		return nil
 	}
 	size := Size(f.Slot.LagBytes)
-	found := finding("lag_postgres", "PostgreSQL has "+size+" of WAL left to decode, which includes the changes of all other tables",
+	found := finding(LagPostgres, "PostgreSQL has "+size+" of WAL left to decode, which includes the changes of all other tables",
 		"wait for decoding to catch up; if the lag keeps growing, slow down bulk writes on this server")
 	if found.Cause = "PostgreSQL is decoding " + size + " of WAL"; s.Spills {
 		found.Cause += ", with a large transaction that spills to disk"

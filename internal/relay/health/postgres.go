@@ -50,7 +50,7 @@ func postgresFinding(err error) Finding {
 	case pg.IsPassing(err) && (state == "" || pgerrcode.IsConnectionException(state)): // the latter is a pooler's answer
 		code = PostgresUnreachable
 	}
-	found := findingOf(code, err)
+	found := FindingOf(code, err)
 	if cause != "" {
 		found.Cause = cause
 	}
@@ -62,7 +62,7 @@ func (f *Facts) unreachable() Finding {
 	found := postgresFinding(f.Unreachable)
 	if f.Relay != nil {
 		found.rate(Attention)
-		if f.Relay.reason() == "" {
+		if f.Relay.Reason == nil {
 			if f.besideActive() && found.Code == PostgresUnreachable && pg.SQLState(f.Unreachable) == "" {
 				found.Cause = "PostgreSQL did not respond, though the relay is connected"
 			}
@@ -108,7 +108,7 @@ func UnseenStandbys(slot string, followers []string, listed int) *Finding {
 		return nil
 	}
 	unseen := Plural(len(followers)-listed, "standby")
-	found := finding("standby_unseen",
+	found := finding(StandbyUnseen,
 		fmt.Sprintf("cannot check slot %q on %s that the DSN does not list, so a failover may lose the slot; the primary replicates to %s", slot, unseen, FirstNames(followers)),
 		`run "walpost status" with every server's own address in --dsn, or check on each standby that pg_replication_slots has the slot and that it is not temporary`)
 	found.Cause = "the slot cannot be checked on " + unseen

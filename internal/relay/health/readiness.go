@@ -37,10 +37,11 @@ const (
 
 // Readiness is the answer of /readyz. Reason is the code of the finding that "walpost status" shows for it.
 type Readiness struct {
-	State                State
-	Since                time.Time
-	Reason, Detail, Hint string
-	Ready, StandbyReady  bool
+	State               State
+	Since               time.Time
+	Reason              Code
+	Detail, Hint        string
+	Ready, StandbyReady bool
 }
 
 // Process is what a relay knows about itself at one instant.
@@ -69,7 +70,7 @@ type Process struct {
 
 	Poisoned     bool // an event blocks the pump
 	PoisonSince  time.Time
-	FailedReason string // the last session failed at a position that is still ahead
+	FailedReason Code // the last session failed at a position that is still ahead
 	FailedErr    error
 	FailedSince  time.Time // of the first such failure
 
@@ -86,7 +87,7 @@ func (p Process) Judge() Readiness {
 		p.refineState()
 	}
 	if p.OpenTransaction != nil {
-		p.tell("open_transaction", eventsWait(p.OpenTransaction.Error()), p.HintOf(p.OpenTransaction))
+		p.tell(OpenTransaction, eventsWait(p.OpenTransaction.Error()), p.HintOf(p.OpenTransaction))
 	} else if p.connected() {
 		p.findReason()
 	}
@@ -109,7 +110,7 @@ func (p *Process) refineState() {
 	case hold != nil && (waited || p.Sink.LastContact.IsZero() || stands(hold, p.Now, p.Recovering)):
 		p.State, p.Since = Holding, hold.Since
 		p.explain(holdReason(hold, waited), hold.Err)
-	case p.FailedReason != "":
+	case p.FailedReason != Code{}:
 		p.State, p.Since = Holding, p.FailedSince
 		p.explain(p.FailedReason, p.FailedErr)
 	case p.CaughtUp:
@@ -137,7 +138,7 @@ func (p *Process) findReason() {
 		p.tell(Recovering, "the deduplication scan is reading what the previous instance delivered", "no action is needed: the log shows when the scan is complete")
 	case !p.Blocked && (!p.Initial && p.LastServerMessage.IsZero() && now.Sub(p.Since) > Silence ||
 		!p.LastServerMessage.IsZero() && now.Sub(p.LastServerMessage) > Silence):
-		p.tell("postgres_silent", fmt.Sprintf("no message from PostgreSQL for %s", Silence), "check the PostgreSQL server and the network; the relay reconnects automatically")
+		p.tell(PostgresSilent, fmt.Sprintf("no message from PostgreSQL for %s", Silence), "check the PostgreSQL server and the network; the relay reconnects automatically")
 		if p.SlotErr == nil && now.Sub(p.SlotAt) < Silence && p.Slot != nil && p.Slot.ActivePID != nil {
 			p.Detail, p.Hint = p.Detail+" or more, though it responds to queries", slot.SilentSenderHint(*p.Slot.ActivePID)
 		}
@@ -149,9 +150,9 @@ func (p *Process) findReason() {
 	case p.PublicationBroken:
 		p.tell(Publication, "the publication does not publish the outbox tables", `"walpost status" shows the cause and the fix`)
 	case p.Slot != nil && p.Slot.Standstill != nil && now.Sub(p.Slot.Standstill.Since) > standstill:
-		p.tell("standby_behind", p.Slot.Standstill.String(), p.Slot.Standstill.Hint())
+		p.tell(StandbyBehind, p.Slot.Standstill.String(), p.Slot.Standstill.Hint())
 	case k.Moved != nil: // before a gap: "walpost recover" would publish to the previous cluster
-		p.explain(sink.Moved, k.Moved)
+		p.explain(KafkaMoved, k.Moved)
 	case p.Unpublished != nil:
 		p.explain(TableUnpublished, p.Unpublished)
 	case len(p.Gaps) > 0: // events flow, and earlier ones may be missing (I9)
@@ -168,11 +169,11 @@ func (p *Process) findReason() {
 	}
 }
 
-func (r *Readiness) tell(reason, detail, hint string) {
+func (r *Readiness) tell(reason Code, detail, hint string) {
 	r.Reason, r.Detail, r.Hint = reason, detail, hint
 }
 
-func (p *Process) explain(reason string, err error) {
+func (p *Process) explain(reason Code, err error) {
 	if p.Reason = reason; err != nil {
 		p.Detail, p.Hint = err.Error(), p.HintOf(err)
 	}
@@ -185,7 +186,7 @@ func (r Readiness) WithStandby(stream, commit error, hintOf func(error) string) 
 	if commit != nil {
 		why = commit
 	}
-	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]string{"", Recovering, PostgresUnreachable}, r.Reason)
+	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable}, r.Reason)
 	if why != nil && (r.Ready || r.Reason == Gap || follows) {
 		r.Ready, r.StandbyReady = false, false
 		r.tell(StandbyMissing, why.Error(), hintOf(why))
@@ -232,14 +233,14 @@ func worst(holds []sink.Hold, now time.Time) *sink.Hold {
 	return &holds[0] // the sink sorts them
 }
 
-func holdReason(h *sink.Hold, waited bool) string {
+func holdReason(h *sink.Hold, waited bool) Code {
 	switch {
 	case ofOnePartition(h, waited):
-		return sink.Unavailable
+		return PartitionUnavailable
 	case h.Class == sink.Poison:
 		return Poison
 	case h.Reason == sink.NotKept:
-		return sink.NotKept
+		return QuarantineFails
 	case h.Reason == sink.NotRegistered:
 		return PostgresRefuses
 	case h.IsThrottled():

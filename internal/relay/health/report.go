@@ -32,7 +32,7 @@ func (r *Report) First() *Finding {
 // Verdict says whether events flow and, if not, since when and why.
 type Verdict struct {
 	// Code is that of the first finding, or "ok".
-	Code     string   `json:"code"`
+	Code     Code     `json:"code"`
 	Severity Severity `json:"severity"`
 	Text     string   `json:"text"`
 	// Headline and Cause are the two halves of Text.
@@ -41,7 +41,7 @@ type Verdict struct {
 }
 
 // OK is the code of a verdict without findings.
-const OK = "ok"
+var OK = Code{"ok"}
 
 // PartState sums up one of PostgreSQL, the relay and Kafka.
 type PartState struct {
@@ -70,7 +70,7 @@ func Diagnose(f *Facts) Report {
 }
 
 func (f *Facts) notes(found list) (notes []Finding) {
-	if b := f.bottleneck(); b != nil && !found.has("lagging") {
+	if b := f.bottleneck(); b != nil && !found.has(Lagging) {
 		notes = append(notes, *b)
 	}
 	if unseen := UnseenStandbys(f.Name, f.Followers, len(f.Standbys)); unseen != nil {
@@ -117,7 +117,7 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 			v.Cause += ", during the initial snapshot"
 		}
 		if first.Code != WALNearLimit && list(found).has(WALNearLimit) {
-			v.Cause += ", and " + kinds[WALNearLimit].cause
+			v.Cause += ", and " + WALNearLimit.Kind().Cause
 		}
 		if f.Maintenance != nil && first.Planned {
 			v.Cause += " (announced maintenance)"
@@ -231,7 +231,7 @@ func (f *Facts) postgresState(found []Finding) PartState {
 	case f.Unreachable == nil:
 	case pg.SQLState(f.Unreachable) != "":
 		return PartState{Postgres, Fail, "failing", postgresFinding(f.Unreachable).Cause}
-	case f.besideActive() && f.Relay.reason() == "":
+	case f.besideActive() && f.Relay.Reason == nil:
 		return PartState{Postgres, Warn, "attention", "the relay is connected, but this check got no response"}
 	default:
 		return PartState{Postgres, Fail, "failing", "no connection"}

@@ -43,9 +43,9 @@ func healthyFacts() *Facts {
 	}
 }
 
-func (f *Facts) stalls(reason string, err error, holds ...Hold) {
+func (f *Facts) stalls(reason Code, err error, holds ...Hold) {
 	r := f.Relay
-	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, &reason, new(err.Error()), new(problem.Hint(err)), holds
+	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, new(reason.String()), new(err.Error()), new(problem.Hint(err)), holds
 }
 
 func (f *Facts) standsBy() {
@@ -133,16 +133,16 @@ func TestDiagnose(t *testing.T) {
 			f.WAL = guard.Verdict{Stage: guard.Critical, Limit: "slot", Share: .8, Left: 20 * time.Minute, Fault: guard.Ours}
 		}},
 		{"a gap that is not written yet", "gap", func(f *Facts) {
-			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(Gap), new("events may be missing"), new(`"walpost recover" publishes them`), true
+			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(Gap.String()), new("events may be missing"), new(`"walpost recover" publishes them`), true
 		}},
-		{"a gap that was just closed", "", func(f *Facts) { f.Relay.Reason = new(Gap) }},
+		{"a gap that was just closed", "", func(f *Facts) { f.Relay.Reason = new(Gap.String()) }},
 		{"a minute behind", "", func(f *Facts) { f.Relay.State, f.Relay.LagSeconds = "catching_up", new(60.0) }},
 		{"an hour behind", "lagging", func(f *Facts) { f.Relay.State, f.Relay.LagSeconds = "catching_up", new(3600.0) }},
 		{"late, from another machine", "lagging", func(f *Facts) { f.Relay, f.WaitingSince = nil, noon.Add(-time.Hour) }},
 		{"another program", "another_program", func(f *Facts) { f.Relay, f.Slot.HolderApplication = nil, "pg_recvlogical" }},
 		{"another Kafka", "other_kafka", func(f *Facts) { f.Kafka.Cluster = "other" }},
 		{"Kafka has moved", "kafka_moved", func(f *Facts) {
-			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(sink.Moved), new("kafka.brokers leads elsewhere"), new("restart")
+			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(KafkaMoved.String()), new("kafka.brokers leads elsewhere"), new("restart")
 		}},
 		{"maintenance", "no_relay gap", func(f *Facts) {
 			f.exits()
@@ -164,13 +164,13 @@ func TestDiagnose(t *testing.T) {
 		fmt.Fprintf(&golden, "== %s\n[%s] %s\nMissing: %s\nWAL limit: %s\n", c.name, r.Verdict.Severity, r.Verdict.Text, r.Missing, r.WAL)
 		var codes []string
 		for _, found := range r.Findings {
-			codes = append(codes, found.Code)
+			codes = append(codes, found.Code.String())
 			fmt.Fprintf(&golden, "- %s\n  next: %s (%s)\n", found.Text, found.Next, found.Role)
-			if !Known(found.Code) || found.Next == "" && f.Unreachable == nil {
-				t.Errorf("%s: %+v has an unknown code, or no next step", c.name, found)
+			if found.Next == "" {
+				t.Errorf("%s: %+v has no next step", c.name, found)
 			}
 		}
-		if got := strings.Join(codes, " "); got != c.codes || r.Verdict.Code != append(codes, OK)[0] {
+		if got := strings.Join(codes, " "); got != c.codes || r.Verdict.Code.String() != append(codes, OK.String())[0] {
 			t.Errorf("%s: verdict %s, codes %q, want %q", c.name, r.Verdict.Code, got, c.codes)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -23,7 +22,7 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 		l.merge(reported)
 	}
 	l.addSlotErr(TwoPrimaries, f.TwoPrimaries)
-	l.addErr("wrong_source", f.WrongSource) // the slot may be lost all the same
+	l.addErr(WrongSource, f.WrongSource) // the slot may be lost all the same
 	if f.SlotErr != nil {
 		l.add(f.slotFault())
 	}
@@ -31,16 +30,16 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 	l.addErr(TableUnpublished, f.Unpublished)
 	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
 		if err := f.Published.ChangedSince(r.Publication); err != nil {
-			l.add(finding("publication_changed", err.Error(), "the relay detects the change at its next check (postgres.poll_interval) and records a gap if events may be missing"))
+			l.add(finding(PublicationChanged, err.Error(), "the relay detects the change at its next check (postgres.poll_interval) and records a gap if events may be missing"))
 		}
 	}
-	if other := f.otherKafka(); other != nil && f.Relay.reason() != sink.Moved { // else the relay says it, with the fix
+	if other := f.otherKafka(); other != nil && f.Relay.reason() != KafkaMoved { // else the relay says it, with the fix
 		l.add(*other)
 	}
 	l.addSlotErr(OnlyPrinted, slot.OnlyPrinted(f.Slot))
 	l.addSlotErr(AnotherProgram, slot.Stranger(f.Slot))
 	if f.Locked != nil {
-		locked := findingOf(TableLocked, f.Locked)
+		locked := FindingOf(TableLocked, f.Locked)
 		locked.Planned = false
 		l.add(locked)
 	}
@@ -48,7 +47,7 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 }
 
 func (f *Facts) slotFault() Finding {
-	found := findingOf(sourceCode(f.SlotErr), f.SlotErr)
+	found := FindingOf(sourceCode(f.SlotErr), f.SlotErr)
 	if d := f.Dropped; d != nil {
 		found.Cause, found.Since, found.Part = "an operator dropped the slot", d.At, Relay
 		found.Text = fmt.Sprintf("slot %q was dropped at %s by %s", f.Name, Stamp(d.At), d.Operator)
@@ -84,7 +83,7 @@ func (SlotSource) addLag(f *Facts, l *list) {
 	if r.Reason != nil || r.LagSeconds == nil || seconds(*r.LagSeconds) <= farBehind {
 		return
 	}
-	found := finding("lagging", fmt.Sprintf("the relay is lagging by up to %s", seconds(*r.LagSeconds).Truncate(time.Second)),
+	found := finding(Lagging, fmt.Sprintf("the relay is lagging by up to %s", seconds(*r.LagSeconds).Truncate(time.Second)),
 		"if the lag does not shrink, check the load of PostgreSQL, the relay and the brokers")
 	found.blame(f.bottleneck())
 	found.Since = r.At.Add(-seconds(*r.LagSeconds))
@@ -117,7 +116,7 @@ func (SlotSource) addWALFindings(f *Facts, l *list) {
 		if !s.Usable && !s.Refuses {
 			text += "; a failover to it would lose the slot"
 		}
-		found := finding("standby_slot", text, s.HintText)
+		found := finding(StandbySlot, text, s.HintText)
 		found.Planned = !s.HoldsWAL && !s.Refuses
 		l.add(found)
 	}
@@ -125,7 +124,7 @@ func (SlotSource) addWALFindings(f *Facts, l *list) {
 
 func (SlotSource) relayExplainsQuarantine(f *Facts) bool {
 	reason := f.Relay.reason()
-	return reason == Misnamed || reason == sink.NotKept && f.backfills()
+	return reason == Misnamed || reason == QuarantineFails && f.backfills()
 }
 
 func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {

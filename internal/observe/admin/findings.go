@@ -1,0 +1,118 @@
+package admin
+
+import (
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
+)
+
+// Finding is an entry of a relay's list of findings. docs/reference/codes.md explains the codes.
+type Finding struct {
+	Code   health.Code   `json:"code"`
+	Alert  health.Alert  `json:"alert"`
+	Origin health.Origin `json:"origin,omitempty"`
+	Trouble
+}
+
+// mostOfOneCode bounds the findings with the same code and alert in a Status.
+const mostOfOneCode = 3
+
+// addFindings fills in the list of findings, and the older fields that repeat one of them.
+func (s *Status) addFindings(from *relay.Snapshot, complete func(string) string) {
+	live := s.Live()
+	live.Reported, live.Hint = from.Findings, &from.Hint // hints are completed once, below
+	for i, h := range from.Sink.Holds {
+		live.Holds[i].Hint = problem.Hint(h.Err)
+	}
+	known := &health.Facts{
+		At: from.At, Name: from.SlotName, Source: health.SlotSource{}, Relay: live, Slot: from.Slot,
+		Gaps: from.Gaps, Quarantine: from.Quarantine, KafkaOnly: from.KafkaOnly, DeletedTopics: from.Sink.Deleted,
+	}
+	s.Findings = []Finding{}
+	count := map[Finding]int{}
+	for _, f := range health.Running(known) {
+		entry := Finding{Code: f.Code, Alert: f.Alert(), Origin: f.Origin}
+		if count[entry]++; count[entry] > mostOfOneCode {
+			continue
+		}
+		entry.Trouble = Trouble{text(f.Text), text(complete(f.Hint))}
+		s.Findings = append(s.Findings, entry)
+		for _, old := range s.olderFields() {
+			if old.code == f.Code {
+				*old.field = &entry.Trouble
+			}
+		}
+	}
+}
+
+type olderField struct {
+	code  health.Code
+	field **Trouble
+}
+
+// olderFields lists the fields that predate Findings. It gets no new entries.
+func (s *Status) olderFields() []olderField {
+	return []olderField{
+		{health.CleanupFailed, &s.Cleanup}, {health.ClockWrong, &s.Clock}, {health.HeadersAbsent, &s.Headers},
+		{health.OtherPartitioner, &s.Partitioner}, {health.RoutingDiffers, &s.Routing}, {health.CertificateInvalid, &s.Certificate},
+	}
+}
+
+// Codes returns the distinct codes of the findings, apart from those that have one of the origins in except.
+func (s *Status) Codes(except ...health.Origin) (codes []health.Code) {
+	for _, f := range s.Findings {
+		if !slices.Contains(except, f.Origin) && !slices.Contains(codes, f.Code) {
+			codes = append(codes, f.Code)
+		}
+	}
+	return codes
+}
+
+// Live converts the status to facts. s may be nil.
+func (s *Status) Live() *health.Instance {
+	if s == nil {
+		return nil
+	}
+	live := &health.Instance{
+		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint,
+		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
+		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
+		At: s.At, Streaming: s.Slot.Streaming, Publication: orEmpty(s.Publication), Cluster: orEmpty(s.KafkaCluster),
+		InFlightBytes: s.InFlight.Bytes, LimitBytes: s.InFlight.LimitBytes, BufferLimited: s.InFlight.BufferLimited,
+		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since, SnapshotRows: s.SnapshotRows,
+	}
+	if s.Published.LastAck != nil {
+		live.LastAck = *s.Published.LastAck
+	}
+	if s.LastKafkaContact != nil {
+		live.KafkaContact = *s.LastKafkaContact
+	}
+	if p := s.Poison; p != nil {
+		live.Poison = &health.PoisonEvent{
+			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: health.OrUnknown(orEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
+		}
+	}
+	for _, g := range s.Gaps {
+		live.UnwrittenGap = live.UnwrittenGap || g.ID == 0
+	}
+	for _, h := range s.Holds {
+		live.Holds = append(live.Holds, health.Hold{
+			Topic: orEmpty(h.Topic), Reason: h.Reason, Detail: orEmpty(h.Detail), Hint: orEmpty(h.Hint), Transient: h.Class == sink.Passing.String(), Since: h.Since,
+		})
+	}
+	for _, f := range s.Findings {
+		if f.Origin != "" {
+			live.Reported = append(live.Reported, health.Received(f.Code, f.Origin, orEmpty(f.Detail), orEmpty(f.Hint)))
+		}
+	}
+	for _, old := range s.olderFields() {
+		if t := *old.field; t != nil && s.Findings == nil { // a relay of an earlier release
+			live.Reported = append(live.Reported, health.Received(old.code, health.RelayOnly, orEmpty(t.Detail), orEmpty(t.Hint)))
+		}
+	}
+	return live
+}

@@ -1,0 +1,140 @@
+package health
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/slot"
+)
+
+// Code identifies a kind of finding. It is a struct so that a mistyped string does not compile. The zero value is no finding.
+type Code struct{ name string }
+
+// ParseCode returns the code with a name that was stored or received. A newer relay can send one that is not in the table.
+func ParseCode(name string) Code { return Code{name} }
+
+func (c Code) String() string { return c.name }
+
+// MarshalText implements encoding.TextMarshaler.
+func (c Code) MarshalText() ([]byte, error) { return []byte(c.name), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (c *Code) UnmarshalText(name []byte) error {
+	c.name = string(name)
+	return nil
+}
+
+// Impact is what a finding means for events.
+type Impact int
+
+// The impacts, from the mildest.
+const (
+	Attention Impact = iota // events flow
+	Loses                   // events flow, and earlier ones may be missing
+	Delays                  // some events wait
+	Stops                   // no events flow
+)
+
+// Who can take a next step.
+const (
+	byOperator = "walpost operator"
+	byRelay    = "the relay's PostgreSQL role"
+	byOwner    = "table owner"
+	byDBA      = "PostgreSQL administrator"
+	byKafka    = "Kafka administrator"
+)
+
+// Alert is the severity of a finding in the gauge walpost_finding and in the alerts.
+type Alert string
+
+// The severities of alerts.
+const (
+	Page    Alert = "page"   // events are late, misrouted or may be lost
+	Ticket  Alert = "ticket" // any other fault
+	NoAlert Alert = "none"   // not a fault
+)
+
+// Kind is what all findings with one code have in common.
+type Kind struct {
+	Part    Part
+	Impact  Impact
+	Alert   Alert
+	Planned bool   // announced maintenance can explain it
+	Role    string // who takes the next step
+	Cause   string // a few words for the verdict
+	Meaning string // Markdown, for the reference page
+	Next    string // the next step, unless a finding has a more specific one
+}
+
+var kinds = map[Code]Kind{}
+
+func define(name string, k Kind) Code {
+	if _, twice := kinds[Code{name}]; twice {
+		panic("health: the code " + name + " is defined twice")
+	}
+	kinds[Code{name}] = k
+	return Code{name}
+}
+
+// Codes returns all codes in alphabetical order.
+func Codes() []Code {
+	return slices.SortedFunc(maps.Keys(kinds), func(a, b Code) int { return strings.Compare(a.name, b.name) })
+}
+
+// Kind returns the code's row of the table. An unknown code is assumed to stop events.
+func (c Code) Kind() Kind {
+	if k, ok := kinds[c]; ok {
+		return k
+	}
+	return Kind{Part: Relay, Impact: Stops, Alert: Page, Role: byOperator, Cause: "the relay reports " + c.name}
+}
+
+// Recurs reports whether a new session starts well despite this fault, and fails when it reaches the same position.
+func (c Code) Recurs() bool {
+	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses}, c)
+}
+
+// finding fills in what the code implies.
+func finding(code Code, text, hint string) Finding {
+	k := code.Kind()
+	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
+	if f.advise(hint); hint == "" || code == MappingMismatch { // its hint ends with a last resort that can lose events
+		f.Next = strings.ReplaceAll(k.Next, "`", `"`)
+	}
+	f.rate(k.Impact)
+	return f
+}
+
+// FindingOf returns the finding with an error's text and hint.
+func FindingOf(code Code, err error) Finding { return finding(code, err.Error(), problem.Hint(err)) }
+
+// Alert returns the severity of the finding's alert. A fault that stops only a check, and no events, does not page.
+func (f *Finding) Alert() Alert {
+	k := f.Code.Kind()
+	switch {
+	case k.Alert == Page && f.Impact == Attention && k.Impact > Attention:
+		return Ticket
+	case k.Alert == Ticket && f.Impact > k.Impact:
+		return Page
+	}
+	return k.Alert
+}
+
+func (f *Finding) rate(impact Impact) {
+	if f.Impact, f.Severity = impact, Fail; impact == Attention {
+		f.Severity = Warn
+	}
+}
+
+// advise sets the hint, which is also the next step until the caller names a shorter one.
+func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, hint, false }
+
+// run makes a command the next step.
+func (f *Finding) run(command string) { f.Next, f.NextIsCommand = command, true }
+
+// endTransaction makes ending a transaction the next step. A prepared one has no single command.
+func (f *Finding) endTransaction(p *slot.Pinner) {
+	f.Next, f.NextIsCommand, f.Role = p.End(), p.Prepared == "", byDBA
+}
