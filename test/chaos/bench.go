@@ -48,7 +48,7 @@ func newBench(ctx context.Context, o options) (*bench, error) {
 	if b.dir, err = os.MkdirTemp("", "walpost-chaos-"); err != nil {
 		return nil, err
 	}
-	b.say("seed %d, %d broker(s), logs in %s", o.seed, o.brokers, b.dir)
+	b.say("seed %d, %d broker(s), logical_decoding_work_mem=%s, logs in %s", o.seed, o.brokers, o.decodingMemory(), b.dir)
 	if b.servers, err = startServers(ctx, o, b.dir, b.say); err != nil {
 		return b, err
 	}
@@ -223,7 +223,7 @@ func (b *bench) verdict(ctx context.Context, last bool) error {
 		return err
 	}
 	b.judge.confirmations()
-	b.say("judged in %.1f s: %s", time.Since(began).Seconds(), b.judge)
+	b.say("judged in %.1f s: %s; %d streamed transactions", time.Since(began).Seconds(), b.judge, b.recorder.streamed.Load())
 	return errors.Join(b.violations(), b.judge.verdict())
 }
 

@@ -69,7 +69,7 @@ func newClone(ctx context.Context, b *bench) (*clone, error) {
 		return nil, err
 	}
 	server, err := pgserver.Start(ctx, pgserver.Options{
-		Major: production.Major(), FsyncOff: true, Password: firstPassword, Settings: postgresSettings, Data: snapshot.Data(),
+		Major: production.Major(), FsyncOff: true, Password: firstPassword, Settings: b.opt.serverSettings(), Data: snapshot.Data(),
 	})
 	if err = errors.Join(err, snapshot.Remove()); err != nil {
 		return nil, err

@@ -30,6 +30,7 @@ type options struct {
 	freeze     time.Duration
 	walpost    string
 	pg         int
+	workMem    string
 	brokers    int
 	report     string
 	keep       bool
@@ -60,6 +61,7 @@ func parse(args []string) (options, error) {
 	flags.DurationVar(&o.freeze, "freeze", 0, "how long relay-zombie freezes, always with events in flight; it must end by itself then. 0 draws it")
 	flags.StringVar(&o.walpost, "walpost", "", "`binary` to test instead of one that is built now")
 	flags.IntVar(&o.pg, "pg", 0, "PostgreSQL major `version`, 14 to 18; 0 takes what is installed")
+	flags.StringVar(&o.workMem, "work-mem", "", "logical_decoding_work_mem, as a `size`; by default 64kB for an even seed and 64MB for an odd one")
 	flags.IntVar(&o.brokers, "brokers", 1, "`number` of Kafka brokers, 1 or 3")
 	flags.StringVar(&o.report, "report", "", "Markdown `file` for the report")
 	flags.BoolVar(&o.keep, "keep", false, "keep the relays' logs also after a success")

@@ -168,6 +168,27 @@ func (w *writer) foreign(ctx context.Context) (int, error) {
 	return 0, err
 }
 
+// importRows writes events between foreign rows that exceed 64kB, so that PostgreSQL can stream them before it knows the outcome.
+// One in four of these transactions is rolled back.
+func (w *writer) importRows(ctx context.Context) (int, error) {
+	keys := w.several(2)
+	return len(keys), pgx.BeginFunc(ctx, w.db, func(tx pgx.Tx) error {
+		for _, a := range keys {
+			if err := w.write(ctx, tx, a, 1); err != nil {
+				return err
+			}
+			if _, err := tx.Exec(ctx, `insert into foreign_traffic (pad) select repeat('x', 1000) from generate_series(1, 100)`); err != nil {
+				return err
+			}
+			pause(ctx, between(w.rand, 0, 50*time.Millisecond))
+		}
+		if w.rand.IntN(4) == 0 {
+			return errAbort
+		}
+		return nil
+	})
+}
+
 // disconnect dies in the middle of a transaction.
 func (w *writer) disconnect(ctx context.Context) (int, error) {
 	tx, err := w.db.Begin(ctx)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 
@@ -35,6 +36,8 @@ type recorder struct {
 	updates   int
 	sessions  int
 	taps      []*tap.Tap
+
+	streamed atomic.Int64 // transactions that were streamed and then committed
 }
 
 func newRecorder(target string, complain, log func(string, ...any)) *recorder {
@@ -101,6 +104,7 @@ func (r *recorder) open(instance string, aside bool) *tap.Session {
 	return &tap.Session{
 		Query: s.query, Status: s.status, Row: s.identified, Streaming: s.copyBoth,
 		Keepalive: s.give, Commit: func(_, end uint64) { s.give(end) }, Ended: s.end,
+		StreamCommit: s.commitStreamed,
 	}
 }
 
@@ -167,6 +171,12 @@ func (s *session) give(lsn uint64) {
 	defer s.recorder.mu.Unlock()
 	s.recorder.given[lsn] = struct{}{}
 	s.highest = max(s.highest, lsn)
+}
+
+// commitStreamed counts a streamed transaction, and notes its end as a position that the server has named.
+func (s *session) commitStreamed(end uint64) {
+	s.recorder.streamed.Add(1)
+	s.give(end)
 }
 
 // status is I5, and rule 6 of positions: none that the server has not given. A relay that ends

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -43,6 +45,18 @@ var postgresSettings = map[string]string{
 	"deadlock_timeout":   "200ms",
 }
 
+// decodingMemory returns the run's logical_decoding_work_mem. With 64kB, PostgreSQL streams a transaction of a few hundred rows.
+func (o options) decodingMemory() string {
+	return cmp.Or(o.workMem, []string{"64kB", "64MB"}[o.seed%2])
+}
+
+// serverSettings returns the run's settings for PostgreSQL.
+func (o options) serverSettings() map[string]string {
+	settings := maps.Clone(postgresSettings)
+	settings["logical_decoding_work_mem"] = o.decodingMemory()
+	return settings
+}
+
 // servers are what the relay stands between.
 type servers struct {
 	pg     atomic.Pointer[pgserver.Server] // the primary; a promotion changes it
@@ -58,7 +72,7 @@ func startServers(ctx context.Context, o options, dir string, log func(string, .
 	group, starting := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		pg, err := pgserver.Start(starting, pgserver.Options{
-			Major: o.pg, FsyncOff: true, Password: firstPassword, Log: log, Settings: postgresSettings,
+			Major: o.pg, FsyncOff: true, Password: firstPassword, Log: log, Settings: o.serverSettings(),
 		})
 		if err != nil {
 			return err

@@ -122,6 +122,9 @@ func (o options) command(s schedule) string {
 	if o.pg != 0 {
 		text += fmt.Sprintf(" -pg %d", o.pg)
 	}
+	if o.workMem != "" {
+		text += " -work-mem " + o.workMem
+	}
 	if o.freeze != 0 {
 		text += fmt.Sprintf(" -freeze %s", o.freeze)
 	}

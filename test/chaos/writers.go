@@ -142,8 +142,10 @@ func (w *writer) operation() func(context.Context) (int, error) {
 	switch {
 	case n < 30:
 		return w.single
-	case n < 52:
+	case n < 48:
 		return w.multi
+	case n < 52:
+		return w.importRows
 	case n < 64:
 		return w.savepoints
 	case n < 71:

@@ -22,6 +22,9 @@ type Session struct {
 	client, server pgframe.Framer
 	started        bool // for FromClient alone
 	replication    atomic.Bool
+
+	// StreamCommit receives the end position of a transaction that was streamed before its commit.
+	StreamCommit func(end uint64)
 }
 
 const protocol3 = 196608
@@ -76,6 +79,8 @@ func (s *Session) FromServer(data []byte) {
 			s.Keepalive(binary.BigEndian.Uint64(body[1:]))
 		case kind == 'd' && len(body) >= 25+26 && body[0] == 'w' && body[25] == 'C' && s.Commit != nil:
 			s.Commit(binary.BigEndian.Uint64(body[25+2:]), binary.BigEndian.Uint64(body[25+10:]))
+		case kind == 'd' && len(body) >= 25+30 && body[0] == 'w' && body[25] == 'c' && s.StreamCommit != nil:
+			s.StreamCommit(binary.BigEndian.Uint64(body[25+14:]))
 		}
 	}
 }
