@@ -16,7 +16,8 @@ func (c *Consumer) tell(r *Result) {
 		log.Info("parked event applied")
 	case r.Outcome == Stale && c.byID(m):
 		log.Warn("event skipped: its aggregate is already at this version or a later one", "aggregate_at", r.Position,
-			"hint", "give each event of an aggregate a unique version, or none; if two databases have aggregates with the same id, each needs its own topic, group and consumer name")
+			"hint", splitHint+"; otherwise give each event of an aggregate a unique version, or none; "+
+				"if two databases have aggregates with the same id, each needs its own topic, group and consumer name")
 	case r.Outcome == Parked || r.Outcome == Held || r.Outcome == TooOld:
 		if r.Reason == Gap {
 			log = log.With("awaits_version", r.Position+1)
@@ -35,9 +36,14 @@ func (c *Consumer) tell(r *Result) {
 	}
 }
 
+// splitHint names a cause of both stale events and version gaps.
+const splitHint = "if an aggregate's events are spread over topics, as with a topic for each event type, " +
+	"they have no order: route them to one topic, or use IgnoreVersions"
+
 // ways say what becomes of a parked event, and what an operator can do.
 var ways = map[Reason]string{
-	Gap:    "the event is applied automatically when the missing version arrives; if that version was lost, publish it again (see ContinueAt for the last resort)",
+	Gap: "the event is applied automatically when the missing version arrives; if that version was lost, publish it again (see ContinueAt for the last resort); " +
+		splitHint,
 	Failed: "fix the handler; the event is retried automatically",
 	Crash:  "fix the handler, then call Consumer.Resume; the event is not retried automatically",
 	Behind: "the event is applied automatically after the earlier events of its aggregate",

@@ -297,8 +297,8 @@ func TestWarnings(t *testing.T) {
 	}{
 		{first, nil},
 		{first, nil},
-		{message("a", 1), []string{"level=WARN", "event skipped", `aggregate="order a"`, "version=1", "aggregate_at=1", "hint="}},
-		{message("a", 3), []string{"level=WARN", "event parked", `aggregate="order a"`, "version=3", "reason=gap", "awaits_version=2"}},
+		{message("a", 1), []string{"level=WARN", "event skipped", `aggregate="order a"`, "version=1", "aggregate_at=1", splitHint}},
+		{message("a", 3), []string{"level=WARN", "event parked", `aggregate="order a"`, "version=3", "reason=gap", "awaits_version=2", splitHint}},
 		{message("a", 4), []string{"level=WARN", "event parked", "version=4", "awaits_version=2", "since=20"}},
 		{message("a", 2), []string{"level=INFO", "parked event applied", "version=3"}},
 	} {
