@@ -8,8 +8,11 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// countVersions advances an aggregate's counter. In a schema of package outboxtest, the schema's name precedes the
+// aggregate type, which gives each test its own counters.
 const countVersions = `
-insert into walpost.aggregate_versions as v (aggregate_type, aggregate_id, version) values ($1, $2, $3)
+insert into walpost.aggregate_versions as v (aggregate_type, aggregate_id, version)
+values (concat(substring(current_schema()::text from '^outboxtest_[0-9a-f]{16}$'), $1::text), $2, $3)
 on conflict (aggregate_type, aggregate_id) do update set version = v.version + excluded.version
 returning version - $3 + 1`
 

@@ -59,7 +59,7 @@ func DB(t testing.TB) *Database {
 }
 
 // Open makes a schema with the tables of package outbox in it. When the test ends
-// the schema is dropped.
+// the schema is dropped. outbox.NextVersions counts separately for each such schema.
 func Open(t testing.TB, o Options) *Database {
 	t.Helper()
 	config, err := pgx.ParseConfig(o.DSN)
@@ -86,12 +86,21 @@ func Open(t testing.TB, o Options) *Database {
 	return d
 }
 
+// dropCountersSQL deletes the counters of outbox.NextVersions, whose keys begin with the name of the test's schema.
+const dropCountersSQL = `
+do $$ begin
+  if has_table_privilege(to_regclass('walpost.aggregate_versions'), 'delete') then
+    delete from walpost.aggregate_versions where starts_with(aggregate_type, '%s');
+  end if;
+end $$`
+
 func (d *Database) drop(t testing.TB) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for _, sql := range []string{
 		"drop schema " + d.Schema + " cascade",
 		"delete from walpost.outbox_schema where object like '" + d.Schema + ".%'",
+		fmt.Sprintf(dropCountersSQL, d.Schema),
 	} {
 		if err := d.Exec(ctx, sql); err != nil {
 			t.Errorf("outboxtest: %s: %v", sql, err)
