@@ -97,7 +97,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
 	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
 	opt.Survey = a.Gatherer(cfg).Survey
-	opt.Spans = tracing.New(a.Environ, built.Version, a.ReadFile, log)
+	opt.Spans = tracing.New(a.Environ, built.Version, cfg.Postgres.Slot, a.ReadFile, log)
 	instance, err := wire.New(opt)
 	if err != nil {
 		return command.StartExit(err)

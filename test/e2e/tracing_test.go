@@ -113,7 +113,7 @@ func TestSpans(t *testing.T) {
 				if n%2 == 1 {
 					want = receivedSpan{
 						Trace: trace, ID: got.ID, Parent: "00000000000000aa", State: "a=b", Name: "send " + name, Kind: "Producer", Start: got.Start, End: got.End,
-						Resource: map[string]any{"service.name": "orders", "service.version": "a,b"},
+						Resource: map[string]any{"service.name": "orders", "service.version": "a,b", "walpost.slot": o.slot},
 						Attributes: map[string]any{
 							"messaging.system": "kafka", "messaging.operation.type": "send", "messaging.operation.name": "send", "messaging.destination.name": name,
 							"messaging.destination.partition.id": strconv.Itoa(rec.Partition), "messaging.kafka.offset": float64(rec.Offset), "messaging.message.id": headers["id"],

@@ -72,7 +72,7 @@ const kindProducer = 4
 // maxHeaderBytes is the size above which an id or a tracestate is left out, which bounds the queue's memory.
 const maxHeaderBytes = 512
 
-// message is an encoded protobuf message. Its methods append a field.
+// message is an encoded protobuf message. The methods in this file append a field.
 type message []byte
 
 func (m message) bytes(field protowire.Number, value []byte) message {

@@ -4,7 +4,9 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
+	"math/rand/v2"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -30,10 +32,14 @@ type Exporter struct {
 
 	// Only Run uses these.
 	failureLogged, dropLogged time.Time
+	notBefore                 time.Time // the end of the delay that the collector has asked for
+	rejected                  uint64    // spans since the last warning
+	remark                    string    // the collector's newest reason
+	rejectionLogged           time.Time
 }
 
 // New returns nil unless the environment turns tracing on. It logs the settings that it cannot follow.
-func New(environ []string, version string, readFile func(string) ([]byte, error), log *zap.Logger) *Exporter {
+func New(environ []string, version, slot string, readFile func(string) ([]byte, error), log *zap.Logger) *Exporter {
 	env := newEnvironment(environ, log)
 	if len(env.unread) == 0 {
 		return nil
@@ -49,6 +55,7 @@ func New(environ []string, version string, readFile func(string) ([]byte, error)
 	if client == nil {
 		return nil
 	}
+	s.resource["walpost.slot"] = cmp.Or(s.resource["walpost.slot"], slot)
 	log.Info("exporting spans", zap.String("collector", s.endpoint.Host))
 	return &Exporter{settings: s, client: client, log: log, queue: make(chan span, s.queueSize)}
 }
@@ -102,9 +109,28 @@ func (e *Exporter) Run(ctx context.Context) {
 		if time.Since(e.dropLogged) > warningInterval {
 			e.logDropped()
 		}
+		if time.Since(e.rejectionLogged) > warningInterval {
+			e.logRejected()
+		}
 	}
 	e.dropped.Add(int64(len(batch) + len(e.queue)))
 	e.logDropped()
+	e.logRejected()
+}
+
+// logRejected reports the partial successes since its last call.
+func (e *Exporter) logRejected() {
+	text := "the collector rejected spans; events are not affected"
+	if e.rejected == 0 {
+		if e.remark == "" {
+			return
+		}
+		text = "the collector accepted the spans with a warning"
+	}
+	e.log.Warn(text, zap.Uint64("spans", e.rejected), zap.String("detail", e.remark), zap.String("hint", collectorHint))
+	e.rejectionLogged = time.Now()
+	e.rejected = 0
+	e.remark = ""
 }
 
 func (e *Exporter) logDropped() {
@@ -117,20 +143,27 @@ func (e *Exporter) logDropped() {
 
 // export sends a batch, with retries, and reports whether the collector has accepted it.
 func (e *Exporter) export(ctx context.Context, batch []span) bool {
+	if retry.Wait(ctx, time.Until(e.notBefore)) != nil { // the delay can outlast the batch that caused it
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, e.exportTimeout)
 	defer cancel()
 	body := e.frame(encodeRequest(e.resource, batch))
 	for pause := time.Second; ; pause *= 2 {
-		retryable, err := e.post(ctx, body)
-		if err == nil {
+		o := e.post(ctx, body)
+		if o.err == nil {
+			e.rejected += min(o.rejected, uint64(len(batch)))
+			e.remark = cmp.Or(o.remark, e.remark)
 			return true
 		}
 		if time.Since(e.failureLogged) > warningInterval {
 			e.failureLogged = time.Now()
-			e.log.Warn("span export failed; events are not affected", zap.String("collector", e.endpoint.Host), zap.String("error", e.maskHeaders(err.Error())),
-				zap.String("hint", "check the collector and OTEL_EXPORTER_OTLP_PROTOCOL: port 4317 usually takes grpc, and 4318 http/protobuf"))
+			e.log.Warn("span export failed; events are not affected", zap.String("collector", e.endpoint.Host),
+				zap.String("error", e.maskHeaders(o.err.Error())), zap.String("hint", cmp.Or(o.hint, protocolHint)))
 		}
-		if !retryable || retry.Wait(ctx, pause) != nil {
+		delay := o.delay + rand.N(o.delay/5+1)
+		e.notBefore = time.Now().Add(delay)
+		if !o.retryable || retry.Wait(ctx, max(delay, retry.Jittered(pause))) != nil {
 			return false
 		}
 	}

@@ -32,7 +32,7 @@ func newExporter(variables string, readFile func(string) ([]byte, error)) (*Expo
 		environ = append(environ, "OTEL_"+v)
 	}
 	core, logs := observer.New(zap.InfoLevel)
-	return New(environ, "v1", readFile, zap.New(core)), func() (text string) {
+	return New(environ, "v1", "orders", readFile, zap.New(core)), func() (text string) {
 		for _, l := range logs.All() {
 			text += fmt.Sprintln(l.Level, l.Message, l.ContextMap())
 		}

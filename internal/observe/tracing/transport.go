@@ -2,25 +2,16 @@ package tracing
 
 import (
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"slices"
 )
 
 // maxResponseBytes bounds the headers of a response, and the part of its body that is read.
 const maxResponseBytes = 64 << 10
-
-// The failures that OTLP allows a client to retry.
-var (
-	retryableHTTP = []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
-	retryableGRPC = []string{"1", "4", "10", "11", "14", "15"} // cancelled, deadline exceeded, aborted, out of range, unavailable, data loss
-)
 
 func (s *settings) newClient(readFile func(string) ([]byte, error)) (*http.Client, error) {
 	tlsConfig, err := s.tls.ClientConfig(readFile)
@@ -58,10 +49,10 @@ func (s *settings) frame(body []byte) []byte {
 	return body
 }
 
-func (e *Exporter) post(ctx context.Context, body []byte) (retryable bool, err error) {
+func (e *Exporter) post(ctx context.Context, body []byte) outcome {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.endpoint.String(), bytes.NewReader(body))
 	if err != nil {
-		return false, err
+		return outcome{err: err}
 	}
 	request.Header = e.headers.Clone()
 	contentType, encodingHeader := "application/x-protobuf", "Content-Encoding"
@@ -75,17 +66,9 @@ func (e *Exporter) post(ctx context.Context, body []byte) (retryable bool, err e
 	}
 	response, err := e.client.Do(request)
 	if err != nil {
-		e.client.CloseIdleConnections() // an HTTP/2 connection would outlive a timeout
-		return true, errors.Unwrap(err) // without the URL, which can hold a secret
+		e.client.CloseIdleConnections()                          // an HTTP/2 connection would outlive a timeout
+		return outcome{err: errors.Unwrap(err), retryable: true} // without the URL, which can hold a secret
 	}
 	defer func() { _ = response.Body.Close() }()
-	_, err = io.Copy(io.Discard, io.LimitReader(response.Body, maxResponseBytes))
-	if response.StatusCode/100 != 2 {
-		return slices.Contains(retryableHTTP, response.StatusCode), fmt.Errorf("the collector responded with HTTP status %d", response.StatusCode)
-	}
-	field := func(name string) string { return cmp.Or(response.Trailer.Get(name), response.Header.Get(name)) }
-	if status := field("Grpc-Status"); err == nil && e.grpc && status != "0" {
-		return slices.Contains(retryableGRPC, status), fmt.Errorf("the collector responded with gRPC status %.10q: %.200s", status, e.maskHeaders(field("Grpc-Message")))
-	}
-	return false, err
+	return e.readResponse(response)
 }
