@@ -28,7 +28,7 @@ type Options struct {
 	// Compression is none, gzip, snappy, lz4 or zstd; default none.
 	Compression string
 	// Partitioner chooses the partition for ByKey: murmur2 as in the Java client, crc32 as in
-	// librdkafka, or fnv1a as in sarama. Default murmur2.
+	// librdkafka, fnv1a as in sarama, or kafkajs-legacy as in KafkaJS before 2.0. Default murmur2.
 	Partitioner string
 	// LimitBytes bounds the memory of all records in flight; Submit blocks above
 	// it. Records above 1 MiB have as much again to themselves. Default 6 MiB.

@@ -115,7 +115,7 @@ type Kafka struct {
 	Brokers         []string // each host:port
 	ClientID        string
 	Compression     string // none, gzip, snappy, lz4, zstd
-	Partitioner     string // murmur2, crc32, fnv1a
+	Partitioner     string // murmur2, crc32, fnv1a, kafkajs-legacy
 	MaxBatchBytes   Size
 	MaxRequestBytes Size
 	MaxInFlight     int

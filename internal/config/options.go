@@ -117,8 +117,8 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "kafka.partitioner", Flag: "kafka-partitioner", Group: groupKafka, Default: "murmur2",
-			Enum: []string{"murmur2", "crc32", "fnv1a"},
-			Help: "hash from key to partition: that of the Java client, librdkafka or sarama",
+			Enum: []string{"murmur2", "crc32", "fnv1a", "kafkajs-legacy"},
+			Help: "hash from key to partition: that of the Java client, librdkafka, sarama or KafkaJS 1",
 			at:   func(c *Config) any { return &c.Kafka.Partitioner },
 		},
 		{

@@ -13,10 +13,12 @@ const (
 	Murmur2Partitioner Partitioner = "murmur2" // the Java client
 	CRC32Partitioner   Partitioner = "crc32"   // librdkafka
 	FNV1aPartitioner   Partitioner = "fnv1a"   // sarama, and kafka-go's Hash balancer
+
+	KafkaJSLegacyPartitioner Partitioner = "kafkajs-legacy" // KafkaJS before 2.0, and its LegacyPartitioner
 )
 
 // Partitioners lists them all.
-var Partitioners = []Partitioner{Murmur2Partitioner, CRC32Partitioner, FNV1aPartitioner}
+var Partitioners = []Partitioner{Murmur2Partitioner, CRC32Partitioner, FNV1aPartitioner, KafkaJSLegacyPartitioner}
 
 // Partition returns the partition of a key. A nil key counts as the empty one.
 func (p Partitioner) Partition(key []byte, partitions int) int32 {
@@ -28,6 +30,8 @@ func (p Partitioner) Partition(key []byte, partitions int) int32 {
 		_, _ = h.Write(key)
 		n := int32(h.Sum32()) % int32(partitions) // signed, which is not the same as clearing the sign bit
 		return max(n, -n)
+	case KafkaJSLegacyPartitioner:
+		return (kafkaJSLegacyHash(key) & 0x7fffffff) % int32(partitions)
 	default:
 		return PartitionOf(key, partitions)
 	}

@@ -1,7 +1,10 @@
 package codec
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/segmentio/kafka-go"
@@ -51,6 +54,25 @@ func TestPartitionersAgreeWithKafkaGo(t *testing.T) {
 					t.Fatalf("%s: Partition(%x, %d) = %d, want %d", p, key, partitions, got, want)
 				}
 			}
+		}
+	}
+}
+
+func TestPartitionersAgreeWithKafkaJS(t *testing.T) {
+	t.Parallel()
+	vectors, err := os.ReadFile("testdata/kafkajs.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(string(vectors)), "\n") {
+		var key []byte
+		var partitions int
+		var want [2]int32
+		if _, err := fmt.Sscanf(line, "%x %d %d %d", &key, &partitions, &want[0], &want[1]); err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]int32{KafkaJSLegacyPartitioner.Partition(key, partitions), Murmur2Partitioner.Partition(key, partitions)}; got != want {
+			t.Errorf("%s: got %v", line, got)
 		}
 	}
 }
