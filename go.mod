@@ -110,8 +110,8 @@ require (
 	github.com/stretchr/testify v1.12.1 // indirect
 	github.com/tklauser/go-sysconf v0.4.0 // indirect
 	github.com/tklauser/numcpus v0.12.0 // indirect
-	github.com/walpost/walpost/outbox v0.0.0-20261231065905-925985690549
-	github.com/walpost/walpost/outbox/outboxkafka v0.0.0-20261231065905-925985690549
+	github.com/walpost/walpost/outbox v0.0.0-20261231155744-65b7f8f4ab63
+	github.com/walpost/walpost/outbox/outboxkafka v0.0.0-20261231155744-65b7f8f4ab63
 	github.com/xdg-go/pbkdf2 v1.0.0 // indirect
 	github.com/xdg-go/scram v1.1.2 // indirect
 	github.com/xdg-go/stringprep v1.0.4 // indirect
