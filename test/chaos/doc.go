@@ -43,6 +43,8 @@
 // same seed fails again. The schedule is then run again with rounds and faults
 // left out, and the shortest one that fails is printed as a command.
 //
+// With -changes, people change the installation instead: see [github.com/walpost/walpost/test/chaos/changes].
+//
 // # Long runs
 //
 // "-faults help" lists the faults. Rounds mostly wait, so split a long run into parts,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -47,6 +48,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 func parse(args []string) (options, error) {
 	o := options{out: os.Stderr}
 	flags := flag.NewFlagSet("chaos", flag.ContinueOnError)
+	flags.BoolFunc("changes", changesUsage, func(string) error { return errors.New("it takes no value") })
 	flags.IntVar(&o.rounds, "rounds", 20, "number of `rounds`")
 	flags.IntVar(&o.after, "after", 0, "leave out so many `rounds` of those that are drawn: to go on where another run ended")
 	flags.DurationVar(&o.atMost, "for", 0, "begin no round after this `time`; 0 runs all")
@@ -100,6 +102,9 @@ func rounds(o options) (schedule, error) {
 }
 
 func run(args []string) int {
+	if slices.Contains(args, "-changes") || slices.Contains(args, "--changes") {
+		return runChanges(args)
+	}
 	o, err := parse(args)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
