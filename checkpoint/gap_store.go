@@ -212,9 +212,20 @@ func (s *Store) Refilling(ctx context.Context, rows int64) error {
 	})
 }
 
-// RefillFailed stores why a backfill left these gaps open, and withdraws their request.
+// RefillFailed stores why a backfill left these gaps open, and withdraws their request. If a gap of all tables is given alone and
+// with Only, the failure concerns just the given Entries: they get a gap of their own, and the request stays.
 func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error {
 	return s.do(ctx, "record why the backfill left gaps open", func(conn *pgx.Conn) error {
+		if len(gaps) == 1 && gaps[0].Only && len(gaps[0].Entries) > 0 {
+			g := gaps[0]
+			split, err := one[bool](ctx, conn, s.bind("splitGap", args{
+				"id": g.ID, "tables": g.Entries, "flags": stored.GapFlags{Only: true}.Entries(), "problem": storable(conn, why),
+				"detail": "the backfill of gap " + strconv.FormatInt(g.ID, 10) + " left out table " + stored.TableName(g.Entries[0]),
+			}))
+			if split || err != nil {
+				return err
+			}
+		}
 		return s.bind("failBackfill", args{"ids": gapIDs(gaps), "problem": storable(conn, why)}).exec(ctx, conn)
 	})
 }

@@ -148,9 +148,16 @@ func (s *Snapshot) open(ctx context.Context) error {
 	}
 	s.temporary = fmt.Sprintf("walpost_snapshot_%d", s.repl.PID())
 	stop := NameOpenTransaction(ctx, s.conn.Config(), "")
+	// lock_timeout applies to each transaction in turn, so only a cancel request bounds the whole wait. A standby waits for its primary instead.
+	expiry := time.AfterFunc(s.opt.Wait, func() {
+		if !s.standby {
+			_ = s.repl.CancelRequest(ctx)
+		}
+	})
 	created, err := pglogrepl.CreateReplicationSlot(ctx, s.repl, s.temporary, "pgoutput", pglogrepl.CreateReplicationSlotOptions{
 		Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT", Mode: pglogrepl.LogicalReplication,
 	})
+	expiry.Stop()
 	if stop(); err != nil {
 		return passes(createFailed(ctx, s.conn, CreateOptions{Name: s.temporary, Wait: s.opt.Wait}, err))
 	}

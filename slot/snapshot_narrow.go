@@ -47,7 +47,7 @@ type Narrowing struct {
 	From       time.Time
 	TimeColumn string // column that tells when a row was written; empty: one that the server fills
 	All        bool   // an operator wants all rows
-	// CheckNewer is called if there are rows after the Numbered one, with the time when the oldest was written, or
+	// CheckNewer is called if there are rows after the Numbered one, or any with All, with the time when the oldest was written, or
 	// zero if that is not known. Narrow returns its error. It may be nil.
 	CheckNewer func(oldest time.Time) error
 }
@@ -79,7 +79,7 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 	doing := "find the published rows of " + def.String()
 	switch {
 	case by.All:
-		return ByWord, nil
+		return ByWord, s.checkNewer(ctx, def, by)
 	case !by.From.IsZero():
 		written, err := WrittenIn(ctx, s.conn, def, by.TimeColumn)
 		if err == nil {

@@ -89,6 +89,21 @@ update walpost.gap set rows_read = @rows where slot = @slot and closed_at is nul
 update walpost.gap set requested_at = null, problem = @problem
  where slot = @slot and id = any (@ids::bigint[]) and closed_at is null and requested_at is not null;
 
+-- name: splitGap
+-- splitGap records a gap for some tables of a gap that covers all, with the same range and evidence. Its reason is the only
+-- one that can be limited to tables. It also succeeds if that gap is open already.
+with whole as (
+  select * from walpost.gap where slot = @slot and id = @id and closed_at is null and published_before is not null and not {{stored.OnlyFlag(recent)}}),
+part as (
+  insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, noted_at, problem, published_before, recent, deleted, counted_in, deletes,
+                           parts, dropped, tables, offsets)
+  select slot, from_lsn, to_lsn, 'publication_changed', @detail, noted_at, @problem, published_before, recent || @flags::text[], deleted, counted_in, deletes,
+         parts, dropped, @tables::text[], offsets
+    from whole
+   where not exists (select from walpost.gap g where g.slot = @slot and g.closed_at is null and g.id <> @id
+                        and g.published_before = whole.published_before and g.tables = @tables::text[]))
+select exists (select from whole);
+
 -- name: closeBackfilledGaps
 -- closeBackfilledGaps closes the gaps of a finished backfill. A gap stays open if it has grown since the backfill read it: by
 -- another lost partition, or because its slot was lost again. The original of a gap that was inherited from a dropped slot

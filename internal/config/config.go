@@ -174,6 +174,7 @@ type Relay struct {
 	InFlightBytes Size
 	MaxEventBytes Size // of a row, as PostgreSQL sends it
 	DrainTimeout  time.Duration
+	BackfillWait  time.Duration
 	StayAlive     bool // in place of exit code 4
 }
 

@@ -342,6 +342,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Relay.DrainTimeout },
 		},
 		{
+			Name: "relay.backfill_wait", Flag: "backfill-wait", Group: groupRelay, Default: "2m",
+			Help: "how long all events wait while open transactions delay a backfill; then newer events go first",
+			at:   func(c *Config) any { return &c.Relay.BackfillWait },
+		},
+		{
 			Name: "relay.stay_alive", Flag: "stay-alive", Group: groupRelay, Default: "false",
 			Help: "instead of exiting with 4, stay up and not ready until an operator has acted",
 			at:   func(c *Config) any { return &c.Relay.StayAlive },

@@ -49,13 +49,11 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	if len(p.term.gaps.Open()) == 0 {
 		return nil
 	}
-	if p.replaces(looking, c.Relation) {
-		p.term.readsReplacement.Store(true)
-	}
+	p.term.nextTable.Store(p.publishedOID(looking, c.Relation))
 	if err := p.term.checkGaps(ctx); err != nil {
 		return err // the row comes again
 	}
-	p.term.readsReplacement.Store(false)
+	p.term.nextTable.Store(0)
 	return nil
 }
 
@@ -88,15 +86,15 @@ func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
 	return nil
 }
 
-// replaces says whether a row is one of a table that took the name of an older one. What was
-// written to that one stands before it in the stream.
-func (p *pump) replaces(ctx context.Context, rel *decoder.Relation) bool {
-	now, entries := p.publication.current(), p.tables.entries()
-	if !replaced(entries, now) {
-		return false
+// publishedOID returns the OID of a relation, or for a partition that of the published table above it.
+func (p *pump) publishedOID(ctx context.Context, rel *decoder.Relation) uint32 {
+	now := p.publication.current()
+	if now == nil || slices.ContainsFunc(now.Tables, func(t slot.PublishedTable) bool { return t.OID == rel.OID }) {
+		return rel.OID
 	}
 	root, _, exists, err := p.monitor.Root(ctx, rel.OID)
-	return err == nil && exists && slices.ContainsFunc(now.Tables, func(t slot.PublishedTable) bool {
-		return t.Table == root && replacement(entries, t)
-	})
+	if i := slices.IndexFunc(now.Tables, func(t slot.PublishedTable) bool { return t.Table == root }); i >= 0 && exists && err == nil {
+		return now.Tables[i].OID
+	}
+	return rel.OID
 }

@@ -27,16 +27,17 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 		return nil
 	}
 	streamed := r.current()
+	defer r.backfills.Begin()()
 	if ready, err := r.readyForBackfill(intake, delivery, streamed); !ready {
 		return err
 	}
-	defer r.backfills.Begin()()
-	if err := r.gaps.Reload(intake); err != nil { // for partitions that were first written a moment ago
+	deadline := r.now().Add(r.opt.BackfillWait)
+	if ended, err := r.awaitOlder(intake); !ended {
 		return err
 	}
-	plan, due := backfill.Next(r.backfills.Due())
+	plan, due, err := streamed.planBackfill(intake)
 	if !due {
-		return nil
+		return err
 	}
 	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
 
@@ -44,7 +45,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if t.kind = fromGap; plan.WasPublished() {
 		t.kind = fromLoss
 	}
-	provenTo, err := t.runBackfill(intake, delivery, plan)
+	provenTo, err := t.runBackfill(intake, delivery, plan, deadline.Sub(r.now()))
 	if t.pending() {
 		return err // the relay stops without waiting for these events
 	}
@@ -63,7 +64,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 // errFull postpones a backfill: an event in flight waits for room in quarantine, and only a streaming relay makes room.
 var errFull = errors.New("the quarantine is full and cannot take an event of the backfill; streaming continues meanwhile")
 
-// readyForBackfill waits until nothing is in flight, Kafka answers, and PostgreSQL can give a snapshot. If it
+// readyForBackfill waits until nothing is in flight and Kafka answers. If it
 // returns false without an error, the stream goes on for the time being.
 func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (bool, error) {
 	err := t.settleForBackfill(intake, delivery)
@@ -76,15 +77,45 @@ func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (boo
 	}
 	// An open snapshot stops vacuum in the whole database, and Kafka can be down for days.
 	r.status.set(r.now(), CatchingUp, health.Code{}, nil) // in this state, readiness shows what the sink waits for
-	if _, err := r.kafka.ClusterID(intake); err != nil {
-		return false, err
-	}
-	naming, stopNaming := r.status.whileNaming(intake)
+	_, err = r.kafka.ClusterID(intake)
+	return err == nil, err
+}
+
+// awaitOlder waits for the open write transactions of all databases, and reports whether they have ended in time.
+func (r *Relay) awaitOlder(ctx context.Context) (bool, error) {
+	naming, stopNaming := r.status.whileNaming(ctx)
 	defer stopNaming()
-	if err = r.backfills.AwaitOlder(naming, backfill.UntilEnded); errors.Is(err, backfill.ErrOlder) {
+	quiet := min(time.Second, r.opt.BackfillWait)
+	xid, err := r.opt.Backfill.AwaitOlder(naming, "", quiet)
+	if errors.Is(err, backfill.ErrOlder) {
+		r.log.Warn("publishing waits for an open transaction to end, so that the gap is backfilled first",
+			zap.Duration("at_most", r.opt.BackfillWait), zap.String("hint", `"walpost status" names the transaction`))
+		_, err = r.opt.Backfill.AwaitOlder(naming, xid, r.opt.BackfillWait-quiet)
+	}
+	if errors.Is(err, backfill.ErrOlder) {
+		r.backfills.StopWaiting(ctx)
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// planBackfill returns the next plan, after leaving the gaps of large tables to the operator.
+func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, err error) {
+	if err := t.gaps.Reload(ctx); err != nil { // for partitions that were first written a moment ago
+		return plan, false, err
+	}
+	if plan, due = backfill.Next(t.backfills.Due()); !due {
+		return plan, false, nil
+	}
+	large, err := t.backfills.TooLarge(ctx, plan)
+	if _, definite := errors.AsType[*slot.Error](err); definite || len(large) == 0 && err == nil {
+		return plan, true, nil // the backfill reports what is wrong with the tables
+	}
+	if err != nil {
+		return plan, false, err
+	}
+	return plan, false, t.leaveOpen(ctx, large, problem.New("the tables exceed 1 GiB, the limit of an automatic backfill",
+		`"walpost recover" backfills them, and all other events wait meanwhile`))
 }
 
 // settleForBackfill waits until nothing is in flight, or returns errFull.
@@ -106,10 +137,14 @@ func (t *term) settleForBackfill(intake, delivery context.Context) error {
 
 // runBackfill publishes the plan's rows, and closes its gaps or records why they stay open. provenTo is the
 // position up to which Kafka is then known to have every row, or zero.
-func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan) (provenTo pglogrepl.LSN, err error) {
+func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan, wait time.Duration) (provenTo pglogrepl.LSN, err error) {
 	naming, stopNaming := t.status.whileNaming(intake)
-	rows, err := t.opt.Backfill.Open(naming, plan.Since)
+	rows, err := t.opt.Backfill.Open(naming, plan, wait)
 	stopNaming()
+	if errors.Is(err, backfill.ErrOlder) {
+		t.backfills.StopWaiting(intake)
+		return 0, nil
+	}
 	if _, definite := errors.AsType[*slot.Error](err); definite && !errors.Is(err, slot.ErrInUse) {
 		return 0, t.cannotBackfill(intake, plan.Gaps, err)
 	}
@@ -128,10 +163,16 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan)
 	if err != nil {
 		return 0, t.backfillFailed(intake, plan.Gaps, err)
 	}
-	result, err := t.publishMissing(intake, delivery, rows, job)
-	if err != nil {
-		return 0, t.backfillFailed(intake, plan.Gaps, err)
+	var result backfill.Result
+	if len(job.Gaps) > 0 || slices.ContainsFunc(rows.Tables(), job.HasTable) {
+		if result, err = t.publishMissing(intake, delivery, rows, job); err != nil {
+			return 0, t.backfillFailed(intake, plan.Gaps, err)
+		}
 	}
+	if err := t.recordFailures(intake, job, result); err != nil || len(job.Gaps) == 0 {
+		return 0, err
+	}
+	plan = job.Plan
 	verdict, err := job.Conclude(intake, result)
 	if err != nil {
 		return 0, err
@@ -150,6 +191,21 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan)
 	}
 	because := verdict.Summary + ": those that were missing, and later ones of their aggregates; " + verdict.Proof
 	return provenTo, t.gaps.Change(intake, func(ctx context.Context) error { return t.opt.Store.Refilled(ctx, filled, because) })
+}
+
+// recordFailures keeps a gap open for each table that the backfill has not read.
+func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result backfill.Result) error {
+	for _, f := range job.Failures {
+		text := f.Why.Text
+		if job.WasPublished() && result.Rows > 0 { // ends the wait of the topics that lost records
+			text = stored.BackfillSummary(result.Published, result.Rows) + "; " + text
+		}
+		t.log.Error("gap backfill failed", zap.String("error", text), zap.String("hint", f.Why.HintText))
+		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.HintText)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
@@ -243,9 +299,6 @@ func (t *term) sinceLastLook(ctx context.Context, plan backfill.Plan, rows backf
 
 // backfillFailed leaves the gaps to the operator if another attempt would fail alike. Otherwise it returns err.
 func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
-		return t.leaveOpen(ctx, gaps, undecided.Doubt)
-	}
 	if errors.Is(err, slot.ErrTable) || classify(err).reason == health.MappingMismatch {
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
@@ -292,16 +345,41 @@ func (s scheduling) QuarantineFull() bool {
 	return s.current().quarantine.Full() && !s.backfillEndsWait()
 }
 
-func (s scheduling) Starting() bool { return s.current().starting() }
+func (s scheduling) Passed(g checkpoint.Gap) bool {
+	stream, _ := s.confirmer.current()
+	t := s.current()
+	waits := s.opt.WaitOnLoss && g.HoldsTopics()
+	return stream != nil && !t.starting() && !waits && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))
+}
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 	t := s.current()
 	reached := max(t.tracker.Mark(), pglogrepl.LSN(t.taken.Load())) // a new term has no mark yet
-	if g.To > reached && !t.readsReplacement.Load() && replaced(s.tables.entries(), s.publication.current()) {
+	if g.To > reached && followsReplaced(g, s.tables.entries(), s.publication.current(), t.nextTable.Load()) {
 		return true // only the stream has the events of the replaced table, which are older
 	}
 	if good := s.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
 		return false // the gap came with a dump, and this server's WAL may never reach it
 	}
 	return g.Reason == checkpoint.PublicationChanged && (g.From > reached || s.publication.passesOver())
+}
+
+// followsReplaced reports whether one of a gap's own tables took the name of an older one, whose events the stream may
+// still have. They are over when the stream's next row is of the new table.
+func followsReplaced(g checkpoint.Gap, known []string, now *slot.Published, next uint32) (follows bool) {
+	if now == nil {
+		return false
+	}
+	if !backfill.Limited(g) { // its entries lack the tables that were dropped before it began
+		known = slices.DeleteFunc(slices.Clone(known), func(e string) bool { return !slices.Contains(g.Entries, e) })
+	}
+	for _, t := range now.Tables {
+		if _, own := stored.FindTable(g.Entries, t.OID); (own || !backfill.Limited(g)) && replacement(known, t) {
+			if t.OID == next {
+				return false
+			}
+			follows = true
+		}
+	}
+	return follows
 }

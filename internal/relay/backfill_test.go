@@ -64,11 +64,17 @@ func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Na
 	return slot.ByID, nil
 }
 
-// source gives snapshots of tables that are too large for an automatic backfill.
+func (noRows) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
+	return backfill.Survey{Topics: map[string]bool{"t": true, "other": true}}, nil
+}
+
+// source gives snapshots of small tables.
 type source func() backfill.Rows
 
-func (s source) Open(context.Context, string) (backfill.Rows, error)             { return s(), nil }
-func (source) Small(context.Context) (bool, error)                               { return false, nil }
+func (s source) Open(context.Context, backfill.Plan, time.Duration) (backfill.Rows, error) {
+	return s(), nil
+}
+func (source) Small(context.Context, backfill.Selection) (bool, error)           { return true, nil }
 func (source) GrowingColumn(context.Context, string) (string, error)             { return "", nil }
 func (source) AwaitOlder(context.Context, string, time.Duration) (string, error) { return "", nil }
 
@@ -239,7 +245,7 @@ func TestBackfillAfterASwapWithASlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored := leftAt(100)
 		stored.Tables = []string{"1 public.outbox_events"}
-		stored.Gaps = []checkpoint.Gap{{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Requested: true}}
+		stored.Gaps = []checkpoint.Gap{{ID: 1, From: 50, To: 100, Entries: stored.Tables, Reason: checkpoint.SlotMissing, Requested: true}}
 		l := &left{loaded: stored, claimed: stored, gaps: stored.Gaps}
 		l.recovering = func(ctx context.Context) error { return retry.Wait(ctx, 5*time.Second) }
 		b := withLeft(t, l)
@@ -272,7 +278,7 @@ func TestStreamsAfterARestoreBeforeASwap(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "new"})
 		b.awaitConfirmed(end)
 		restored := leftAt(100)
-		restored.Tables, restored.Gaps = l.loaded.Tables, []checkpoint.Gap{{ID: 1, From: 50, To: 5000, Reason: checkpoint.SlotMissing, Requested: true}}
+		restored.Tables, restored.Gaps = l.loaded.Tables, []checkpoint.Gap{{ID: 1, From: 50, To: 5000, Entries: l.loaded.Tables, Reason: checkpoint.SlotMissing, Requested: true}}
 		l.mu.Lock()
 		l.loaded, l.claimed, l.gaps = restored, restored, restored.Gaps
 		l.mu.Unlock()
@@ -309,7 +315,7 @@ func (o otherTopic) OffsetsSince(_ context.Context, since sink.Since) (map[sink.
 }
 
 // TestTableFromAnotherSlot: a table is new in the configuration, and a relay of another slot has published its rows. They count as
-// published by their content, in each topic that one of the two slots has written.
+// published by their content, in each topic to which they belong.
 func TestTableFromAnotherSlot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -329,7 +335,7 @@ func TestTableFromAnotherSlot(t *testing.T) {
 			return nil
 		}
 		l.gaps = []checkpoint.Gap{{
-			ID: 1, From: 50, To: 100, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{"public.outbox_events"},
+			ID: 1, From: 50, To: 100, Reason: checkpoint.PublicationChanged, Requested: true, Asked: true, Tables: []string{"public.outbox_events"},
 			Entries: []string{"16384 public.outbox_events"}, Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 0},
 		}}
 		b.start()
@@ -343,4 +349,28 @@ func TestTableFromAnotherSlot(t *testing.T) {
 		}
 		t.Error("only events of this slot count")
 	})
+}
+
+// TestI2OnlyOwnReplacementsDelayAGap has a table a that was recreated, and a new table b.
+func TestI2OnlyOwnReplacementsDelayAGap(t *testing.T) {
+	t.Parallel()
+	known := []string{"1 public.a", "2 public.a", "3 public.b"}
+	now := &slot.Published{Tables: []slot.PublishedTable{
+		{Table: slot.Table{Schema: "public", Name: "a"}, OID: 2}, {Table: slot.Table{Schema: "public", Name: "b"}, OID: 3},
+	}}
+	for name, tt := range map[string]struct {
+		gap     checkpoint.Gap
+		next    uint32
+		follows bool
+	}{
+		"gap of b":                         {checkpoint.Gap{Only: true, Entries: known[2:]}, 0, false},
+		"gap of a, at a row of b":          {checkpoint.Gap{Only: true, Entries: known[1:2]}, 3, true},
+		"gap of a, at its first row":       {checkpoint.Gap{Only: true, Entries: known[1:2]}, 2, false},
+		"gap of all, replaced before":      {checkpoint.Gap{Entries: known[1:]}, 0, false},
+		"gap of all, replaced during that": {checkpoint.Gap{Entries: known[:1]}, 0, true},
+	} {
+		if got := followsReplaced(tt.gap, known, now, tt.next); got != tt.follows {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
 }

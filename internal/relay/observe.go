@@ -112,6 +112,7 @@ func (r *Relay) Snapshot() Snapshot {
 		}
 	} else {
 		s.report(health.CleanupFailed, cleanupErr)
+		s.report(health.BackfillLate, r.backfills.Late(s.Gaps))
 	}
 	if s.Ready && s.Quarantine != nil && len(s.Quarantine.Reasons) > 0 {
 		// An operator has to act. All other events are published meanwhile.

@@ -120,6 +120,8 @@ type Options struct {
 	InitialOnly bool
 	// Backfill reads the tables to fill gaps. Nil: gaps cannot be filled.
 	Backfill backfill.Source
+	// BackfillWait is how long the stream waits while open transactions delay a backfill.
+	BackfillWait time.Duration
 	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
 	WaitOnLoss bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the

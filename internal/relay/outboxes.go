@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -86,10 +87,7 @@ func replaced(entries []string, now *slot.Published) bool {
 
 // replacement says whether a table took the name of an older one.
 func replacement(entries []string, t slot.PublishedTable) bool {
-	return slices.ContainsFunc(entries, func(entry string) bool {
-		was, _ := stored.ParseTable(entry)
-		return was.Name == t.String() && was.OID != t.OID
-	})
+	return backfill.Replaces(entries, stored.Table{OID: t.OID, Name: t.String()})
 }
 
 // unconfiguredError: rows of a table that was an outbox table may be events.

@@ -214,6 +214,8 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 			if w.anyProducer {
 				plan.Inherited[p] = true
 			}
+		} else if w.strict && w.anyProducer { // a backfill's search can begin after the checkpoint's offset
+			plan.Inherited[p] = true
 		}
 	}
 	t.log.Info("scanning Kafka for events that another relay has delivered", zap.Int("partitions", len(found)), zap.Bool("all", w.since.All), zap.Time("since", w.since.Time))

@@ -31,11 +31,11 @@ type term struct {
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
 	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already.
-	replayEnd        atomic.Uint64
-	replayed         atomic.Bool   // the stream has passed replayEnd
-	taken            atomic.Uint64 // the stream has brought everything below
-	releasesEnded    atomic.Bool   // see endReleases
-	readsReplacement atomic.Bool   // the next rows are of a table that replaced another
+	replayEnd     atomic.Uint64
+	replayed      atomic.Bool   // the stream has passed replayEnd
+	taken         atomic.Uint64 // the stream has brought everything below
+	releasesEnded atomic.Bool   // see endReleases
+	nextTable     atomic.Uint32 // the OID of the published table whose row waits for the check of the gaps, or zero
 
 	// The supervisor uses the rest, and the pump while the supervisor waits for it.
 	attempted bool          // start was called

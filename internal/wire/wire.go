@@ -151,6 +151,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		NewSink:        w.sink,
 		Initial:        w.snapshots.Initial,
 		Backfill:       w.snapshots.Backfill(),
+		BackfillWait:   cfg.Relay.BackfillWait,
 		WaitOnLoss:     cfg.Kafka.OnLostRecords == config.LostWait,
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,

@@ -26,14 +26,16 @@ type snapshot struct {
 // source is backfill.Source. No transaction stays open, and no column numbers the rows.
 type source struct{ *instance }
 
-func (i source) Small(context.Context) (bool, error)                 { return !i.world.plan.LargeTable, nil }
+func (i source) Small(context.Context, backfill.Selection) (bool, error) {
+	return !i.world.plan.LargeTable, nil
+}
 func (source) GrowingColumn(context.Context, string) (string, error) { return "", nil }
 func (source) AwaitOlder(_ context.Context, xid string, _ time.Duration) (string, error) {
 	return xid, nil
 }
 
-func (i source) Open(ctx context.Context, since string) (backfill.Rows, error) {
-	s, err := i.takeSnapshot(ctx, parseXID(since))
+func (i source) Open(ctx context.Context, plan backfill.Plan, _ time.Duration) (backfill.Rows, error) {
+	s, err := i.takeSnapshot(ctx, parseXID(plan.Since))
 	if err != nil {
 		return nil, err
 	}
@@ -153,6 +155,11 @@ func (s *snapshot) Anchor(_ context.Context, _ *slot.Definition, recent []string
 
 func (*snapshot) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
 	return slot.ByID, nil
+}
+
+// Survey finds no topic to search, because no other slot reads the table.
+func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
+	return backfill.Survey{}, nil
 }
 
 // There is one table, without partitions, and its rows keep their payloads.

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -65,6 +66,7 @@ func (e *Estimate) Cost(ctx context.Context, gaps []checkpoint.Gap) (cost Cost, 
 	defer store.Close(context.WithoutCancel(ctx))
 	for gaps = slices.Clone(gaps); len(gaps) > 0; {
 		plan, _ := backfill.Next(gaps)
+		plan.Gaps[0].Asked = true
 		list, err := e.compare(ctx, plan, store)
 		if err != nil {
 			return Cost{}, err
@@ -106,6 +108,13 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: backfillReader{e.Kafka}, Topics: e.Translation.Topics, Log: zap.NewNop(), Now: time.Now})
 	if err != nil {
 		return nil, err
+	}
+	if len(job.Gaps) == 0 && !slices.ContainsFunc(tables.Tables(), job.HasTable) {
+		why := job.Failures[0].Why
+		if stored.GapProblem(why.HintText).NeedsFrom() {
+			return nil, &backfill.UndecidedError{Doubt: why}
+		}
+		return nil, why
 	}
 	topics, seed := make(map[string]bool), maphash.MakeSeed()
 	if err := e.eachRecord(ctx, tables, job.Selection, func(r *sink.Record) error {

@@ -81,6 +81,7 @@ relay:
   in_flight_bytes: 64MiB
   max_event_bytes: 24MiB
   drain_timeout: 25s
+  backfill_wait: 1m
   stay_alive: true
 admin:
   listen: "off"

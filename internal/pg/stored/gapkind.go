@@ -5,9 +5,6 @@ type GapKind struct {
 	// Automatic gaps are backfilled without an operator: nobody can have caused them on purpose, and
 	// transaction ids show which rows are affected.
 	Automatic bool
-	// SlotGone says that events have been waiting for a slot, so their order is worth a longer wait
-	// for the backfill's snapshot.
-	SlotGone bool
 	// SlotIntact says that the slot did not fail, so the stream resumes where it was after the backfill.
 	SlotIntact bool
 	// WasPublished says that Kafka once had the events. They can be of any age, and the topic or
@@ -23,9 +20,9 @@ type GapKind struct {
 
 // The keys are stored in walpost.gap.reason. Package checkpoint has a constant for each.
 var gapKinds = map[string]GapKind{
-	"slot_missing":        {Automatic: true, SlotGone: true},
-	"slot_lost":           {Automatic: true, SlotGone: true},
-	"released":            {Automatic: true, SlotGone: true},
+	"slot_missing":        {Automatic: true},
+	"slot_lost":           {Automatic: true},
+	"released":            {Automatic: true},
 	"upgraded":            {Automatic: true},
 	"table_unknown":       {Automatic: true},
 	"publication_changed": {Automatic: true, SlotIntact: true},

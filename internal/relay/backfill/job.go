@@ -2,10 +2,10 @@ package backfill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,17 +32,21 @@ type Job struct {
 	Plan
 	// Scan says where Kafka may have the rows already.
 	Scan Scan
+	// Failures are the gaps, or parts of them, that stay open because their tables are not read. Gaps has the rest.
+	Failures []Failure
 
-	opt    Options
-	rows   Rows
-	tables []Table // the selected ones
+	opt      Options
+	rows     Rows
+	hasOlder map[uint32]bool   // the tables with rows from before the gaps
+	parents  map[string]string // the partitioned table above each selected partition
+	tables   []Table           // the selected ones
 }
 
 // Scan extends the deduplication scan beyond the checkpoint's offsets. The zero value adds nothing.
 type Scan struct {
 	// From are offsets older than the checkpoint's.
 	From map[checkpoint.Partition]int64
-	// Whole are topics that are read from their beginning, or nil.
+	// Whole are topics that are read from their beginning or from a time, or nil.
 	Whole *sink.Since
 	// AnyProducer says that others may have written these events, as to a mirrored topic.
 	AnyProducer bool
@@ -55,10 +59,11 @@ func (e *UndecidedError) Error() string { return e.Doubt.Text }
 
 // Prepare finds out which rows are from before the gaps, and where to look for the others in Kafka.
 func Prepare(ctx context.Context, plan Plan, rows Rows, opt Options) (*Job, error) {
-	j := &Job{Plan: plan, opt: opt, rows: rows}
+	j := &Job{Plan: plan, opt: opt, rows: rows, hasOlder: make(map[uint32]bool), parents: make(map[string]string)}
 	if err := j.addParents(ctx); err != nil {
 		return nil, err
 	}
+	j.findUnreadable()
 	recent := j.oldest().Recent
 	if j.fromDump() {
 		recent = nil // transaction ids of another database
@@ -72,13 +77,25 @@ func Prepare(ctx context.Context, plan Plan, rows Rows, opt Options) (*Job, erro
 		if err != nil {
 			return nil, err
 		}
+		j.hasOlder[def.OID] = anchor.Older
 		idsTell = idsTell && anchor.Older
 		j.tables = append(j.tables, Table{def: def, Anchored: anchor.Kept, NeverTruncated: anchor.NeverTruncated})
 	}
-	if err := j.planScan(ctx, idsTell); err != nil {
+	j.planScan(idsTell)
+	for i := range j.tables {
+		t := &j.tables[i]
+		err := j.narrow(ctx, t)
+		if undecided, ok := errors.AsType[*UndecidedError](err); ok {
+			j.Unread[t.def.PublishedAs().String()] = undecided.Doubt
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if err := j.planSearch(ctx); err != nil {
 		return nil, err
 	}
-	return j, j.narrow(ctx)
+	j.separateUnread()
+	return j, nil
 }
 
 // addParents selects the partitioned table above each selected partition: the snapshot reads partitions through it.
@@ -92,54 +109,35 @@ func (j *Job) addParents(ctx context.Context) error {
 		}
 		if parent != "" {
 			j.Tables[parent] = true
+			j.parents[table] = parent
 		}
 	}
 	return nil
 }
 
 // planScan looks after the gaps' offsets. If transaction ids do not separate the rows from before the
-// gaps, any row may have been published, and the topics are read from their beginning. New tables have no such rows.
-func (j *Job) planScan(ctx context.Context, idsTell bool) error {
+// gaps, any row may have been published, and the topics are read from their beginning.
+func (j *Job) planScan(idsTell bool) {
+	if j.ofAnyAge() {
+		return // planSearch finds the topics of these tables
+	}
 	offsets := j.offsets()
-	j.Scan.AnyProducer = j.WasPublished() || j.Tables != nil // a new table's rows may have come through another slot
-	if !j.WasPublished() {                                   // else the offsets count records that are gone
+	j.Scan.AnyProducer = j.WasPublished()
+	if !j.WasPublished() { // else the offsets count records that are gone
 		j.Scan.From = offsets
-		if idsTell || !slices.ContainsFunc(j.Gaps, func(g checkpoint.Gap) bool { return !g.NewTables }) {
-			return nil
+		if idsTell {
+			return
 		}
 	}
 	written := make(map[string]bool)
 	for p := range offsets {
 		written[p.Topic] = true
 	}
-	if j.Tables != nil {
-		if err := j.addTopicsOfOtherSlots(ctx, written); err != nil {
-			return err
-		}
-	}
 	reachable := j.opt.Topics
 	if !j.historyLost() {
 		reachable = nil
 	}
 	j.Scan.Whole = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || reachable != nil && reachable(name) }}
-	return nil
-}
-
-func (j *Job) addTopicsOfOtherSlots(ctx context.Context, topics map[string]bool) error {
-	for _, gap := range j.Gaps {
-		for _, entry := range gap.Entries {
-			others, err := j.otherSlots(ctx, entry)
-			if err != nil {
-				return err
-			}
-			for _, other := range others {
-				for _, topic := range other.Topics {
-					topics[topic] = true
-				}
-			}
-		}
-	}
-	return nil
 }
 
 func (j *Job) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherSlot, error) {
@@ -150,38 +148,33 @@ func (j *Job) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherS
 
 // narrow leaves out the rows published before the gaps where transaction ids do not identify them, as
 // after a dump or a table rewrite.
-func (j *Job) narrow(ctx context.Context) error {
-	if j.Scan.AnyProducer && j.Wanted.From.IsZero() {
+func (j *Job) narrow(ctx context.Context, t *Table) error {
+	if (j.WasPublished() || j.ofAnyAge()) && j.Wanted.From.IsZero() {
 		return nil // everything that Kafka lacks is wanted
 	}
 	by := slot.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
-	var unknown []string
-	for i := range j.tables {
-		t := &j.tables[i]
-		if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *slot.Definition) bool { return former.Was == t.def.Table }) {
-			// It replaced the table that was published last, so all its rows are newer than that table's anchor.
-			t.Anchored = t.Anchored || t.NeverTruncated
-			continue
-		}
-		by.CheckNewer = func(oldest time.Time) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
-		switch known, err := j.rows.Narrow(ctx, t.def, by); {
-		case err != nil:
-			return err
-		case known == slot.Unknown:
-			unknown = append(unknown, t.def.String())
-		case known == slot.ByNumber && (t.NeverTruncated || by.Copied):
-			t.Anchored = true // a truncated table may have been reloaded without its newer rows
-		}
-	}
-	if len(unknown) == 0 || j.Scan.Whole == nil {
+	if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *slot.Definition) bool { return former.Was == t.def.Table }) {
+		// It replaced the table that was published last, so all its rows are newer than that table's anchor.
+		t.Anchored = t.Anchored || t.NeverTruncated
 		return nil
 	}
-	return j.refuseIfExpired(ctx, unknown)
+	if !by.All {
+		by.CheckNewer = func(oldest time.Time) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
+	}
+	switch known, err := j.rows.Narrow(ctx, t.def, by); {
+	case err != nil:
+		return err
+	case known == slot.Unknown && j.Scan.Whole != nil:
+		return j.refuseIfExpired(ctx, t.def)
+	case known == slot.ByNumber && (t.NeverTruncated || by.Copied):
+		t.Anchored = true // a truncated table may have been reloaded without its newer rows
+	}
+	return nil
 }
 
 // refuseIfExpired returns an UndecidedError if Kafka has deleted records: the backfill could then publish
-// everything that was ever written to the tables again.
-func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
+// everything that was ever written to the table again.
+func (j *Job) refuseIfExpired(ctx context.Context, table *slot.Definition) error {
 	first, err := j.opt.Kafka.OffsetsSince(ctx, *j.Scan.Whole)
 	if err != nil {
 		return err
@@ -190,7 +183,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
 		if offset > 0 {
 			return &UndecidedError{&problem.Error{
 				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
-					strings.Join(tables, ", "), offset, p.Topic, p.Number),
+					table, offset, p.Topic, p.Number),
 				HintText: chooseRows,
 			}}
 		}

@@ -205,9 +205,10 @@ func TestNewestRowsOfADump(t *testing.T) {
 		rows := outbox()
 		rows.anchors, rows.newer = nil, &test.written
 		plan := Plan{Gaps: []checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}}
-		_, err := Prepare(t.Context(), plan, rows, Options{Kafka: test.kafka, Log: zap.NewNop(), Now: time.Now})
-		if _, asks := errors.AsType[*UndecidedError](err); asks != test.asks || !asks && err != nil {
-			t.Errorf("%s: %v", name, err)
+		job, err := Prepare(t.Context(), plan, rows, Options{Kafka: test.kafka, Log: zap.NewNop(), Now: time.Now})
+		must.OK(t, err)
+		if asks := len(job.Failures) > 0; asks != test.asks || asks == job.HasTable(rows.defs[0]) {
+			t.Errorf("%s: failures %v", name, job.Failures)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
@@ -22,52 +23,73 @@ type Plan struct {
 // Selection limits which rows are published. The zero value selects all.
 type Selection struct {
 	Tables map[string]bool // by slot.Definition.PublishedAs
+	OIDs   map[uint32]bool // the same tables, which may have been renamed
 	Topics map[string]bool
+	Unread map[string]*problem.Error // tables that are left out, with the reason
+}
+
+// Limited reports whether a gap concerns only its own tables.
+func Limited(g checkpoint.Gap) bool { return g.Only || g.OfAnyAge() }
+
+// selectTables selects the tables of some gaps.
+func selectTables(gaps ...checkpoint.Gap) Selection {
+	s := Selection{Tables: make(map[string]bool), OIDs: make(map[uint32]bool)}
+	for _, g := range gaps {
+		if !Limited(g) {
+			return Selection{}
+		}
+		for _, name := range g.Tables {
+			s.Tables[name] = true
+		}
+		for _, entry := range g.Entries {
+			if t, err := stored.ParseTable(entry); err == nil && t.OID != 0 {
+				s.OIDs[t.OID] = true
+			}
+		}
+	}
+	return s
 }
 
 // HasTable reports whether the table's rows are selected.
 func (s Selection) HasTable(table *slot.Definition) bool {
-	return s.Tables == nil || s.Tables[table.PublishedAs().String()]
+	name := table.PublishedAs().String()
+	return s.Unread[name] == nil && (s.Tables == nil || s.Tables[name] || s.OIDs[table.OID])
 }
 
 // HasTopic reports whether records of the topic are selected.
 func (s Selection) HasTopic(topic string) bool { return s.Topics == nil || s.Topics[topic] }
 
 // Partial reports whether some tables or topics are left out.
-func (s Selection) Partial() bool { return s.Tables != nil || s.Topics != nil }
+func (s Selection) Partial() bool { return s.Tables != nil || s.Topics != nil || len(s.Unread) > 0 }
 
 // Next plans the first backfill for the due gaps. It is false if there are none.
 //
-// Gaps with a known beginning come first. Tables whose rows of any age are missing follow by themselves,
-// because old rows of the other tables were published. Topics that lost records come last, also by
+// Gaps of single tables come first, because they can have older rows than a gap of all tables. They are filled
+// together only if they begin at the same transaction. Topics that lost records come last, by
 // themselves, because the other topics may have deleted their old records by retention. Gaps of which an
 // operator wants different rows are never filled together.
 func Next(due []checkpoint.Gap) (Plan, bool) {
-	const bounded, anyAge, lostTopics = 0, 1, 2
+	const anyAge, someTables, allTables, lostTopics = 0, 1, 2, 3
 	rank := func(g checkpoint.Gap) int {
 		switch {
 		case g.Reason == checkpoint.KafkaLost:
 			return lostTopics
 		case g.OfAnyAge():
 			return anyAge
+		case g.Only:
+			return someTables
 		}
-		return bounded
+		return allTables
 	}
 	if len(due) == 0 {
 		return Plan{}, false
 	}
 	first := slices.MinFunc(due, func(a, b checkpoint.Gap) int { return rank(a) - rank(b) })
-	gaps := slices.DeleteFunc(slices.Clone(due), func(g checkpoint.Gap) bool { return rank(g) != rank(first) || g.Wanted != first.Wanted })
-	plan := Plan{Gaps: gaps, Since: checkpoint.OldestOf(gaps), Wanted: first.Wanted}
-	switch rank(first) {
-	case anyAge:
-		plan.Tables = make(map[string]bool)
-		for _, g := range gaps {
-			for _, table := range g.Tables {
-				plan.Tables[table] = true
-			}
-		}
-	case lostTopics:
+	gaps := slices.DeleteFunc(slices.Clone(due), func(g checkpoint.Gap) bool {
+		return rank(g) != rank(first) || g.Wanted != first.Wanted || Limited(g) && (g.PublishedBefore != first.PublishedBefore || g.Asked != first.Asked)
+	})
+	plan := Plan{Gaps: gaps, Since: checkpoint.OldestOf(gaps), Wanted: first.Wanted, Selection: selectTables(gaps...)}
+	if rank(first) == lostTopics {
 		plan.Topics = continuity.LostTopics(gaps)
 	}
 	return plan, true
@@ -89,6 +111,14 @@ func (p Plan) any(match func(stored.GapKind) bool) bool {
 func (p Plan) WasPublished() bool {
 	return p.any(func(k stored.GapKind) bool { return k.WasPublished })
 }
+
+// asked reports whether an operator has requested the backfill.
+func (p Plan) asked() bool {
+	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return g.Asked }) || p.any(func(k stored.GapKind) bool { return !k.Automatic })
+}
+
+// ofAnyAge reports whether the plan is for all rows of some tables.
+func (p Plan) ofAnyAge() bool { return p.Tables != nil && p.Since == "" }
 
 func (p Plan) historyLost() bool { return p.any(func(k stored.GapKind) bool { return k.HistoryLost }) }
 func (p Plan) fromDump() bool    { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }

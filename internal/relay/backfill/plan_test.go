@@ -12,7 +12,10 @@ import (
 func TestNext(t *testing.T) {
 	t.Parallel()
 	type gaps = []checkpoint.Gap
-	added := checkpoint.Gap{ID: 1, Reason: checkpoint.PublicationChanged, Tables: []string{"public.b"}}
+	added := checkpoint.Gap{ID: 1, Reason: checkpoint.PublicationChanged, Tables: []string{"public.b"}, Entries: []string{"2 public.b"}, Only: true}
+	onlyB := Selection{Tables: map[string]bool{"public.b": true}, OIDs: map[uint32]bool{2: true}}
+	returned := added
+	returned.PublishedBefore = "5"
 	changed := checkpoint.Gap{ID: 2, Reason: checkpoint.PublicationChanged, PublishedBefore: "1000"}
 	lost := checkpoint.Gap{ID: 3, Reason: checkpoint.KafkaLost, Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 0}}
 	noSlot := checkpoint.Gap{ID: 4, Reason: checkpoint.SlotLost, PublishedBefore: "700"}
@@ -23,9 +26,10 @@ func TestNext(t *testing.T) {
 		want                 Plan
 		complete, slotIntact bool
 	}{
-		"a known beginning comes first": {gaps{added, lost, changed}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
+		"all tables before lost topics": {gaps{lost, changed}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
 		"together, from the oldest":     {gaps{changed, noSlot}, Plan{Gaps: gaps{changed, noSlot}, Since: "700"}, true, false},
-		"a new table by itself":         {gaps{lost, added}, Plan{Gaps: gaps{added}, Selection: Selection{Tables: map[string]bool{"public.b": true}}}, false, true},
+		"a new table first":             {gaps{lost, changed, added}, Plan{Gaps: gaps{added}, Selection: onlyB}, false, true},
+		"one table since a transaction": {gaps{changed, returned}, Plan{Gaps: gaps{returned}, Since: "5", Selection: onlyB}, false, true},
 		"lost topics last":              {gaps{lost}, Plan{Gaps: gaps{lost}, Selection: Selection{Topics: map[string]bool{"t": true}}}, false, false},
 		"without the limited gap":       {gaps{changed, newer}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
 		"the limited gap by itself":     {gaps{newer, changed}, Plan{Gaps: gaps{newer}, Since: "1000", Wanted: newer.Wanted}, false, true},

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
@@ -22,11 +21,6 @@ import (
 var ErrDue = errors.New("missing events must be backfilled from the table first")
 
 const (
-	// UntilEnded is how long open transactions may take to end while nothing is published.
-	UntilEnded = 2 * time.Second
-	// untilEndedAtStart replaces it once, when a relay starts after its slot was gone. Events have
-	// waited long by then, and their order is worth another minute.
-	untilEndedAtStart = time.Minute
 	// requestInterval is how often the scheduler checks whether the tables are small enough for an
 	// automatic backfill, and retryInterval how soon it tries again after an error.
 	requestInterval = time.Minute
@@ -41,8 +35,8 @@ type Relay interface {
 	StreamsFirst(checkpoint.Gap) bool
 	// QuarantineFull reports whether an event waits for room. Only a streaming relay can make room.
 	QuarantineFull() bool
-	// Starting reports whether the current term has not published anything yet.
-	Starting() bool
+	// Passed reports whether the stream is publishing events that are newer than those of the gap.
+	Passed(checkpoint.Gap) bool
 }
 
 // SchedulerOptions configure a Scheduler.
@@ -61,16 +55,15 @@ type SchedulerOptions struct {
 type Scheduler struct {
 	opt SchedulerOptions
 
-	olderOpen atomic.Bool               // a backfill waits for open transactions, and the stream goes on
-	underWay  atomic.Bool               // a backfill has its snapshot, or is about to take it
-	requestAt atomic.Pointer[time.Time] // the earliest time for the next request; nil: at once
+	olderOpen atomic.Bool                    // open transactions have outlasted a backfill's wait, and the stream goes on
+	underWay  atomic.Bool                    // a backfill has its snapshot, or waits for it
+	late      atomic.Pointer[checkpoint.Gap] // a gap that the stream has passed; see Late
+	requestAt atomic.Pointer[time.Time]      // the earliest time for the next request; nil: at once
 
 	turn        ctxlock.Mutex // admits one caller to the Source at a time; guards the rest
 	lastErr     string        // why the last request failed
 	interrupted bool          // that fault passes
 	olderThan   string        // the awaited transactions are older than this one
-	olderEnded  time.Time     // when they were found to have ended
-	waitedLong  bool          // untilEndedAtStart is used up
 }
 
 // NewScheduler returns a scheduler.
@@ -121,10 +114,22 @@ func (s *Scheduler) mayRequest() bool {
 
 // Poll is called regularly. It reports whether the session should end for a backfill.
 func (s *Scheduler) Poll(ctx context.Context) bool {
+	if s.underWay.Load() {
+		return false
+	}
 	if s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return g.ID > 0 && g.Refillable() }) {
 		s.Request(ctx)
 	}
-	return !s.underWay.Load() && len(s.requested()) > 0 && s.AwaitOlder(ctx, 0) == nil
+	s.noteLate(func(g checkpoint.Gap) bool {
+		return g.ID > 0 && s.opt.Relay.Passed(g) && !s.ComesFirst([]checkpoint.Gap{g})
+	})
+	due := s.requested()
+	if len(due) == 0 {
+		return false
+	}
+	// An operator's request finds the stream past the gap, where waiting would save no order.
+	waits := !s.olderOpen.Load() && slices.ContainsFunc(due, func(g checkpoint.Gap) bool { return !g.Asked })
+	return (waits || s.olderEnded(ctx)) && !s.underWay.Load()
 }
 
 // Check is called before the stream brings events that may be newer than those of a gap. It writes the
@@ -140,6 +145,9 @@ func (s *Scheduler) Check(ctx context.Context) error {
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pg.IsPassing(err) && retry.Wait(patience, backoff.Next()) == nil; {
 		known, err = s.checkOnce(ctx)
 	}
+	if s.olderOpen.Load() {
+		s.olderEnded(patience)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -147,6 +155,7 @@ func (s *Scheduler) Check(ctx context.Context) error {
 		return ErrDue
 	case err != nil:
 		s.opt.Log.Warn("cannot read or write gap records; newer events may be published before a gap is backfilled", zap.Error(err))
+		s.noteLate(func(checkpoint.Gap) bool { return true })
 	}
 	return nil
 }
@@ -198,57 +207,71 @@ func (s *Scheduler) request(ctx context.Context, urgent bool) (interrupted error
 }
 
 func (s *Scheduler) requestIfSmall(ctx context.Context) error {
-	small, err := s.opt.Source.Small(ctx)
-	ended := s.opt.Now()
-	if errors.Is(err, ErrOlder) && s.opt.Gaps.Sync(ctx) == nil && s.waitsLong() { // at a start the gaps are not read yet
-		ended, err = time.Time{}, nil // the backfill itself waits longer
-	}
-	if err != nil || !small {
-		return err
-	}
 	if err := s.opt.Gaps.Sync(ctx); err != nil { // only a written gap can be requested
 		return err
 	}
-	err = s.opt.Store.RequestAutoRefill(ctx)
-	s.opt.Gaps.Invalidate()
-	s.olderThan, s.olderEnded = "", ended
-	s.olderOpen.Store(false)
-	return err
-}
-
-// waitsLong reports whether untilEndedAtStart applies. The caller holds turn.
-func (s *Scheduler) waitsLong() bool {
-	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return stored.KindOf(g.Reason).SlotGone })
-}
-
-// AwaitOlder waits until a snapshot of the tables can be taken. After ErrOlder the stream goes on, and
-// Poll checks again.
-func (s *Scheduler) AwaitOlder(ctx context.Context, wait time.Duration) error {
-	if err := s.turn.LockContext(ctx); err != nil {
-		return err
-	}
-	defer s.turn.Unlock()
-	if s.opt.Now().Sub(s.olderEnded) < retryInterval {
+	plan, due := Next(slices.DeleteFunc(s.opt.Gaps.Open(), func(g checkpoint.Gap) bool { return !g.Refillable() }))
+	if !due {
+		s.Reconsider()
 		return nil
 	}
-	const hint = `"walpost status" names the transaction`
-	xid, err := s.opt.Source.AwaitOlder(ctx, s.olderThan, wait)
-	if errors.Is(err, ErrOlder) && s.waitsLong() {
-		if wait == 0 {
-			return err // the session decides whether the stream goes first
-		}
-		s.waitedLong = true
-		s.opt.Log.Warn("publishing waits for an open transaction to end, so that the gap is backfilled first", zap.Duration("at_most", untilEndedAtStart), zap.String("hint", hint))
-		xid, err = s.opt.Source.AwaitOlder(ctx, xid, untilEndedAtStart)
-	}
-	if err != nil && !errors.Is(err, ErrOlder) {
+	// A lock belongs to a transaction that the backfill waits for. TooLarge measures the tables after that.
+	if small, err := s.opt.Source.Small(ctx, plan.Selection); !small && !pg.IsLocked(err) {
 		return err
 	}
-	if s.olderThan = xid; err == nil {
-		s.olderThan, s.olderEnded = "", s.opt.Now()
+	if err := s.opt.Gaps.Change(ctx, s.opt.Store.RequestAutoRefill); err != nil {
+		return err
 	}
-	if was := s.olderOpen.Swap(err != nil); err != nil && !was {
-		s.opt.Log.Warn("gap backfill postponed", zap.Error(err), zap.String("hint", hint))
+	s.Reconsider() // the next gap must not wait for requestInterval
+	return nil
+}
+
+// TooLarge returns the gaps to leave to an operator, so that the rest of an automatic backfill takes only seconds.
+func (s *Scheduler) TooLarge(ctx context.Context, plan Plan) (large []checkpoint.Gap, err error) {
+	if plan.asked() {
+		return nil, nil
 	}
-	return err
+	if small, err := s.opt.Source.Small(ctx, plan.Selection); small || err != nil {
+		return nil, err
+	}
+	var kept []checkpoint.Gap
+	for _, g := range plan.Gaps {
+		small, err := s.opt.Source.Small(ctx, selectTables(append(kept, g)...))
+		switch {
+		case err != nil:
+			return nil, err
+		case small:
+			kept = append(kept, g)
+		default:
+			large = append(large, g)
+		}
+	}
+	return large, nil
+}
+
+// StopWaiting lets the stream go on until the transactions that are open have ended.
+func (s *Scheduler) StopWaiting(ctx context.Context) {
+	s.olderOpen.Store(true)
+	s.opt.Log.Warn("gap backfill postponed", zap.Error(ErrOlder), zap.String("hint", olderHint))
+	s.noteLate(func(g checkpoint.Gap) bool { return g.Requested })
+	s.olderEnded(ctx)
+}
+
+// olderEnded reports, without waiting, whether the transactions have ended that were open at the first of a series of calls.
+func (s *Scheduler) olderEnded(ctx context.Context) bool {
+	if s.turn.LockContext(ctx) != nil {
+		return false
+	}
+	defer s.turn.Unlock()
+	xid, err := s.opt.Source.AwaitOlder(ctx, s.olderThan, 0)
+	switch {
+	case err == nil:
+		s.olderThan = ""
+		s.olderOpen.Store(false)
+	case errors.Is(err, ErrOlder):
+		s.olderThan = xid
+	default:
+		s.opt.Log.Debug("cannot check for open transactions", zap.Error(err))
+	}
+	return err == nil
 }

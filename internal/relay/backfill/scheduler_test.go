@@ -34,6 +34,7 @@ func (f *failsOnce) next() error {
 func (f *failsOnce) NoteGap(_ context.Context, g checkpoint.Gap) error {
 	err := f.next()
 	if err == nil {
+		g.ID = 1
 		f.gaps = []checkpoint.Gap{g}
 	}
 	return err
@@ -55,19 +56,19 @@ func (f *failsOnce) RequestAutoRefill(context.Context) error {
 
 type smallSource struct{ Source }
 
-func (smallSource) Small(context.Context) (bool, error) { return true, nil }
+func (smallSource) Small(context.Context, Selection) (bool, error) { return true, nil }
 
 type idleRelay struct{}
 
 func (idleRelay) StreamsFirst(checkpoint.Gap) bool { return false }
 func (idleRelay) QuarantineFull() bool             { return false }
-func (idleRelay) Starting() bool                   { return false }
+func (idleRelay) Passed(checkpoint.Gap) bool       { return true }
 
 // withGap returns a scheduler with an unwritten gap, and a store in which one call fails.
 func withGap(failing int, cause error) *Scheduler {
 	store := &failsOnce{failing: failing, err: cause}
 	gaps := continuity.NewBook(continuity.BookOptions{Store: store, Log: zap.NewNop(), Now: time.Now})
-	gaps.Note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost})
+	gaps.Note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost, PublishedBefore: "700"})
 	return NewScheduler(SchedulerOptions{Source: smallSource{}, Store: store, Gaps: gaps, Relay: idleRelay{}, Log: zap.NewNop(), Now: time.Now})
 }
 
@@ -77,7 +78,7 @@ func TestI2GapComesFirstAfterABrokenConnection(t *testing.T) {
 	t.Parallel()
 	for failing, step := range []string{"none", "writing the gap", "reading it", "asking for the refill", "reading the request"} {
 		for cause, want := range map[error]error{net.ErrClosed: ErrDue, &pgconn.PgError{Code: "42501"}: nil} {
-			if failing == 0 {
+			if failing == 0 || step == "reading the request" { // Check reads it again
 				want = ErrDue
 			}
 			s := withGap(failing, cause)
@@ -103,7 +104,7 @@ func TestI2GapComesFirstAfterAFailedRequest(t *testing.T) {
 // stuckSource answers only when the caller gives up.
 type stuckSource struct{ Source }
 
-func (stuckSource) Small(ctx context.Context) (bool, error) {
+func (stuckSource) Small(ctx context.Context, _ Selection) (bool, error) {
 	<-ctx.Done()
 	return false, ctx.Err()
 }
@@ -121,8 +122,29 @@ func TestWaitForTheSourceCanBeCancelled(t *testing.T) {
 		if err := s.Check(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Check: got %v, want the context's error", err)
 		}
-		if err := s.AwaitOlder(ctx, 0); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("AwaitOlder: got %v, want the context's error", err)
-		}
 	})
+}
+
+// largeB is a source in which the table b is too large for an automatic backfill.
+type largeB struct{ Source }
+
+func (largeB) Small(_ context.Context, s Selection) (bool, error) {
+	return !s.HasTable(definition(2, "b")), nil
+}
+
+// TestLargeTables checks that only the tables to read count, and that a gap which is left to the operator is reported as late.
+func TestLargeTables(t *testing.T) {
+	t.Parallel()
+	s := withGap(0, nil)
+	s.opt.Source = largeB{}
+	if err := s.Check(t.Context()); err != nil || s.Poll(t.Context()) || s.Late(s.opt.Gaps.Open()) == nil {
+		t.Errorf("gap of all tables: got %v, want the stream to go on with a finding", err)
+	}
+	plan, _ := Next([]checkpoint.Gap{
+		{ID: 1, Reason: checkpoint.PublicationChanged, Tables: []string{"public.b"}},
+		{ID: 2, Reason: checkpoint.PublicationChanged, Tables: []string{"public.c"}},
+	})
+	if large, err := s.TooLarge(t.Context(), plan); err != nil || len(large) != 1 || large[0].ID != 1 {
+		t.Errorf("too large: %v, %v", large, err)
+	}
 }

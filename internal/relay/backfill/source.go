@@ -16,11 +16,10 @@ import (
 
 // Source is the outbox tables, as a backfill reads them.
 type Source interface {
-	// Open takes a snapshot of the rows written by transaction since and later ones, or of all rows if since is empty.
-	Open(ctx context.Context, since string) (Rows, error)
-	// Small reports whether the tables can be read within seconds. If so, it also waits UntilEnded for
-	// open transactions, and may return ErrOlder.
-	Small(context.Context) (bool, error)
+	// Open takes a snapshot of the plan's rows, and locks only their tables. It returns ErrOlder if open transactions outlast wait.
+	Open(ctx context.Context, plan Plan, wait time.Duration) (Rows, error)
+	// Small reports whether the selected tables can be read within seconds.
+	Small(context.Context, Selection) (bool, error)
 	// AwaitOlder waits until all transactions older than xid have ended. An empty xid means those that are
 	// open now. After wait it returns ErrOlder and the xid to ask for again.
 	AwaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error)
@@ -53,7 +52,9 @@ type Rows interface {
 	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
 	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
 	Emptied() *problem.Error
-	// Refused describes a selected table that Tables leaves out because it could run another role's code, or is nil.
+	// Survey reads the rows that Rows would return, to find out where Kafka may have them.
+	Survey(ctx context.Context, table *slot.Definition) (Survey, error)
+	// Refused describes a selected table that cannot or must not be read, or is nil.
 	Refused(Selection) *problem.Error
 	// Unread returns the published tables that have an outbox's columns and are not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
@@ -61,6 +62,7 @@ type Rows interface {
 
 // Store is the part of checkpoint.Store that a backfill uses.
 type Store interface {
+	Load(context.Context) (*checkpoint.Checkpoint, error)
 	RequestAutoRefill(context.Context) error
 	Deleted(ctx context.Context, tables []uint32) (checkpoint.Deletions, error)
 	GonePartitions(ctx context.Context, tables []uint32) ([]checkpoint.GonePartition, error)

@@ -224,6 +224,9 @@ var (
 	ClockWrong = define("clock_wrong", Kind{Kafka, Attention, Ticket, false, byOperator, "a clock is wrong",
 		"A broker has refused the timestamps of events because two clocks disagree.",
 		"Synchronize the clock named in the detail."})
+	BackfillLate = define("backfill_late", Kind{Relay, Attention, Ticket, false, byRelay, "newer events are ahead of a gap, so their order may break",
+		"The stream has passed a gap that is not backfilled. Its events will follow newer ones of their aggregates, which are then repeated.",
+		"End the transaction that delays the backfill, or follow the gap's hint. Check consumers that depend on order."})
 	HeadersAbsent = define("headers_absent", Kind{Relay, Attention, Ticket, false, byOwner, "events lack headers",
 		"Events are published without some headers, because their columns no longer exist.",
 		"Restore the columns, or remove the headers from the mapping."})

@@ -2,8 +2,11 @@ package snapshot
 
 import (
 	"context"
+	"errors"
+	"reflect"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -29,44 +32,39 @@ type outboxSource struct {
 	smallSize int64
 }
 
-func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, err error) {
+// leastWait is the time that a snapshot gets for the short transactions of a busy server.
+const leastWait = 2 * time.Second
+
+func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Duration) (_ backfill.Rows, err error) {
 	at := r.Hosts.Config()
 	defer func() { r.Failed(at, err) }()
-	conn, err := pg.Connect(ctx, at, r.Application)
+	m, err := r.resolveAt(ctx, at, plan.Selection)
 	if err != nil {
 		return nil, err
 	}
-	tables, refused, err := r.tables(ctx, conn)
-	_ = conn.Close(context.WithoutCancel(ctx)) // roles may have few connections
-	if err != nil {
-		return nil, err
-	}
-	s, err := r.openSnapshot(ctx, slot.SnapshotOptions{
-		Config: at, Application: r.Application, Slot: r.Config.Postgres.Slot, Existing: true,
-		Tables: tables, Order: r.Config.Postgres.SnapshotOrder, WrittenSince: since,
+	began := time.Now()
+	m.Snapshot, err = r.openSnapshot(ctx, slot.SnapshotOptions{
+		Config: at, Application: r.Application, Slot: r.Config.Postgres.Slot, Existing: true, Wait: max(wait, leastWait),
+		Tables: m.read, Order: r.Config.Postgres.SnapshotOrder, WrittenSince: plan.Since,
 		LongRow: int(r.Config.Relay.MaxEventBytes),
 	})
+	if errors.Is(err, slot.ErrInUse) && (pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled) {
+		return nil, backfill.ErrOlder
+	}
+	if _, definite := errors.AsType[*slot.Error](err); definite {
+		// A table that was dropped, renamed or altered meanwhile must not fail the others.
+		if now, _ := r.resolveAt(ctx, at, plan.Selection); now != nil && !reflect.DeepEqual(now.read, m.read) {
+			return r.Open(ctx, plan, wait-time.Since(began))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
-	if err := s.AwaitStandbys(ctx); err != nil {
-		s.Close(context.WithoutCancel(ctx))
+	if err := m.AwaitStandbys(ctx); err != nil {
+		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
-	return &missing{Snapshot: s, tables: tables, refused: refused, cfg: r.Config}, nil
-}
-
-// tables returns all that a backfill reads, oldest first, and the tables that it must not read.
-func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, rows.Refused, error) {
-	outbox, err := rows.ResolveReadable(ctx, conn, r.Config.Postgres.Slot, r.Translation)
-	if err == nil && len(outbox.Current) == 0 {
-		err = outbox.Refused.Err()
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	former, err := r.former(ctx, conn, outbox.All())
-	return append(former, outbox.All()...), outbox.Refused, err
+	return m, nil
 }
 
 // former returns the tables that had the name of an outbox table before a dump.
@@ -103,10 +101,13 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 // missing implements backfill.Rows.
 type missing struct {
 	*slot.Snapshot
-	tables  []*slot.Definition
-	refused rows.Refused
-	cfg     *config.Config
-	emptied []*slot.Error // what Rows has left out, for each table
+	tables      []*slot.Definition    // all outbox tables, oldest first
+	read        []*slot.Definition    // those that are selected and readable
+	were        map[uint32]slot.Table // see rows.Outbox
+	translation *rows.Translation
+	refused     rows.Refused
+	cfg         *config.Config
+	emptied     []*slot.Error // what Rows has left out, for each table
 }
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
@@ -163,7 +164,7 @@ func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
 const smallSize = 1 << 30
 
 const smallSQL = `
-select coalesce(sum(pg_table_size(p.relid)) <= $2, false) and coalesce(bool_and(has_table_privilege(t.oid::oid, 'select')), false)
+select coalesce(sum(pg_table_size(p.relid)) <= $2, false)
   from unnest($1::bigint[]) as t (oid)
  cross join lateral (select t.oid::oid::regclass as relid union select relid from pg_partition_tree(t.oid::oid::regclass)) p`
 
@@ -173,10 +174,6 @@ func (r outboxSource) AwaitOlder(ctx context.Context, xid string, wait time.Dura
 		return xid, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return r.awaitOlderOn(ctx, conn, xid, wait)
-}
-
-func (r *Reader) awaitOlderOn(ctx context.Context, conn *pgx.Conn, xid string, wait time.Duration) (string, error) {
 	// A server that was restored may not have come to that transaction.
 	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
 		return "", pg.Describe(err)
@@ -198,33 +195,28 @@ func (r *Reader) awaitOlderOn(ctx context.Context, conn *pgx.Conn, xid string, w
 			return xid, backfill.ErrOlder
 		}
 		select {
-		case <-time.After(backfill.UntilEnded / 50):
+		case <-time.After(40 * time.Millisecond):
 		case <-ctx.Done():
 			return xid, context.Cause(ctx)
 		}
 	}
 }
 
-func (r outboxSource) Small(ctx context.Context) (small bool, err error) {
+func (r outboxSource) Small(ctx context.Context, selected backfill.Selection) (small bool, err error) {
 	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	tables, _, err := r.tables(ctx, conn)
+	m, err := r.resolve(ctx, conn, selected)
 	if err != nil {
 		return false, err
 	}
-	oids := make([]int64, len(tables))
-	for i, def := range tables {
-		oids[i] = int64(def.OID)
+	if len(m.read) == 0 {
+		return selected.Partial(), nil // a role that can read no table is checked again later
 	}
-	if err := pg.InquireRow(ctx, conn, smallSQL, oids, r.smallSize).Scan(&small); err != nil {
+	if err := pg.InquireRow(ctx, conn, smallSQL, oidsOf(m.read), r.smallSize).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
-	if !small {
-		return false, nil
-	}
-	_, err = r.awaitOlderOn(ctx, conn, "", backfill.UntilEnded)
-	return true, err
+	return small, nil
 }

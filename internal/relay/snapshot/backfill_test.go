@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -75,10 +74,7 @@ func TestSmallCountsRenamedTables(t *testing.T) {
 	must.OK(t, err)
 	r := &Reader{Config: cfg, Translation: own, Hosts: pg.NewHosts(at, "s", "walpost/test"), Application: "walpost/test"}
 	for limit, want := range map[int64]bool{100 << 10: false, 10 << 20: true} {
-		small, err := outboxSource{r, limit}.Small(t.Context())
-		if errors.Is(err, backfill.ErrOlder) { // a transaction of another test
-			err = nil
-		}
+		small, err := outboxSource{r, limit}.Small(t.Context(), backfill.Selection{})
 		if err != nil || small != want {
 			t.Errorf("500 kB in a renamed table, limit %d: small is %t, %v", limit, small, err)
 		}

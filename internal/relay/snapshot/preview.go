@@ -14,16 +14,16 @@ import (
 // Preview returns the rows that a backfill from transaction since would read, without a slot. It opens a second
 // connection to conn's server.
 func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t *rows.Translation, since string) (backfill.Rows, error) {
-	tables, refused, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.tables(ctx, conn)
+	m, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.resolve(ctx, conn, backfill.Selection{})
 	if err != nil {
 		return nil, err
 	}
-	s, err := slot.PreviewSnapshot(ctx, slot.SnapshotOptions{
+	m.Snapshot, err = slot.PreviewSnapshot(ctx, slot.SnapshotOptions{
 		Config: conn.Config(), Application: conn.Config().RuntimeParams["application_name"], Slot: cfg.Postgres.Slot,
-		Tables: tables, Order: cfg.Postgres.SnapshotOrder, WrittenSince: since, LongRow: int(cfg.Relay.MaxEventBytes),
+		Tables: m.read, Order: cfg.Postgres.SnapshotOrder, WrittenSince: since, LongRow: int(cfg.Relay.MaxEventBytes),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &missing{Snapshot: s, tables: tables, refused: refused, cfg: cfg}, nil
+	return m, nil
 }

@@ -1,0 +1,84 @@
+package snapshot
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/slot"
+)
+
+// accessSQL returns whether the role can read all of each table, and whether the table is above one of the partitions in $2. It locks no table.
+const accessSQL = `
+select c.oid, current_user::text, row_security_active(c.oid),
+       has_schema_privilege(c.relnamespace, 'usage') and has_column_privilege(c.oid, 'xmin', 'select'),
+       c.oid in (select pg_partition_root(p.oid)::oid from pg_class p join pg_namespace n on n.oid = p.relnamespace
+                  where p.relispartition and array[n.nspname, p.relname]::text[] in (select parse_ident(name) from unnest($2::text[]) name))
+  from pg_class c where c.oid = any ($1::bigint[]::oid[])`
+
+// resolveAt is resolve on a connection of its own, which it closes because roles may have few.
+func (r outboxSource) resolveAt(ctx context.Context, at *pgx.ConnConfig, selected backfill.Selection) (*missing, error) {
+	conn, err := pg.Connect(ctx, at, r.Application)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return r.resolve(ctx, conn, selected)
+}
+
+// resolve finds the tables that a backfill reads, and those that it cannot read. The result has no snapshot yet.
+func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected backfill.Selection) (*missing, error) {
+	outbox, err := rows.ResolveReadable(ctx, conn, r.Config.Postgres.Slot, r.Translation)
+	if err == nil && len(outbox.Current) == 0 {
+		err = outbox.Refused.Err()
+	}
+	if err != nil {
+		return nil, err
+	}
+	former, err := r.former(ctx, conn, outbox.All())
+	if err != nil {
+		return nil, err
+	}
+	m := &missing{tables: append(former, outbox.All()...), were: outbox.Were, refused: rows.Refused{}, cfg: r.Config, translation: r.Translation}
+	maps.Copy(m.refused, outbox.Refused)
+	var (
+		oid                     uint32
+		role                    string
+		secured, granted, above bool
+	)
+	result, _ := conn.Query(ctx, accessSQL, oidsOf(m.tables), slices.Collect(maps.Keys(selected.Tables))) // ForEachRow returns the error
+	skipped := make(map[uint32]bool)
+	_, err = pgx.ForEachRow(result, []any{&oid, &role, &secured, &granted, &above}, func() error {
+		def := m.tables[slices.IndexFunc(m.tables, func(def *slot.Definition) bool { return def.OID == oid })]
+		role := pg.QuoteIdent(role)
+		schema := pg.QuoteIdent(def.Schema)
+		switch {
+		case !above && !selected.HasTable(def):
+			skipped[oid] = true
+		case !granted:
+			m.refused[def.PublishedAs()] = &slot.Error{Kind: slot.ErrDenied, Text: "permission denied",
+				HintText: "grant usage on schema " + schema + " to " + role + "; grant select on " + schema + "." + pg.QuoteIdent(def.Name) + " to " + role}
+		case secured:
+			m.refused[def.PublishedAs()] = &slot.Error{Kind: slot.ErrDenied, Text: "row-level security may hide rows",
+				HintText: "alter role " + role + " bypassrls, or run the relay as the table's owner"}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	m.read = slices.DeleteFunc(slices.Clone(m.tables), func(def *slot.Definition) bool { return skipped[def.OID] || m.refused[def.PublishedAs()] != nil })
+	return m, nil
+}
+
+func oidsOf(tables []*slot.Definition) (oids []int64) {
+	for _, def := range tables {
+		oids = append(oids, int64(def.OID))
+	}
+	return oids
+}

@@ -1,0 +1,49 @@
+package snapshot
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Survey implements backfill.Rows. It skips the rows that make no record, which the backfill quarantines.
+func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Survey, error) {
+	s := backfill.Survey{Topics: make(map[string]bool), Stamped: time.Now()}
+	by := slot.Narrowing{All: true, CheckNewer: func(oldest time.Time) error {
+		s.Written = oldest
+		return nil
+	}}
+	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {
+		by.TimeColumn = m.cfg.Retention.TimeColumn
+	}
+	if _, err := m.Snapshot.Narrow(ctx, def, by); err != nil {
+		return s, err
+	}
+	maker, err := rows.NewMaker(ctx, m.translation.Translator, def, m.were)
+	if err != nil {
+		return s, err
+	}
+	maker.Snapshot = true
+	maker.Change.Transaction.CommitTime = s.Stamped
+	var record sink.Record
+	err = m.Snapshot.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
+		publish, err := maker.Record(row, long, &record)
+		if event.IsRegistryAway(err) {
+			return err
+		}
+		if err == nil && publish {
+			s.Topics[record.Topic] = true
+			if !record.Time.IsZero() && record.Time.Before(s.Stamped) {
+				s.Stamped = record.Time
+			}
+		}
+		return nil
+	})
+	return s, err
+}

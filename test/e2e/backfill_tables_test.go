@@ -1,0 +1,135 @@
+package e2e
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+func (r *relay) awaitLateBackfill(want bool) {
+	r.await("a change of backfill_late", func(s admin.Status) bool {
+		return want == slices.ContainsFunc(s.Findings, func(f admin.Finding) bool { return f.Code == "backfill_late" })
+	})
+}
+
+// awaitFailedGaps waits until the open gaps are one for each of these tables, and a backfill has left them open.
+func (o *tenants) awaitFailedGaps(tables ...string) {
+	o.t.Helper()
+	testkit.Await(o.t, "a gap for each unread table", func() bool {
+		return slices.Equal(tables, query[[]string](o.outbox, `select array(
+			select case when problem <> '' and cardinality(tables) = 1 then split_part(tables[1], ' ', 2) else '' end
+			  from walpost.gap where closed_at is null order by 1)`))
+	})
+}
+
+// TestI2BackfillWaitsForAnotherDatabase recreates the publication while another database has a write transaction open.
+func TestI2BackfillWaitsForAnotherDatabase(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	for wait, expires := range map[string]bool{"2m": false, "2s": true} {
+		t.Run(wait, func(t *testing.T) {
+			o := newOutbox(t, 0)
+			other := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+			r := o.publishTen("--poll-interval", "1s", "--backfill-wait", wait)
+			o.statements("drop publication PUB")
+			r.awaitReason("publication")
+			o.insertMany("order", 11, 10, 3)
+			testkit.ExecOn(t, other, "begin; select pg_current_xact_id()")
+			o.must("init")
+			o.insertMany("order", 21, 10, 3)
+			if expires {
+				o.awaitCount("order", 20)
+			} else {
+				r.awaitReason("open_transaction")
+			}
+			r.awaitLateBackfill(expires)
+			testkit.ExecOn(t, other, "commit")
+			r.awaitReady()
+			r.awaitLateBackfill(false)
+			o.awaitConfirmed()
+			r.stop()
+			if missing := o.missing("order"); len(missing) > 0 {
+				t.Errorf("missing: %v", missing)
+			}
+			if !expires {
+				o.noRepeats("order", 30)
+			}
+		})
+	}
+}
+
+// TestI9UnreadableTablesKeepTheirOwnGaps loses the slot while one tenant has row-level security and another has revoked SELECT.
+func TestI9UnreadableTablesKeepTheirOwnGaps(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := newTenants(t, 0)
+	o.create("tenant_b")
+	o.create("tenant_c")
+	flags := o.own()
+	role := testkit.Unique("relay")
+	o.exec("create role " + role + " login replication")
+	t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+role+"; drop role "+role) })
+	o.command(0, flags, "init", "--grant-relay", role)
+	asRelay := append(slices.Clone(flags), "--dsn", o.asRole(role).dsn)
+	r := o.relay(asRelay)
+	o.write("tenant_a")
+	o.arrived(r)
+	r.stop()
+	o.dropSlot()
+	for _, schema := range []string{"tenant_a", "tenant_b", "tenant_c"} {
+		o.write(schema)
+	}
+	o.command(0, flags, "init")
+	o.exec("alter table tenant_b.outbox enable row level security; revoke select on tenant_c.outbox from " + role)
+	r = o.relay(asRelay)
+	o.awaitFailedGaps("tenant_b.outbox", "tenant_c.outbox")
+	o.noRepeats("order", 6)
+	r.awaitLateBackfill(true)
+
+	o.exec("alter table tenant_b.outbox disable row level security; grant select on tenant_c.outbox to " + role)
+	o.command(0, flags, "recover")
+	o.arrived(r)
+	r.stop()
+}
+
+// TestRestoredTenantIsSearchedInKafka restores a tenant while Kafka has its events, and again after they have expired.
+func TestRestoredTenantIsSearchedInKafka(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := newTenants(t, 0)
+	o.create("tenant_b")
+	flags := o.own()
+	o.command(0, flags, "init")
+	r := o.relay(flags)
+	o.write("tenant_b")
+	o.arrived(r)
+	o.exec("create table dump as table tenant_b.outbox")
+	restore := func() {
+		r.stop()
+		o.exec("update walpost.checkpoint_offset set older_offset = log_offset, newer_offset = log_offset") // as after two minutes
+		o.exec("drop schema tenant_b cascade")
+		o.relay(flags).stop()
+		o.create("tenant_b")
+		o.exec("insert into tenant_b.outbox table dump")
+		r = o.relay(flags)
+	}
+	restore()
+	r.awaitSaid("gap backfilled")
+	o.arrived(r)
+
+	o.expire("order")
+	restore()
+	o.awaitFailedGaps("tenant_b.outbox")
+	o.exec("begin")
+	o.create("tenant_c")
+	o.write("tenant_c")
+	o.exec("commit")
+	r.awaitSaid("gap backfilled")
+	o.noneTwice("order", 3)
+	o.command(0, flags, "recover", "--from", "all")
+	o.noneTwice("order", 6)
+	r.stop()
+}
