@@ -41,7 +41,7 @@ func TestRecoverDuringALongTransaction(t *testing.T) {
 				o.wantGap(r, "slot_moved")
 				r.stop()
 				o.recoverAlone()
-				r = o.start()
+				r = o.start("--backfill-wait", "2s")
 			} else if _, stderr, code := o.run("recover", "--wait", "15s"); code != 1 || !strings.Contains(stderr, "older transaction") {
 				t.Errorf("recover: exit %d\n%s", code, stderr)
 			}

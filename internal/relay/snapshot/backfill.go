@@ -168,14 +168,19 @@ select coalesce(sum(pg_table_size(p.relid)) <= $2, false)
   from unnest($1::bigint[]) as t (oid)
  cross join lateral (select t.oid::oid::regclass as relid union select relid from pg_partition_tree(t.oid::oid::regclass)) p`
 
+// horizonSQL returns the next transaction id, or $1 if that is lower: a restored server may not have reached it. A snapshot's
+// xmax leaves out the transactions that began after the last one ended, and its age counts them.
+const horizonSQL = `
+select least(nullif($1, '')::xid8, (x::text::bigint + case when pg_is_in_recovery() then 0 else age(x::xid) end)::text::xid8)::text
+  from pg_snapshot_xmax(pg_current_snapshot()) x`
+
 func (r outboxSource) AwaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error) {
 	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
 	if err != nil {
 		return xid, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	// A server that was restored may not have come to that transaction.
-	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
+	if err := conn.QueryRow(ctx, horizonSQL, xid).Scan(&xid); err != nil {
 		return "", pg.Describe(err)
 	}
 	writable, where := r.Hosts.Writable(), ""

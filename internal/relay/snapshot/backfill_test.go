@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -78,5 +79,17 @@ func TestSmallCountsRenamedTables(t *testing.T) {
 		if err != nil || small != want {
 			t.Errorf("500 kB in a renamed table, limit %d: small is %t, %v", limit, small, err)
 		}
+	}
+}
+
+// TestAwaitOlderSeesTheNewestTransaction has no commit after the open transaction began, so a snapshot does not list it.
+func TestAwaitOlderSeesTheNewestTransaction(t *testing.T) {
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	at, err := pg.ParseDSN(dsn)
+	must.OK(t, err)
+	source := outboxSource{Reader: &Reader{Hosts: pg.NewHosts(at, "s", "walpost/test")}}
+	testkit.ExecOn(t, testkit.Connect(t, dsn), "begin; select pg_current_xact_id()")
+	if _, err := source.AwaitOlder(t.Context(), "", 0); !errors.Is(err, backfill.ErrOlder) {
+		t.Errorf("got %v, want %v", err, backfill.ErrOlder)
 	}
 }
