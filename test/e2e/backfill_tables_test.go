@@ -11,7 +11,7 @@ import (
 
 func (r *relay) awaitLateBackfill(want bool) {
 	r.await("a change of backfill_late", func(s admin.Status) bool {
-		return want == slices.ContainsFunc(s.Findings, func(f admin.Finding) bool { return f.Code == "backfill_late" })
+		return want == slices.ContainsFunc(s.Findings, func(f admin.Finding) bool { return f.Code.String() == "backfill_late" })
 	})
 }
 
