@@ -27,6 +27,10 @@ const preparedTransaction = "prepared"
 type Deletions struct {
 	Rows    int64 // without those of Cleaned
 	Cleaned int64 // the published rows that walpost has deleted
+	// ByTable has Rows and Cleaned of each table from which rows were deleted, by OID. It is nil if that is not known.
+	ByTable map[uint32]Deletions
+	// ByOthers reports that walpost has counted a deletion that was not its own, in this period or an earlier one.
+	ByOthers bool
 	// In is the period of the statistics. Counts of two periods cannot be compared. It is empty if the server does not
 	// count, or refuses a part of its statistics.
 	In string
@@ -85,6 +89,9 @@ func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err 
 		d, err := countDeletions(ctx, conn, s.slot, tables, s.lacking)
 		if err == nil && s.epoch > 0 {
 			err = s.bind("addPartitions", args{"parts": d.Parts}).exec(ctx, conn)
+		}
+		if err == nil && d.ByOthers && s.epoch > 0 {
+			err = s.bind("markForeignDeletion", nil).exec(ctx, conn)
 		}
 		if err == nil && d.Rows > 0 && !s.polls {
 			err = s.bind("markGapsWithDeletions", nil).execIfUsable(ctx, conn)

@@ -18,8 +18,12 @@ func (g Gap) HasRange() bool {
 	return !g.Polled && !kind.OtherServer && !kind.FromDump && (g.To == 0 || g.From < g.To)
 }
 
-// String describes in one sentence what may be missing.
+// String describes what may be missing.
 func (g Gap) String() string {
+	if g.Unproven() {
+		text, _ := g.explainUnproven()
+		return text
+	}
 	if unseen := g.Unseen(); unseen != "" {
 		g.Detail += "; " + unseen
 	}
@@ -44,6 +48,9 @@ func (g Gap) Hint() string {
 		fill = `"walpost recover` + g.gapFlag() + `"`
 	}
 	switch {
+	case g.Unproven():
+		_, hint := g.explainUnproven()
+		return hint
 	case g.Reason == OldPrimary:
 		return "if the old primary is still the correct one, as after a test promotion, " +
 			"just remove the newer server from --dsn and restart the relay. After a failover, keep applications off the old primary, " +
@@ -81,6 +88,10 @@ func (g Gap) Hint() string {
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
 // name the gap.
 func (g Gap) ProblemParts() (cause, hint string) {
+	if g.Unproven() {
+		cause, hint = g.explainUnproven()
+		return stored.Explanation(g.Problem).Cause() + ", so " + cause, hint
+	}
 	return stored.Explanation(g.Problem).Cause(), g.failure().Hint()
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -64,7 +65,7 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) (err error) {
 
 // CloseGap closes a gap with a reason. It returns false if no open gap has that id.
 func CloseGap(ctx context.Context, db Executor, slot string, id int64, because string) (closed bool, err error) {
-	n, err := bind("closeGap", args{"slot": slot, "id": id, "because": because}).affected(ctx, db)
+	n, err := bind("closeGap", args{"slot": slot, "id": id, "because": because, "void": stored.VoidDeclaration}).affected(ctx, db)
 	return n > 0, err
 }
 
@@ -83,6 +84,9 @@ func (r *gapRow) decode() (Gap, error) {
 	g.Polled, g.Offsets = IsCursor(g.Slot), offsetMap(r.OffsetList)
 	if g.Reason == KafkaLost {
 		g.Losses = len(r.OffsetList)
+	}
+	if _, _, was := stored.GapProblem(g.Problem).Unproven(); was && !g.Unproven() {
+		g.Problem = "" // the gap has grown, and needs another backfill
 	}
 	return g, err
 }
@@ -226,25 +230,40 @@ func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error 
 				return err
 			}
 		}
-		return s.bind("failBackfill", args{"ids": gapIDs(gaps), "problem": storable(conn, why)}).exec(ctx, conn)
+		if _, _, complete := stored.GapProblem(why).Unproven(); complete {
+			if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
+				return err
+			}
+		}
+		return s.bind("failBackfill", args{"ids": gapIDs(gaps), "unproven": column(gaps, unprovenProblem), "problem": storable(conn, why)}).exec(ctx, conn)
 	})
 }
 
-// Refilled closes requested gaps whose events are published. It fails if the server has changed since the claim: a
+// Refilled closes requested or unproven gaps whose events are published. It fails if the server has changed since the claim: a
 // restored one can have other rows, and lack what the backfill has quarantined.
 func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
+	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
+		if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
+			return err
+		}
+		if strings.HasSuffix(because, stored.OnDeclaration) {
+			return s.closeOnDeclaration(ctx, conn, gaps, because)
+		}
+		_, err := closeBackfilled(ctx, conn, s.slot, gaps, because)
+		return err
+	})
+}
+
+// closeBackfilled returns the ids of the gaps that it has closed.
+func closeBackfilled(ctx context.Context, db Executor, slot string, gaps []Gap, because string) ([]int64, error) {
 	var end pglogrepl.LSN
 	for _, g := range gaps {
 		end = max(end, g.To)
 	}
-	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
-		if err := s.checkClaimedServer(ctx, conn); err != nil {
-			return err
-		}
-		return s.bind("closeBackfilledGaps", args{
-			"ids": gapIDs(gaps), "losses": column(gaps, func(g *Gap) int { return g.Losses }), "end": end.String(), "because": because,
-		}).exec(ctx, conn)
-	})
+	return all[int64](ctx, db, bind("closeBackfilledGaps", args{
+		"slot": slot, "ids": gapIDs(gaps), "losses": column(gaps, func(g *Gap) int { return g.Losses }), "unproven": column(gaps, unprovenProblem),
+		"end": end.String(), "because": because,
+	}))
 }
 
 // Filled is the period of a backfill that has published, whether or not it closed its gap. Its records have timestamps

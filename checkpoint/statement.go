@@ -36,6 +36,7 @@ var expressions = map[string]any{
 	"stored.Backfilled":           stored.BackfilledSQL,
 	"stored.DeletedTopic":         stored.DeletedTopicSQL,
 	"stored.DumpedTable":          stored.DumpedTableSQL,
+	"stored.ForeignDeletion":      stored.ForeignDeletionSQL,
 	"stored.GivenUp":              stored.GivenUpSQL,
 	"stored.GivenUpReason":        stored.GivenUpReasonSQL,
 	"stored.HasPartition":         stored.HasPartitionSQL,

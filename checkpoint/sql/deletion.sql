@@ -3,18 +3,32 @@
 -- decides whether the count is complete. It is one statement, so that all parts describe one moment. It locks no outbox table.
 with recursive outbox (relid) as (
   select t.oid from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot union select unnest(@tables::bigint[])::oid),
-tree (relid) as (select relid from outbox union select i.inhrelid from pg_inherits i join tree on i.inhparent = tree.relid),
-cleanup (cleaned, lately) as (
-  {{if ledger}}select coalesce(sum(counted), 0)::bigint, coalesce(max(last_at) > now() - interval '10.5 seconds', false) from walpost.cleaned
-   where source_table in (select t.name from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot){{else}}select 0::bigint, false{{end}}),
+tree (root, relid) as (select relid, relid from outbox union select root, i.inhrelid from pg_inherits i join tree on i.inhparent = tree.relid),
+counts as (select root, relid, pg_stat_get_tuples_deleted(relid) as deleted from tree),
+total as (select coalesce(sum(deleted), 0)::bigint as rows from (select distinct on (relid) deleted from counts) once),
+ledger (source_table, counted, last_at) as (
+  {{if ledger}}select source_table, counted, last_at from walpost.cleaned
+   where source_table in (select t.name from walpost.checkpoint, {{stored.Tables(tables)}} t where slot = @slot){{else}}select '', 0, now() where false{{end}}),
+-- The ledger survives a reset of the statistics. since_reset is the most that cleanup can have contributed to the current count.
+cleanup as (
+  select coalesce(sum(counted), 0)::bigint as cleaned, coalesce(max(last_at) > now() - interval '10.5 seconds', false) as lately,
+         coalesce(sum(counted) filter (where counted > 0 and last_at >= coalesce((select stats_reset from pg_stat_archiver a), '-infinity')), 0) as since_reset
+    from ledger),
+stats (period) as (select {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}}),
 -- Without pg_read_all_stats, the type and the state of other roles' sessions are null.
 others as (
   select pid, state, state_change, query_start from pg_stat_activity
    where datname = current_database() and usesysid is not null and coalesce(backend_type, 'client backend') = 'client backend'
      and application_name not like 'walpost/%')
-select (select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint from tree) as rows, cleaned, lately,
+select total.rows, cleaned, lately, period as in,
+       total.rows > least(cleaned, since_reset) or exists (
+         select from walpost.checkpoint where slot = @slot and ({{stored.ForeignDeletion()}} = any (recent)
+             or {{stored.StatsPeriodContinues(period, counted_in)}} and total.rows - cleaned > deleted)) as by_others,
+       (select coalesce(jsonb_object_agg(root::text, jsonb_build_object('Rows', deleted - coalesce(own, 0), 'Cleaned', coalesce(own, 0))), '{}')
+          from (select root, sum(deleted) as deleted from counts group by root having sum(deleted) > 0) by_root
+          left join (select source_table, sum(counted) as own from ledger group by source_table) by_name
+            on source_table = (select format('%s.%I', relnamespace::regnamespace, relname) from pg_class where oid = root)) as by_table,
        ({{if wal}}pg_current_wal_insert_lsn(){{else}}'FFFFFFFF/FFFFFFFF'::pg_lsn{{end}})::text as at,
-       {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}} as in,
        not exists (select from others where state is distinct from 'idle' or state_change > now() - interval '10.5 seconds') as all,
        array(select pid || ' ' || virtualtransaction from pg_locks join others using (pid) where locktype = 'virtualxid'
              union all select pid || ' ' || query_start from others where state = 'active') as busy,
@@ -24,7 +38,7 @@ select (select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint from 
              union all select 'prepared' from pg_prepared_xacts where database = current_database()) as running,
        current_setting('server_version_num')::int < 150000 as delayed,
        current_setting('server_version_num')::int < 150000 and exists (select from others) as silent
-  from cleanup;
+  from total, cleanup, stats;
 
 -- name: beginCounting
 -- beginCounting stores the period of the statistics in a checkpoint that beginCheckpoint has not written. Without it, the first
@@ -56,6 +70,13 @@ update walpost.checkpoint set parts = parts || (select jsonb_agg(p) from jsonb_a
 -- markGapsWithDeletions records in the open gaps that rows are being deleted. A crash resets the server's count, and the doubt
 -- has to survive that (I9).
 update walpost.gap set deletes = true where slot = @slot and closed_at is null and not deletes;
+
+-- name: markForeignDeletion
+-- markForeignDeletion records that a deletion by others was counted. The column deletes cannot show that, because a reset of
+-- the statistics sets it too.
+update walpost.checkpoint set recent = recent || {{stored.ForeignDeletion()}},
+       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+ where slot = @slot and epoch = @epoch and {{stored.ForeignDeletion()}} <> all (recent);
 
 -- name: readDeletionEvidence
 -- readDeletionEvidence returns the checkpoint's count.

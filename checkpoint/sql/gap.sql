@@ -67,7 +67,12 @@ select @slot, @from::pg_lsn, @to::pg_lsn, @reason, @detail, published_before, co
   from (select) one left join walpost.checkpoint on slot = @slot;
 
 -- name: closeGap
--- closeGap closes one open gap.
+-- closeGap closes one open gap. If it is the last one, and reported a deletion that voided the operator's declaration, the
+-- checkpoint forgets that deletion. Otherwise one erased row would void the declaration for ever.
+with renewed as (
+  update walpost.checkpoint set recent = array_remove(recent, {{stored.ForeignDeletion()}}),
+         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+   where slot = @slot and (select bool_and(id = @id and strpos(problem, @void) > 0) from walpost.gap where slot = @slot and closed_at is null))
 update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = @because where slot = @slot and id = @id and closed_at is null;
 
 -- name: requestBackfill
@@ -85,9 +90,11 @@ update walpost.gap set rows_read = @rows where slot = @slot and closed_at is nul
 
 -- name: failBackfill
 -- failBackfill withdraws the request and stores why. A failed backfill is not repeated automatically, because the stream
--- waits for each attempt.
-update walpost.gap set requested_at = null, problem = @problem
- where slot = @slot and id = any (@ids::bigint[]) and closed_at is null and requested_at is not null;
+-- waits for each attempt. An unproven gap has no request, and must still have the problem with which it was read.
+update walpost.gap g set requested_at = null, problem = @problem
+  from unnest(@ids::bigint[], @unproven::text[]) as read (id, unproven)
+ where slot = @slot and g.id = read.id and closed_at is null
+   and case when unproven = '' then requested_at is not null else requested_at is null and problem = unproven end;
 
 -- name: splitGap
 -- splitGap records a gap for some tables of a gap that covers all, with the same range and evidence. Its reason is the only
@@ -107,18 +114,22 @@ select exists (select from whole);
 -- name: closeBackfilledGaps
 -- closeBackfilledGaps closes the gaps of a finished backfill. A gap stays open if it has grown since the backfill read it: by
 -- another lost partition, or because its slot was lost again. The original of a gap that was inherited from a dropped slot
--- is closed in the same statement, or it would keep cleanup from its rows for ever.
+-- is closed in the same statement, or it would keep cleanup from its rows for ever. An unproven gap has no request, and must
+-- be as it was read.
 with closed as (
   update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = @because, to_lsn = @end::pg_lsn
-    from unnest(@ids::bigint[], @losses::integer[]) as read (id, losses)
-   where slot = @slot and closed_at is null and requested_at is not null and g.id = read.id
+    from unnest(@ids::bigint[], @losses::integer[], @unproven::text[]) as read (id, losses, unproven)
+   where slot = @slot and closed_at is null and g.id = read.id
+     and case when unproven = '' then requested_at is not null else requested_at is null and problem = unproven and to_lsn <= @end::pg_lsn end
      and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)
      and (reason not in ('slot_missing', 'slot_lost') or coalesce(to_lsn <= @end::pg_lsn, @end::pg_lsn = '0/0'))
-  returning g.noted_at, g.from_lsn, g.reason)
-update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = 'filled by slot ' || @slot
-  from closed, walpost.checkpoint c
- where g.slot <> @slot and g.closed_at is null and (g.noted_at, g.from_lsn, g.reason) = (closed.noted_at, closed.from_lsn, closed.reason)
-   and c.slot = g.slot and c.publication = '';
+  returning g.id, g.noted_at, g.from_lsn, g.reason),
+originals as (
+  update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = 'filled by slot ' || @slot
+    from closed, walpost.checkpoint c
+   where g.slot <> @slot and g.closed_at is null and (g.noted_at, g.from_lsn, g.reason) = (closed.noted_at, closed.from_lsn, closed.reason)
+     and c.slot = g.slot and c.publication = '')
+select id from closed order by id;
 
 -- name: listOpenGaps
 -- listOpenGaps returns the open gaps, with what the catalog shows of their tables in the same snapshot. It reads the columns

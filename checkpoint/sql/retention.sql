@@ -78,6 +78,7 @@ select id, slot, coalesce(published_before::text, '') as published_before, {{sto
 -- deletes keeps that doubt after a reset of the statistics.
 with relay as (
   update walpost.checkpoint set deleted = coalesce(deleted, 0) - @rows, deletes = true,
+         recent = array_remove(recent, {{stored.ForeignDeletion()}}) || {{stored.ForeignDeletion()}},
          written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() else written_by end
    where slot = @slot)
 update walpost.gap set deleted = coalesce(deleted, 0) - @rows, deletes = true where slot = @slot and closed_at is null;

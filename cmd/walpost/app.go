@@ -71,7 +71,7 @@ func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
 		name = at.Name()
 	}
 	reason, _ := cmd.Flags().GetString("give-up") // only recover has the flag
-	return source.Of(cfg).CheckSupported(name, reason != "")
+	return source.Of(cfg).CheckSupported(name, reason != "" || name == "recover" && cmd.Flags().Changed("confirm"))
 }
 
 // loadResolved is load for a command that works on the published tables of this moment.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,7 @@ missing rows from the outbox table. It is safe to interrupt and run again. To ke
 aggregate in order, run it before you start the relay.`,
 		Example: `  walpost recover --plan
   walpost recover
+  walpost recover --confirm "only walpost deletes outbox rows"
   walpost recover --gap 12 --give-up "test data"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.recover(cmd, f) },
@@ -40,6 +42,7 @@ aggregate in order, run it before you start the relay.`,
 	flags := cmd.Flags()
 	flags.BoolVar(&f.Plan, "plan", false, "show the gaps, the steps and how many events would be sent, without changing anything")
 	flags.StringVar(&f.from, "from", "", "publish only rows written since this `time` (2026-12-02T14:00, 90m or all), and give up older ones")
+	flags.StringVar(&f.Confirm, "confirm", "", "close only gaps that are backfilled but unproven, with the `reason` why no row was deleted")
 	flags.StringVar(&f.GiveUp, "give-up", "", "close a gap without publishing anything, for this `reason`")
 	flags.Int64SliceVar(&f.Gaps, "gap", nil, "select gaps by their `numbers`, such as 3,4")
 	flags.DurationVar(&f.Wait, "wait", 10*time.Minute, "how long to wait for open transactions that delay a new slot, and then for the relay")
@@ -50,6 +53,12 @@ aggregate in order, run it before you start the relay.`,
 func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	if f.Plan && f.GiveUp != "" {
 		return cli.UsageError("--plan and --give-up cannot be used together", "run it with --plan first")
+	}
+	if cmd.Flags().Changed("confirm") && (strings.TrimSpace(f.Confirm) == "" || strings.HasPrefix(f.Confirm, "--")) {
+		return cli.UsageError("--confirm needs a reason", `add one for the operator log, such as --confirm "only walpost deletes outbox rows"`)
+	}
+	if f.Confirm != "" && (f.GiveUp != "" || f.from != "") {
+		return cli.UsageError("--confirm cannot be used with --give-up or --from", "--confirm closes only gaps that are already backfilled")
 	}
 	wanted := checkpoint.Wanted{All: f.from == "all"}
 	if f.from != "" && !wanted.All {
@@ -91,7 +100,9 @@ func costText(cost *recovercmd.Cost, unknown string) string {
 func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []string) {
 	for _, g := range gaps {
 		_, _ = fmt.Fprintf(w, "gap %d, recorded %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
-		if g.Problem != "" {
+		if g.Unproven() {
+			_, _ = fmt.Fprintf(w, "  %s\n", cli.OneLine(g.Hint()))
+		} else if g.Problem != "" {
 			_, _ = fmt.Fprintf(w, "  the backfill failed: %s\n", cli.OneLine(g.Problem))
 		}
 	}

@@ -76,6 +76,8 @@ type Retention struct {
 	TimeColumn      string        // column that tells when a row was written; empty: the table tells
 	Condition       string        // that a row must meet to be deleted, unless its Table has one
 	PartitionsAhead int
+	// OnlyWalpostDeletes is the operator's declaration that nothing else deletes outbox rows.
+	OnlyWalpostDeletes bool
 }
 
 // Guard is about the WAL that the slot holds back.

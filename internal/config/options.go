@@ -301,6 +301,11 @@ func baseOptions() []Option {
 			Help: "number of future partitions to create for an outbox table that is partitioned by time",
 			at:   func(c *Config) any { return &c.Retention.PartitionsAhead },
 		},
+		{
+			Name: "retention.only_walpost_deletes", Flag: "retention-only-walpost-deletes", Group: groupRetention, Default: "false",
+			Help: "declare that nothing but walpost deletes outbox rows, so that a backfilled gap closes by itself after a crash or failover",
+			at:   func(c *Config) any { return &c.Retention.OnlyWalpostDeletes },
+		},
 
 		{
 			Name: "guard.wal_budget", Flag: "guard-wal-budget", Group: groupGuard,

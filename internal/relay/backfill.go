@@ -172,25 +172,7 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 	if err := t.recordFailures(intake, job, result); err != nil || len(job.Gaps) == 0 {
 		return 0, err
 	}
-	plan = job.Plan
-	verdict, err := job.Conclude(intake, result)
-	if err != nil {
-		return 0, err
-	}
-	if doubt := verdict.Doubt; doubt != nil {
-		t.log.Warn("gap partially backfilled", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("missing", doubt.Text))
-		return 0, t.leaveOpen(intake, plan.Gaps, problem.New(verdict.Summary+"; "+doubt.Text, doubt.HintText))
-	}
-	t.log.Info("gap backfilled", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("complete", verdict.Proof))
-	if plan.Complete() {
-		provenTo = end
-	}
-	filled := slices.Clone(plan.Gaps)
-	for i := range filled {
-		filled[i].To = max(filled[i].To, end) // the rows were compared up to there
-	}
-	because := verdict.Summary + ": those that were missing, and later ones of their aggregates; " + verdict.Proof
-	return provenTo, t.gaps.Change(intake, func(ctx context.Context) error { return t.opt.Store.Refilled(ctx, filled, because) })
+	return t.concludeBackfill(intake, job, result, end)
 }
 
 // recordFailures keeps a gap open for each table that the backfill has not read.

@@ -21,6 +21,7 @@ const idleInterval = 30 * time.Second
 type chores struct {
 	*parts
 	deletions deletions
+	recheck   backfill.Recheck
 
 	turnLock ctxlock.Mutex // held during a turn
 	finished atomic.Bool
@@ -68,6 +69,7 @@ func (c *chores) turn(ctx context.Context) {
 	c.maintenance.look(ctx, c.env)
 	c.countDeleted(ctx)
 	c.syncGaps(ctx)
+	c.recheckProofs(ctx)
 	if c.backfills.Poll(ctx) {
 		c.restartSession(backfill.ErrDue)
 	}

@@ -98,7 +98,7 @@ func (r *Relay) Snapshot() Snapshot {
 	s.findPoison(term, t)
 	s.judge(now, t, events, term.starting())
 	s.waitsForStandby(heldBack, commitWaits)
-	if (s.Ready || s.Reason == health.Gap.String()) && r.opt.Source.CommitsElsewhere != nil { // first that has to end
+	if (s.Ready || s.Reason == health.Gap.String() || s.Reason == health.GapUnproven.String()) && r.opt.Source.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.Source.CommitsElsewhere(); err != nil {
 			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason.String()
 			s.explain(err)

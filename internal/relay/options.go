@@ -122,6 +122,8 @@ type Options struct {
 	Backfill backfill.Source
 	// BackfillWait is how long the stream waits while open transactions delay a backfill.
 	BackfillWait time.Duration
+	// OnlyWalpostDeletes is the operator's declaration that nothing else deletes outbox rows. See backfill.Evidence.
+	OnlyWalpostDeletes bool
 	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
 	WaitOnLoss bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the

@@ -47,7 +47,7 @@ func (c cursorSource) CompareNamed(slot, source string) Named {
 	return Named{Other: slot != "" && slot != strings.TrimSuffix(c.name(), config.PollSuffix), SameKind: source == config.SourcePoll}
 }
 
-func (slotSource) RecoverPublishes(g checkpoint.Gap) bool { return !g.NeedsReplay() }
+func (slotSource) RecoverPublishes(g checkpoint.Gap) bool { return !g.NeedsReplay() && !g.Unproven() }
 
 func (cursorSource) RecoverPublishes(checkpoint.Gap) bool { return false }
 

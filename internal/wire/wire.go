@@ -172,6 +172,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		InitialOnly:    translation.SnapshotMode == snapshot.ModeInitialOnly,
 		Log:            log,
 	}
+	options.OnlyWalpostDeletes = cfg.Retention.OnlyWalpostDeletes
 	if cfg.Source == config.SourcePoll {
 		w.useCursor(&options, instance)
 	} else {

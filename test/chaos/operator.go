@@ -82,7 +82,7 @@ func (o *operator) settle(ctx context.Context) error {
 		}
 		ready := o.bench.first.ready(ctx)
 		switch {
-		case ready.code != http.StatusOK && ready.Reason != "gap" && (ready.Reason != "standby" || len(o.bench.peers) == 0):
+		case ready.code != http.StatusOK && !strings.HasPrefix(ready.Reason, "gap") && (ready.Reason != "standby" || len(o.bench.peers) == 0):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
@@ -155,7 +155,7 @@ func (o *operator) fill(ctx context.Context) error {
 	if err != nil && strings.Contains(err.Error(), "went into quarantine during the recovery") { // the judge counts them there
 		return nil
 	}
-	if err == nil || !strings.Contains(err.Error(), "--give-up") {
+	if err == nil || !strings.Contains(err.Error(), "--give-up") && !strings.Contains(err.Error(), "--confirm") {
 		return err
 	}
 	o.bench.count("gaps: published, and closed by hand")

@@ -76,7 +76,7 @@ func TestI9DeletionsNotCountedYet(t *testing.T) {
 			if name == "reads" {
 				o.awaitCount("order", 20)
 				r.awaitReady()
-			} else if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "has not told the server yet") {
+			} else if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "has not reported its deletions yet") {
 				t.Errorf("recover: exit %d\n%s", code, stderr)
 			}
 			r.stop()
@@ -112,8 +112,8 @@ func TestI9DeletionsNotCounted(t *testing.T) {
 		o.dropSlot()
 		o.recoverAlone()
 		r = o.start()
-		o.wantGap(r, "slot_missing")
-		if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "did not count") && !strings.Contains(stderr, "track_counts is off") {
+		r.awaitReason("gap_unproven")
+		if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, counterReset) && !strings.Contains(stderr, "track_counts is off") {
 			t.Errorf("recover: exit %d\n%s", code, stderr)
 		}
 		r.stop()
@@ -176,10 +176,10 @@ func TestI9DeletedWhileAway(t *testing.T) {
 				return query[bool](o, `select problem <> '' or closed_at is not null from walpost.gap`)
 			})
 			problem := query[string](o, `select problem from walpost.gap`)
-			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, "--give-up") {
+			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, "--confirm") {
 				t.Errorf("promoted %t, %s: %q", promoted, tc.name, problem)
 			}
-			r.awaitReason("gap")
+			r.awaitReason("gap_unproven")
 			r.stop()
 		}
 	}

@@ -55,7 +55,7 @@ func (o *outbox) wantGap(r *relay, reason string) {
 
 // The doubts of a backfill that has published everything, but cannot rely on the delete counter.
 const (
-	counterReset   = "nothing tells how many rows were deleted since the gap began"
+	counterReset   = "count of deleted rows was interrupted"
 	counterDelayed = "PostgreSQL 14 does not count deleted rows reliably"
 )
 

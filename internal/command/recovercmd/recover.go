@@ -36,6 +36,7 @@ type Options struct {
 	Plan    bool
 	Wanted  checkpoint.Wanted
 	GiveUp  string  // the reason; empty: the gaps are filled
+	Confirm string  // the reason for closing unproven gaps, or empty
 	Gaps    []int64 // empty: all
 	Wait    time.Duration
 	Offline bool
@@ -93,6 +94,9 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	}
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
+	}
+	if f.Confirm != "" {
+		return r.confirm(ctx)
 	}
 	if r.Config.Source != config.SourcePoll && len(r.gaps) == 0 && !r.info.Active && !errors.Is(r.slotErr, slot.ErrLost) {
 		if state, err := status.ReadSnapshot(ctx, r.SlotConn, r.info, false); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -108,7 +109,10 @@ func (r *Result) RecoverFirst() bool {
 
 // GapRemedy says what to do about one of the gaps.
 func (r *Result) GapRemedy(g checkpoint.Gap) string {
-	if g.Reason == checkpoint.OldPrimary || g.Unseen() != "" || g.NeedsReplay() {
+	if g.Unproven() && r.Counts[verify.Missing] > 0 {
+		return "first publish the missing events. Then, " + g.Hint()
+	}
+	if g.Reason == checkpoint.OldPrimary || g.NeedsReplay() || g.Unseen() != "" || stored.GapProblem(g.Problem).Published() {
 		return g.Hint()
 	}
 	return r.Source.GapRemedy(g)

@@ -74,6 +74,7 @@ retention:
   time_column: written
   condition: sent_at is not null
   partitions_ahead: 14
+  only_walpost_deletes: true
 guard:
   wal_budget: 50GiB
   on_critical: release

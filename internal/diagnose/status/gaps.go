@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
@@ -56,6 +57,9 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, 
 	for _, gap := range gaps {
 		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
 			continue // transaction ids of this table do not show their rows
+		}
+		if stored.GapProblem(gap.Problem).Published() {
+			continue // newer rows are not part of it
 		}
 		var sum health.Exposure
 		var err error

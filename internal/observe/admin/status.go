@@ -193,6 +193,8 @@ type Gap struct {
 	Tables []string  `json:"tables"` // the outbox tables at that time; null: all
 	Gone   []string  `json:"dropped_tables,omitempty"`
 	Since  time.Time `json:"since"`
+	// Unproven is set if all its rows are backfilled, and only the proof that none was deleted is missing.
+	Unproven bool `json:"unproven,omitempty"`
 }
 
 // Hold is a partition or topic that does not move.
@@ -310,7 +312,7 @@ func SlotFrom(i *slot.Info) Slot {
 func GapsFrom(gaps []checkpoint.Gap) []Gap {
 	out := []Gap{}
 	for _, g := range gaps {
-		out = append(out, Gap{g.ID, g.From.String(), position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC()})
+		out = append(out, Gap{g.ID, g.From.String(), position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC(), g.Unproven()})
 	}
 	return out
 }

@@ -17,6 +17,11 @@ func values(s relay.Snapshot) metrics.Values {
 		Slot: s.Slot, PollSuccess: s.SlotErr == nil, PollTook: s.SlotTook, PollAt: s.SlotAt,
 		PublicationOK: s.PublicationOK,
 	}
+	for _, g := range s.Gaps {
+		if g.Unproven() {
+			v.GapsUnproven++
+		}
+	}
 	v.Findings = map[metrics.Finding]bool{}
 	for _, f := range StatusFrom(s, asIs).Findings {
 		v.Findings[metrics.Finding{Code: f.Code.String(), Severity: string(f.Alert)}] = true

@@ -85,6 +85,7 @@ func definitions() []definition {
 		{name: "poison", kind: gauge, help: "1 while an event that cannot be published stalls the relay."},
 		{name: "deleted_topics", kind: gauge, help: "Topics that relays of this slot have written to and that Kafka no longer has or shows. Alert above 0."},
 		{name: "gaps", kind: gauge, help: "Open gaps: ranges of the WAL from which events may be missing in Kafka. Alert above 0."},
+		{name: "gaps_unproven", kind: gauge, help: "Those of the open gaps that are backfilled, and lack only the proof that no row was deleted."},
 		{name: "maintenance", kind: gauge, help: "1 during an announced maintenance window."},
 		{name: "maintenance_end_timestamp_seconds", kind: gauge, help: "Announced end of the maintenance window, or 0. Its last value lets alert rules honour the window while the relays are stopped."},
 		{name: "kafka_only_events", kind: gauge, help: "Unresolved events that Kafka has but the database lost in a failover or restore. Alert above 0."},

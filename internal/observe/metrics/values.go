@@ -32,6 +32,7 @@ type Values struct {
 	Poison             bool
 	DeletedTopics      int
 	Gaps               int
+	GapsUnproven       int
 	Maintenance        bool
 	MaintenanceKnown   bool // MaintenanceEnd was read; zero: there is none
 	MaintenanceEnd     time.Time
@@ -106,6 +107,7 @@ func (v *Values) samples() []sample {
 	add("poison", truth(v.Poison))
 	add("deleted_topics", float64(v.DeletedTopics))
 	add("gaps", float64(v.Gaps))
+	add("gaps_unproven", float64(v.GapsUnproven))
 	add("maintenance", truth(v.Maintenance))
 	if v.MaintenanceKnown && v.MaintenanceEnd.IsZero() {
 		add("maintenance_end_timestamp_seconds", 0)

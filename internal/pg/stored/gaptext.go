@@ -63,6 +63,13 @@ func (p GapProblem) Published() bool {
 	return len(afterCount) < len(p) && strings.HasPrefix(afterCount, published)
 }
 
+// Events returns how many events the backfill has published, if Published holds.
+func (p GapProblem) Events() int64 {
+	count, _, _ := strings.Cut(string(p), published)
+	n, _ := strconv.ParseInt(count, 10, 64)
+	return n
+}
+
 // HasTopicsWithoutRows reports whether no row belongs to some lost topics, so that another backfill would publish
 // nothing there.
 func (p GapProblem) HasTopicsWithoutRows() bool { return strings.Contains(string(p), NoRows) }
@@ -71,12 +78,13 @@ func (p GapProblem) HasTopicsWithoutRows() bool { return strings.Contains(string
 func (p GapProblem) NeedsFrom() bool { return strings.Contains(string(p), FromTime) }
 
 // ForGap returns the problem with --gap in the commands that it suggests. One backfill stores the same problem with
-// all its gaps, so the stored commands name none. --give-up and --from always get the flag, because other gaps may be
+// all its gaps, so the stored commands name none. --give-up, --confirm and --from always get the flag, because other gaps may be
 // open and have older rows. A plain "walpost recover" gets it if the gaps are decided separately.
 func (p GapProblem) ForGap(id int64, separately bool) Explanation {
 	gap := " --gap " + strconv.FormatInt(id, 10)
 	text := strings.ReplaceAll(string(p), " --give-up REASON", " --give-up REASON"+gap)
 	text = strings.ReplaceAll(text, "walpost recover --from", "walpost recover"+gap+" --from")
+	text = strings.ReplaceAll(text, " --confirm REASON", " --confirm REASON"+gap)
 	if separately {
 		text = strings.ReplaceAll(text, `"walpost recover"`, `"walpost recover`+gap+`"`)
 	}

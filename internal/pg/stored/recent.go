@@ -14,6 +14,11 @@ import (
 //	771 public.outbox                         the last transaction of a table
 //	{"table":"public.outbox",...}             a LastRow
 //	only, new, asked, wanted:all, wanted:TIME GapFlags
+//	{"deleted":true}                          see ForeignDeletionSQL
+
+// ForeignDeletionSQL is the entry which records that walpost has counted a deletion by others. It has the form of a
+// row, so every release keeps it through a failover or a dump.
+func ForeignDeletionSQL() string { return `'{"deleted":true}'::text` }
 
 // LastTransaction returns the id of the transaction whose events in a table were published last.
 func LastTransaction(recent []string, table string) (xid string, found bool) {
@@ -53,7 +58,7 @@ func (r LastRow) String() string {
 func LastRows(recent []string) (rows []LastRow) {
 	for _, entry := range recent {
 		var row LastRow
-		if json.Unmarshal([]byte(entry), &row) == nil {
+		if json.Unmarshal([]byte(entry), &row) == nil && row.Table != "" {
 			rows = append(rows, row)
 		}
 	}

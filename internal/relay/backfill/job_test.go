@@ -65,7 +65,7 @@ func outbox() *tables {
 func (s *tables) Tables() []*slot.Definition                 { return s.defs }
 func (*tables) Start() pglogrepl.LSN                         { return 100 }
 func (*tables) Refused(Selection) *problem.Error             { return nil }
-func (*tables) Emptied() *problem.Error                      { return nil }
+func (*tables) Emptied(Selection) *problem.Error             { return nil }
 func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
 
 func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string) (slot.Anchor, error) {
@@ -87,9 +87,9 @@ func conclude(t *testing.T, store Store, rows Rows, gaps ...checkpoint.Gap) Verd
 	plan, _ := Next(gaps)
 	job, err := Prepare(t.Context(), plan, rows, Options{Store: store, Log: zap.NewNop(), Now: time.Now})
 	must.OK(t, err)
-	verdict, err := job.Conclude(t.Context(), Result{})
+	verdicts, err := job.Conclude(t.Context(), Result{}, false)
 	must.OK(t, err)
-	return verdict
+	return verdicts[0]
 }
 
 // TestI9ProofCoversEveryGap checks gaps that are filled together, where the one noted last began first.
@@ -103,7 +103,7 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 	}{
 		{"now", 5, ""},
 		{"now", 2, "3 rows were deleted"},
-		{"before a crash", 5, "nothing tells how many rows were deleted"},
+		{"before a crash", 5, counterReset},
 	} {
 		older := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", CountedIn: tt.countedIn, Deleted: &tt.deleted, Recent: []string{"699 public.outbox_events"}}
 		rows := outbox()

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -22,11 +23,17 @@ import (
 // Only the counter shows that nobody else deletes rows, so a crash, failover, restore or statistics reset
 // defeats both proofs. The second one outlasts a major upgrade, and a session in a long transaction. It
 // misses a first-ever deletion at such a time that takes newer rows and leaves the older ones.
+//
+// Without a proof or a sign of a deletion, the gaps are unproven. The operator's declaration then replaces the counter.
 type Evidence struct {
 	Tables  []Table
 	Counter Counter
 	// WasPublished says that Kafka lost the events, so rows deleted before the gaps are missing too.
 	WasPublished bool
+	// FromDump says that the tables are copies, which do not show whether their originals were truncated.
+	FromDump bool
+	// Declared is the setting retention.only_walpost_deletes.
+	Declared bool
 }
 
 // Table is the evidence of one table.
@@ -49,6 +56,8 @@ type Counter struct {
 	// EverDeleted says that others delete rows at all, or may have before an earlier reset. With
 	// Evidence.WasPublished, cleanup counts too.
 	EverDeleted bool
+	// Counted says that such a deletion was counted, and is not merely possible.
+	Counted bool
 	// BusyPID is a session in a long transaction, whose earlier deletions may not be counted yet.
 	BusyPID string
 	// Delayed says that the server is PostgreSQL 14, whose statistics arrive late and can be dropped.
@@ -57,33 +66,59 @@ type Counter struct {
 	Late bool
 }
 
-// Judge returns the proof that no row is missing, or else the doubt.
-func (e Evidence) Judge() (proof string, doubt *problem.Error) {
+// Judge returns a verdict with the proof that no row is missing, or else the doubt.
+func (e Evidence) Judge() Verdict {
 	c := e.Counter
+	var why string // the counter proves nothing
 	switch {
 	case e.truncated():
-		return "", ask("what was deleted from it may be missing")
+		return Verdict{Doubt: ask("what was deleted from it may be missing")}
 	case !c.Enabled:
-		return "", ask("the server does not count deleted rows, because track_counts is off for it, for this database or for a role, or it refuses to show its statistics: some may be missing")
+		why = "track_counts is off for the server, this database or a role, or the server refuses to show its statistics"
 	case c.Valid && c.Deleted > 0:
-		return "", ask("%d rows were deleted since the gap began, and may be missing", c.Deleted)
+		return e.doubtDeletion(fmt.Sprintf("%d rows were deleted since the gap began", c.Deleted))
+	case e.WasPublished && c.Counted:
+		return Verdict{Doubt: ask("rows were deleted after they were published: their events may be missing")}
 	case e.WasPublished && c.EverDeleted:
-		return "", ask("rows were deleted after they were published, or the server's count of deleted rows was reset since: their events may be missing")
+		why = counterReset
 
 	case c.Valid && !c.Delayed && c.BusyPID == "":
-		return "the server has counted no deleted row since the gap began", nil
+		return Verdict{Proof: "the server has counted no deleted row since the gap began"}
 	case e.anchored() && e.nobodyDeletes():
-		return "the rows that were published last before the gap are there, and no deletion is known", nil
+		return Verdict{Proof: "the rows that were published last before the gap are there, and no deletion is known"}
 
 	case c.Delayed && (c.Valid || c.Upgraded):
-		return "", ask("PostgreSQL 14 does not count deleted rows reliably, least of all those of an idle session: some may be missing")
+		why = "PostgreSQL 14 does not count deleted rows reliably"
 	case !c.Valid:
-		return "", ask("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash, a promotion or a restore, or did not count: they may be missing")
+		why = counterReset
+	case !e.Declared || c.Counted:
+		return Verdict{Unproven: true, Doubt: &problem.Error{
+			Text:     "the session with PID " + c.BusyPID + stored.Unreported,
+			HintText: "wait: the relay checks again when that transaction has ended. Or, " + confirmHint,
+		}}
 	}
-	return "", &problem.Error{
-		Text:     "the session with PID " + c.BusyPID + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
-		HintText: `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + c.BusyPID + `)`,
+	switch {
+	case c.Counted:
+		return e.doubtDeletion(why + ", and rows were deleted from the outbox before")
+	case e.Declared && (!e.FromDump || e.anchored() && !e.WasPublished):
+		return Verdict{Proof: stored.OnDeclaration}
+	case e.FromDump:
+		return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, HintText: confirmHint}}
 	}
+	return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, HintText: confirmHint + ". Set retention.only_walpost_deletes to answer this in advance"}}
+}
+
+const (
+	counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover or a restore"
+	confirmHint  = `if only walpost deletes outbox rows, nothing is missing: "walpost recover --confirm REASON"`
+)
+
+// doubtDeletion is the verdict after a counted deletion.
+func (e Evidence) doubtDeletion(what string) Verdict {
+	if e.Declared {
+		what += stored.VoidDeclaration
+	}
+	return Verdict{Doubt: ask("%s: events may be missing", what)}
 }
 
 // nobodyDeletes reports whether the counter's history shows that nobody but walpost deletes rows. An upgrade
@@ -111,42 +146,92 @@ func ask(format string, args ...any) *problem.Error {
 	}
 }
 
-// counterOf compares the server's count with the one that each gap began with.
-func counterOf(gaps []checkpoint.Gap, now checkpoint.Deletions, wasPublished bool) Counter {
-	c := Counter{Enabled: now.In != "", Valid: true, EverDeleted: now.Rows > 0 || wasPublished && now.Cleaned > 0, Delayed: now.Delayed, Late: now.Silent}
-	for _, gap := range gaps {
-		deleted, valid := gap.DeletedSince(now)
+// count is a reading of the server's statistics.
+type count struct {
+	checkpoint.Deletions
+	busyPID string // a session whose transaction was already open at the first reading
+}
+
+// counterOf compares the count with the one that each of the plan's gaps began with.
+func (now count) counterOf(p Plan) Counter {
+	cleaned := p.WasPublished() && now.Cleaned > 0
+	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed, Late: now.Silent}
+	for _, gap := range p.Gaps {
+		deleted, valid := gap.DeletedSince(now.Deletions)
+		counted := cleaned || now.ByOthers || now.Rows > 0 || gap.Deleted != nil && *gap.Deleted > 0
+		if own, known := now.deletedFromTables(gap); known {
+			deleted = own
+			valid = true
+			counted = own > 0
+		}
 		c.Valid = c.Valid && valid && !gap.FromDump() // the count is of other tables, even on a server from the same disk image
 		c.Upgraded = c.Upgraded || gap.FromDump() || gap.Reason == checkpoint.Upgraded
 		c.Deleted = max(c.Deleted, deleted)
-		c.EverDeleted = c.EverDeleted || gap.Deletes
+		c.Counted = c.Counted || counted
+		c.EverDeleted = c.EverDeleted || counted || gap.Deletes
 	}
 	return c
 }
 
-// readCounter waits until the server has counted what other sessions and walpost's cleanup have deleted.
-func (j *Job) readCounter(ctx context.Context) (Counter, error) {
-	var busy []string // at the first look
-	for began, first := j.opt.Now(), true; ; first = false {
-		call, cancel := context.WithTimeout(ctx, storeTimeout)
-		now, err := j.opt.Store.Deleted(call, oids(j.rows.Tables()))
-		cancel()
-		if err != nil {
-			return Counter{}, err
-		}
-		if first {
-			busy = now.Busy
-		}
-		c := counterOf(j.Gaps, now, j.WasPublished())
-		c.BusyPID = now.StillBusy(busy)
-		decided := !c.Enabled || !c.Valid && (c.EverDeleted || !c.Upgraded) || c.Deleted > 0 || now.All
-		if decided && !now.Lately || j.opt.Now().Sub(began) > checkpoint.CountedWithin {
-			return c, nil
-		}
-		if err := retry.Wait(ctx, 500*time.Millisecond); err != nil {
-			return c, err
+// deletedFromTables counts the deletions in a gap that is limited to some tables. A gap stores only the sum over all
+// tables, so that is known if its own are new, or if others have never deleted from them.
+func (now count) deletedFromTables(gap checkpoint.Gap) (rows int64, known bool) {
+	if !isLimited(gap) || now.ByTable == nil || len(gap.Dropped) > 0 || !stored.StatsPeriod(now.In).Continues(stored.StatsPeriod(gap.CountedIn)) {
+		return 0, false
+	}
+	for _, oid := range oidsOfGaps(gap) {
+		switch table := now.ByTable[oid]; {
+		case gap.NewTables:
+			rows += table.Rows + table.Cleaned // what cleanup deleted under this name was in an earlier table
+		case table.Rows != 0:
+			return 0, false
 		}
 	}
+	return rows, true
+}
+
+// isLimited reports whether a gap concerns only the tables that it lists, and their OIDs are valid.
+func isLimited(gap checkpoint.Gap) bool { return Limited(gap) && !gap.FromDump() }
+
+// readCount waits until the server has counted what other sessions and walpost's cleanup have deleted, unless that
+// cannot change the verdict on any of the parts.
+func (j *Job) readCount(ctx context.Context, parts []*Job, declared bool) (count, error) {
+	var busy []string // at the first look
+	tables := append(oids(j.rows.Tables()), oidsOfGaps(j.Gaps...)...)
+	for began, first := j.opt.Now(), true; ; first = false {
+		call, cancel := context.WithTimeout(ctx, storeTimeout)
+		deletions, err := j.opt.Store.Deleted(call, tables)
+		cancel()
+		if err != nil {
+			return count{}, err
+		}
+		if first {
+			busy = deletions.Busy
+		}
+		now := count{deletions, deletions.StillBusy(busy)}
+		undecided := !now.All && slices.ContainsFunc(parts, func(part *Job) bool {
+			c := now.counterOf(part.Plan)
+			return c.Enabled && c.Deleted <= 0 && (c.Valid || c.Upgraded && !c.EverDeleted || declared && !c.Counted)
+		})
+		if !undecided && !now.Lately || j.opt.Now().Sub(began) > checkpoint.CountedWithin {
+			return now, nil
+		}
+		if err := retry.Wait(ctx, 500*time.Millisecond); err != nil {
+			return now, err
+		}
+	}
+}
+
+// oidsOfGaps returns the tables of those gaps that are limited to some.
+func oidsOfGaps(gaps ...checkpoint.Gap) (list []uint32) {
+	for _, gap := range gaps {
+		for _, entry := range gap.Entries {
+			if table, err := stored.ParseTable(entry); err == nil && isLimited(gap) {
+				list = append(list, table.OID)
+			}
+		}
+	}
+	return list
 }
 
 func oids(tables []*slot.Definition) []uint32 {

@@ -7,7 +7,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
-	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are there", "nothing tells how many"
+	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are there", counterReset
 	anchored, bare, truncated := Table{Anchored: true, NeverTruncated: true}, Table{NeverTruncated: true}, Table{}
 	for name, tt := range map[string]struct {
 		tables       []Table
@@ -28,7 +28,7 @@ func TestJudge(t *testing.T) {
 		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "what was deleted from it"},
 		"truncated before the anchor":   {tables: []Table{{Anchored: true}}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
 		"Kafka lost records":            {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, wasPublished: true, proof: byCounter},
-		"Kafka lost deleted rows":       {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true}, wasPublished: true, doubt: "after they were published"},
+		"Kafka lost deleted rows":       {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true, Counted: true}, wasPublished: true, doubt: "after they were published"},
 		"busy session, append-only":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, proof: byAnchor},
 		"busy session, no anchor":       {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, doubt: "PID 42"},
 		"busy session, others delete":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42", EverDeleted: true}, doubt: "PID 42"},
@@ -36,7 +36,8 @@ func TestJudge(t *testing.T) {
 		"PostgreSQL 14, no anchor":      {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, doubt: "PostgreSQL 14"},
 		"PostgreSQL 14, idle session":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true, Late: true}, doubt: "PostgreSQL 14"},
 	} {
-		proof, doubt := Evidence{Tables: tt.tables, Counter: tt.counter, WasPublished: tt.wasPublished}.Judge()
+		v := Evidence{Tables: tt.tables, Counter: tt.counter, WasPublished: tt.wasPublished}.Judge()
+		proof, doubt := v.Proof, v.Doubt
 		if (proof == "") != (tt.proof == "") || !strings.Contains(proof, tt.proof) {
 			t.Errorf("%s: proof %q, want %q", name, proof, tt.proof)
 		}

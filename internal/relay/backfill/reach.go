@@ -19,7 +19,7 @@ import (
 // outOfReach returns a doubt if events of the gaps may be in a table or partition that the snapshot does
 // not have, because it was dropped, detached, truncated, swapped or left out of the configuration.
 func (j *Job) outOfReach(ctx context.Context) (*problem.Error, error) {
-	for _, doubt := range []*problem.Error{j.rows.Refused(j.Selection), j.rows.Emptied(), j.swappedTables(), j.droppedTables()} {
+	for _, doubt := range []*problem.Error{j.rows.Refused(j.Selection), j.rows.Emptied(j.Selection), j.swappedTables(), j.droppedTables()} {
 		if doubt != nil {
 			return doubt, nil
 		}
@@ -178,7 +178,7 @@ func (j *Job) unconfiguredTables(ctx context.Context) (*problem.Error, error) {
 			if err != nil {
 				return nil, err
 			}
-			if table.Replaced || readOIDs[table.OID] || read[table.Name] {
+			if table.Replaced || readOIDs[table.OID] || read[table.Name] && !isLimited(gap) {
 				continue
 			}
 			parent, err := j.rows.Above(ctx, table.Name)

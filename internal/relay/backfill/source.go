@@ -51,7 +51,7 @@ type Rows interface {
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
 	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
 	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
-	Emptied() *problem.Error
+	Emptied(Selection) *problem.Error
 	// Survey reads the rows that Rows would return, to find out where Kafka may have them.
 	Survey(ctx context.Context, table *slot.Definition) (Survey, error)
 	// Refused describes a selected table that cannot or must not be read, or is nil.

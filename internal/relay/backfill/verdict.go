@@ -3,42 +3,92 @@ package backfill
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
-// Verdict ends a backfill. Either Proof or Doubt is set.
+// Verdict ends a backfill for some of its gaps. Either Proof or Doubt is set.
 type Verdict struct {
+	Gaps []checkpoint.Gap
 	// Summary says what was published. It begins with stored.BackfillSummary, a stored format.
 	Summary string
 	Proof   string
 	Doubt   *problem.Error
+	// Unproven says that every row is published, and that Doubt is only why the delete counter proves nothing.
+	Unproven bool
 }
 
-// Conclude decides whether the published rows were all that the gaps can have had.
-func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error) {
-	v.Summary = stored.BackfillSummary(result.Published, result.Rows)
+// ProvesAllTables reports whether the verdict is a proof that is not limited to some tables.
+func (v Verdict) ProvesAllTables() bool {
+	return v.Doubt == nil && slices.ContainsFunc(v.Gaps, func(g checkpoint.Gap) bool { return !isLimited(g) })
+}
+
+// Conclude decides for each gap whether the published rows were all that it can have had. declared is Evidence.Declared.
+func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (verdicts []Verdict, err error) {
+	summary := stored.BackfillSummary(result.Published, result.Rows)
 	if from := j.Wanted.From; !from.IsZero() {
-		v.Summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+		summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
 	}
-	if v.Doubt, err = j.outOfReach(ctx); err != nil || v.Doubt != nil {
-		return v, err
-	}
-	evidence := Evidence{Tables: j.tables, WasPublished: j.WasPublished()}
-	if !evidence.truncated() { // else the counter is not worth waiting for
-		if evidence.Counter, err = j.readCounter(ctx); err != nil {
-			return v, err
+	parts := j.split()
+	var now *count // read once, and only if it matters
+	for i, part := range parts {
+		doubt, err := part.outOfReach(ctx)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if v.Proof, v.Doubt = evidence.Judge(); v.Doubt == nil && j.Wanted.From.IsZero() {
-		if v.Doubt = j.topicsWithoutRows(result); v.Doubt != nil {
-			v.Proof = ""
+		evidence := Evidence{Tables: part.tables, WasPublished: part.WasPublished(), FromDump: part.fromDump(), Declared: declared}
+		if doubt == nil && !evidence.truncated() {
+			if now == nil {
+				now = new(count)
+				if *now, err = j.readCount(ctx, parts[i:], declared); err != nil {
+					return nil, err
+				}
+			}
+			evidence.Counter = now.counterOf(part.Plan)
 		}
+		v := evidence.Judge()
+		if doubt == nil && (v.Doubt == nil || v.Unproven) && j.Wanted.From.IsZero() {
+			doubt = j.topicsWithoutRows(result)
+		}
+		if doubt != nil {
+			v = Verdict{Doubt: doubt}
+		}
+		v.Gaps = part.Gaps
+		v.Summary = summary
+		verdicts = append(verdicts, v)
 	}
-	return v, nil
+	return verdicts, nil
+}
+
+// split returns the parts of the job that are judged separately: each gap that is limited to some tables, and the others together.
+func (j *Job) split() (parts []*Job) {
+	rest := *j
+	rest.Gaps = nil
+	for _, gap := range j.Gaps {
+		if !isLimited(gap) || j.fromDump() {
+			rest.Gaps = append(rest.Gaps, gap)
+			continue
+		}
+		part := *j
+		part.Gaps = []checkpoint.Gap{gap}
+		part.Selection = selectTables(gap)
+		for _, table := range gap.Tables {
+			if parent := j.parents[table]; parent != "" {
+				part.Tables[parent] = true
+			}
+		}
+		part.tables = slices.DeleteFunc(slices.Clone(j.tables), func(t Table) bool { return !part.HasTable(t.def) })
+		parts = append(parts, &part)
+	}
+	if len(rest.Gaps) > 0 {
+		parts = append(parts, &rest)
+	}
+	return parts
 }
 
 // topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.

@@ -63,6 +63,9 @@ var (
 	Gap = define("gap", Kind{Relay, Loses, Page, false, byRelay, "a gap is open, so events may be missing",
 		"Events are flowing, but a range of earlier events may be missing from Kafka. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
 		"Run `walpost recover --plan`, then `walpost recover`. After an exit, restart the relay."})
+	GapUnproven = define("gap_unproven", Kind{Relay, Attention, Ticket, false, byRelay, "a gap is backfilled, but not proven complete",
+		"Events are flowing, and all rows of a gap are backfilled. PostgreSQL's statistics cannot show whether rows were deleted before that.",
+		"If only walpost deletes outbox rows, run `walpost recover --confirm REASON`, and set `retention.only_walpost_deletes`."})
 	Poison = define("poison", Kind{Relay, Delays, Page, false, byOperator, "an event can be neither published nor quarantined",
 		"An event cannot be published and was not [quarantined](../quarantine.md).",
 		"Follow the hint."})

@@ -191,6 +191,14 @@ func recoverable(g checkpoint.Gap) bool {
 	return !g.OutOfReach() && !g.Messages && !g.Polled && g.Problem == "" && g.Reason != checkpoint.AnotherKafka
 }
 
+// gapCode returns the code of an open gap's finding.
+func gapCode(g checkpoint.Gap) Code {
+	if g.Unproven() {
+		return GapUnproven
+	}
+	return Gap
+}
+
 // gapFinding does not repeat a cause that one of said has spelled out.
 func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 	for _, s := range said {
@@ -198,7 +206,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 			g.Detail = stored.GapDetail(g.Detail).WithCause("see above")
 		}
 	}
-	found := finding(Gap, g.String(), g.Hint())
+	found := finding(gapCode(g), g.String(), g.Hint())
 	found.Since = g.NotedAt
 	if recoverable(g) {
 		if found.run("walpost recover"); g.Apart {

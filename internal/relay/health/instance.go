@@ -126,7 +126,7 @@ func (l *Instance) Unready() *Finding {
 		if cause := quarantineCause(hold.Reason, hold.Topic); cause != "" {
 			f.Cause, f.Role = "an event is refused: "+cause, byKafka
 		}
-	case l.Reason == nil, l.State == string(WaitingForSlot), reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
+	case l.Reason == nil, l.State == string(WaitingForSlot), reason == GapUnproven, reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
 		return nil
 	case reason == Gap && l.State != string(Stopped), reason == KafkaMoved, reason == CheckpointDenied:
 		f = finding(reason, detail, deref(l.Hint))

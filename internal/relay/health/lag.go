@@ -26,7 +26,7 @@ const slowAck = time.Second
 // Back pressure travels upstream, so the stage furthest downstream that is saturated is the cause.
 func (f *Facts) bottleneck() *Finding {
 	r := f.Relay
-	if !f.besideActive() || r.State == string(Holding) || r.Reason != nil && r.reason() != Gap {
+	if !f.besideActive() || r.State == string(Holding) || r.Reason != nil && r.reason() != Gap && r.reason() != GapUnproven {
 		return nil
 	}
 	if late := r.LagSeconds != nil && *r.LagSeconds >= 1; r.State != string(CatchingUp) && (!late || !r.BufferLimited) {

@@ -156,8 +156,9 @@ func (p *Process) findReason() {
 	case p.Unpublished != nil:
 		p.explain(TableUnpublished, p.Unpublished)
 	case len(p.Gaps) > 0: // events flow, and earlier ones may be missing (I9)
-		p.tell(Gap, p.Gaps[0].String(), p.Gaps[0].Hint())
-		if p.Gaps[0].ID == 0 && p.CheckpointOff != "" {
+		worst := p.Gaps[max(0, slices.IndexFunc(p.Gaps, func(g checkpoint.Gap) bool { return !g.Unproven() }))]
+		p.tell(gapCode(worst), worst.String(), worst.Hint())
+		if worst.ID == 0 && p.CheckpointOff != "" {
 			p.Hint = `the gap is recorded only in this process's memory, and "walpost recover" needs the checkpoint, which is off: ` + p.CheckpointOff
 		}
 	case p.Unread != nil:
@@ -187,7 +188,7 @@ func (r Readiness) WithStandby(stream, commit error, hintOf func(error) string) 
 		why = commit
 	}
 	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable}, r.Reason)
-	if why != nil && (r.Ready || r.Reason == Gap || follows) {
+	if why != nil && (r.Ready || r.Reason == Gap || r.Reason == GapUnproven || follows) {
 		r.Ready, r.StandbyReady = false, false
 		r.tell(StandbyMissing, why.Error(), hintOf(why))
 	}

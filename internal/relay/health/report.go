@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Report answers the questions of an incident. Findings is never nil, and begins with the one that the verdict names.
@@ -163,6 +164,8 @@ func (f *Facts) missing() string {
 	}
 	if len(parts) > 0 {
 		switch {
+		case !slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !g.Unproven() }):
+			parts = append(parts, "none is missing unless its row was deleted")
 		case f.Messages, len(f.Deleting) > 0, slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.OldPrimary || len(g.Dropped) > 0 }):
 			parts = append(parts, "events that are not in the outbox are permanently lost")
 		default:
@@ -200,7 +203,11 @@ func (f *Facts) missing() string {
 // GapExtent gives the count and times of a gap. The count is an upper bound: it includes rows that were published.
 func (f *Facts) GapExtent(g checkpoint.Gap) string {
 	text := "an unknown number of events"
-	if e, counted := f.Exposed[g.ID]; counted {
+	if problem := stored.GapProblem(g.Problem); g.Unproven() {
+		text = Plural(problem.Events(), "event") + " backfilled"
+	} else if problem.Published() {
+		text += " besides the " + Plural(problem.Events(), "event") + " backfilled"
+	} else if e, counted := f.Exposed[g.ID]; counted {
 		if text = "up to " + Plural(e.Rows, "event"); !e.First.IsZero() {
 			text += " written from " + Stamp(e.First) + " to " + Stamp(e.Last)
 		} else if e.Rows == 0 {

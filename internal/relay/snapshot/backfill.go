@@ -64,6 +64,7 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
+	m.emptied = make(map[*slot.Definition]*slot.Error)
 	return m, nil
 }
 
@@ -107,7 +108,7 @@ type missing struct {
 	translation *rows.Translation
 	refused     rows.Refused
 	cfg         *config.Config
-	emptied     []*slot.Error // what Rows has left out, for each table
+	emptied     map[*slot.Definition]*slot.Error // what Rows has left out, for each table
 }
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
@@ -120,19 +121,25 @@ func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row 
 			return err
 		}
 		if emptied != nil {
-			m.emptied = append(m.emptied, emptied)
+			m.emptied[def] = emptied
 		}
 	}
 	return m.Snapshot.Rows(ctx, def, each)
 }
 
 // Emptied implements backfill.Rows.
-func (m *missing) Emptied() *problem.Error {
-	if len(m.emptied) == 0 {
+func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
+	var emptied []*slot.Error
+	for _, def := range m.tables {
+		if e := m.emptied[def]; e != nil && selected.HasTable(def) {
+			emptied = append(emptied, e)
+		}
+	}
+	if len(emptied) == 0 {
 		return nil
 	}
-	all := &problem.Error{HintText: m.emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
-	for _, e := range m.emptied {
+	all := &problem.Error{HintText: emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	for _, e := range emptied {
 		all.Text += e.Text + "; "
 	}
 	all.Text += "these rows are left out"

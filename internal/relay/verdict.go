@@ -1,0 +1,70 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/backfill"
+)
+
+// concludeBackfill judges the gaps of a backfill whose snapshot was taken at end, and returns the results of runBackfill.
+func (t *term) concludeBackfill(ctx context.Context, job *backfill.Job, result backfill.Result, end pglogrepl.LSN) (provenTo pglogrepl.LSN, err error) {
+	verdicts, err := job.Conclude(ctx, result, t.opt.OnlyWalpostDeletes)
+	if err != nil {
+		return 0, err
+	}
+	if job.Complete() && slices.ContainsFunc(verdicts, backfill.Verdict.ProvesAllTables) {
+		provenTo = end
+	}
+	return provenTo, t.storeVerdicts(ctx, verdicts, end, t.log.With(zap.Int("rows", result.Rows), zap.Uint64("published", result.Published)))
+}
+
+// recheckProofs judges the gaps again whose proof has waited for a transaction.
+func (c *chores) recheckProofs(ctx context.Context) {
+	gaps := c.gaps.Open()
+	published := c.publication.current()
+	if len(gaps) == 0 || published == nil || !c.confirmer.onProvenStream() {
+		return
+	}
+	verdicts, err := c.recheck.Poll(ctx, backfill.Options{Store: c.opt.Store, Now: c.now}, gaps, published.OIDs(), c.opt.OnlyWalpostDeletes)
+	if len(verdicts) > 0 {
+		err = c.storeVerdicts(ctx, verdicts, 0, c.log)
+	}
+	if err != nil {
+		c.log.Debug("cannot recheck a backfilled gap", zap.Error(err))
+	}
+}
+
+// storeVerdicts closes gaps, or records why they stay open. Their rows were compared up to end, or up to their own ends.
+func (p *parts) storeVerdicts(ctx context.Context, verdicts []backfill.Verdict, end pglogrepl.LSN, log *zap.Logger) error {
+	for _, v := range verdicts {
+		gaps := slices.Clone(v.Gaps)
+		upTo := end
+		for i := range gaps {
+			gaps[i].To = max(gaps[i].To, end)
+			upTo = max(upTo, gaps[i].To)
+		}
+		store := p.opt.Store.RefillFailed
+		var text string
+		switch {
+		case v.Doubt == nil:
+			log.Info("gap backfilled", zap.String("complete", v.Proof))
+			store = p.opt.Store.Refilled
+			text = v.Summary + ": those that were missing, and later ones of their aggregates; " + v.Proof
+		case v.Unproven:
+			log.Warn("gap backfilled but unproven", zap.String("because", v.Doubt.Text), zap.String("hint", v.Doubt.HintText))
+			text = stored.Unproven{Summary: v.Summary, UpTo: uint64(upTo), Because: v.Doubt.Text}.Problem(v.Doubt.HintText)
+		default:
+			log.Warn("gap partially backfilled", zap.String("missing", v.Doubt.Text))
+			text = string(stored.Explain(v.Summary+"; "+v.Doubt.Text, v.Doubt.HintText))
+		}
+		if err := callStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, text) }); err != nil {
+			return err
+		}
+	}
+	return p.gaps.Reload(ctx)
+}
