@@ -160,7 +160,10 @@ func TestPinnedDeletions(t *testing.T) {
 		testkit.ExecOn(p, application, "begin")
 		d := resultOf(p.store.Deleted(p.ctx, nil))(p)
 		old := strings.HasPrefix(p.db.PgConn().ParameterStatus("server_version"), "14")
-		p.equal(checkpoint.Deletions{Rows: 5, Cleaned: 2, Lately: true, Delayed: old, Silent: old, In: d.In, Parts: d.Parts, At: d.At, Busy: d.Busy, Running: d.Running}, d)
+		p.equal(checkpoint.Deletions{
+			Rows: 5, Cleaned: 2, ByTable: map[uint32]checkpoint.Deletions{oid: {Rows: 5, Cleaned: 2}}, ByOthers: true,
+			Lately: true, Delayed: old, Silent: old, In: d.In, Parts: d.Parts, At: d.At, Busy: d.Busy, Running: d.Running,
+		}, d)
 		p.equal(true, strings.HasPrefix(d.In, p.query("select oid || ' 00000001 ' from pg_database where datname = current_database()")) && d.At > 0)
 		p.equal(fmt.Sprint(application.PgConn().PID()), d.StillBusy(d.Busy))
 		p.equal(false, d.Ended(d.Running))
@@ -169,7 +172,7 @@ func TestPinnedDeletions(t *testing.T) {
 
 		d.Newest = []string{`{"table":"public.counted"}`}
 		p.ok(p.store.KeepDeleted(p.ctx, d))
-		p.wantCheckpoint("5|"+d.In+"|t|f|"+d.Newest[0], "deleted, counted_in, deletes, dropped, array_to_string(recent, ' ')")
+		p.wantCheckpoint("5|"+d.In+`|t|f|{"deleted":true} `+d.Newest[0], "deleted, counted_in, deletes, dropped, array_to_string(recent, ' ')")
 		p.want("")(checkpoint.DeletedSinceCheckpoint(p.ctx, p.db, p.slot))
 		p.ok(checkpoint.NoteUnpublished(p.ctx, p.db, p.slot, 3))
 		p.wantGaps("-3", "deleted")
