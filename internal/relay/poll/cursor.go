@@ -310,18 +310,15 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 	if err := def.Check(fits); err != nil {
 		return nil, nil, err
 	}
-	o, problem, err := Columns(ctx, conn, def)
+	o, err := Columns(ctx, conn, def)
 	if err != nil {
 		return nil, nil, err
 	}
-	switch {
-	case problem != "":
-	case marks != "":
+	problem := o.lacks()
+	if marks != "" {
 		if problem, err = Marked(ctx, conn, def, o, marks); err != nil {
 			return nil, nil, err
 		}
-	default:
-		problem = o.lacks()
 	}
 	if problem != "" {
 		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + problem, HintText: `run "walpost init --source poll" to add the missing column or index if possible`}
@@ -395,24 +392,24 @@ select coalesce((select format_type(a.atttypid, -1) from pg_attribute a where a.
        exists (select from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx' and not attnotnull),
        coalesce((select attnum from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx'), 0)::smallint`
 
-// Columns looks at a table. problem says why it cannot be polled, whatever is added.
-func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outbox, problem string, err error) {
+// Columns looks at a table. One without a sequence column is an error.
+func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outbox, err error) {
 	o = &Outbox{Partitioned: def.Partitioned}
 	if o.Number, o.Started, err = slot.NumberColumns(ctx, conn, def); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if o.sequence, err = sequenceOf(ctx, conn, def, o.Number); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if o.Number == "" {
-		return o, "it has no column filled by a sequence with cache 1 and increment 1", nil
+		return nil, noSequenceError(def)
 	}
 	var kind string
 	if err := conn.QueryRow(ctx, txSQL, int64(def.OID), o.Number).Scan(&kind, &o.Tx, &o.Indexed, &o.Unique, &o.Ordered, &o.nullable, &o.txAt); err != nil {
-		return nil, "", pg.Describe(err)
+		return nil, pg.Describe(err)
 	}
 	o.foreign = kind != "" && (kind != "xid8" || !o.Tx)
-	return o, "", nil
+	return o, nil
 }
 
 // Unfit says why the column tx cannot be added; empty: it can.

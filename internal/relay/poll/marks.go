@@ -349,7 +349,7 @@ select coalesce((select format_type(atttypid, -1) || case when attnotnull then '
 // Marked says why a table cannot have its mark in a column; empty: it can. A default of the column is an error, which has a hint of its own.
 func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox, column string) (problem string, err error) {
 	if !o.Unique && !o.Partitioned { // no index can span partitions: the digests tell rows with one number apart
-		return "its column " + o.Number + " has no unique index", nil
+		return "", notUniqueError(def.Table, o.Number)
 	}
 	var kind string
 	var filled bool

@@ -213,16 +213,15 @@ func lacking(ctx context.Context, conn *pgx.Conn, t slot.Table, marks string) (*
 	if err != nil {
 		return nil, err
 	}
-	has, problem, err := poll.Columns(ctx, conn, def)
+	has, err := poll.Columns(ctx, conn, def)
 	if err != nil {
 		return nil, err
 	}
-	if marks != "" && problem == "" {
+	problem := has.Unfit()
+	if marks != "" {
 		if problem, err = poll.Marked(ctx, conn, def, has, marks); err != nil {
 			return nil, err
 		}
-	} else if problem == "" {
-		problem = has.Unfit()
 	}
 	if problem != "" {
 		return nil, &slot.Error{
