@@ -31,7 +31,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 	}
 	flags := add.Flags()
 	flags.StringVar(&f.Aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
-	flags.StringVar(&f.Tenant, "tenant", "", "keep the rows with this value in the column tenant_id or tenant")
+	flags.StringVar(&f.Tenant, "tenant", "", "keep the rows with this value in the column tenant_id or tenant, or in a table's constant header of that name")
 	flags.StringVar(&f.Until, "until", "", "date or `time` at which the hold expires, or its duration; never by default")
 	flags.StringVar(&f.Reason, "reason", "", "reason, shown by \"walpost hold list\"")
 	flags.BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")

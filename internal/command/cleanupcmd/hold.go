@@ -93,7 +93,7 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 				return "", command.DescribeUnlessNoStore(err)
 			}
 			covers := "its rows could not be counted"
-			if rows, err := countHeld(ctx, s, id); err == nil {
+			if rows, err := reviewHold(ctx, s, id, h.Tenant); err == nil {
 				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
 					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
 				}
@@ -110,8 +110,8 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 // mostHeld rows of a new hold are counted.
 const mostHeld = 1000
 
-// countHeld counts them, and one more.
-func countHeld(ctx context.Context, s *command.Session, id int64) (int, error) {
+// reviewHold counts up to mostHeld+1 rows of a new hold, and warns if it covers other tenants.
+func reviewHold(ctx context.Context, s *command.Session, id int64, tenant string) (int, error) {
 	translation, err := s.Translation(ctx)
 	if err != nil {
 		return 0, err
@@ -119,6 +119,16 @@ func countHeld(ctx context.Context, s *command.Session, id int64) (int, error) {
 	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
 	if err != nil {
 		return 0, err
+	}
+	var whole []string
+	for i := range tables {
+		if tenant != "" && tables[i].IgnoresTenant(tenant) {
+			whole = append(whole, tables[i].Def.String())
+		}
+	}
+	if whole != nil {
+		s.Warn(fmt.Sprintf("hold %d applies to every tenant's rows in %s: no column or header identifies those of tenant %q", id, health.FirstNames(whole), tenant),
+			"check the tenant's spelling; a table needs a column tenant_id or tenant, or a header such as {name: tenant_id, value: <schema>}")
 	}
 	return retention.CountHeld(ctx, s.Conn, tables, id, mostHeld+1)
 }

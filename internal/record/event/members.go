@@ -125,8 +125,10 @@ var synonyms = [...][]string{
 	{"event_type", "eventType", "eventtype", "type"},
 	{"schema_version", "schemaVersion", "schemaversion"},
 	{"occurred_at", "occurredAt", "occurredat"},
-	{"tenant_id", "tenantId", "tenant"},
+	tenantHeaders,
 }
+
+var tenantHeaders = []string{"tenant_id", "tenantId", "tenant"}
 
 // forges says whether consumers would read a member of that name in place of a column.
 func (p *Plan) forges(name string, ev *Event) bool {

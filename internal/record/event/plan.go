@@ -95,6 +95,15 @@ func (p *Plan) IDColumn() string { return p.rel.Columns[p.id].Name }
 // PayloadColumn is the column with the event's payload.
 func (p *Plan) PayloadColumn() string { return p.rel.Columns[p.payload].Name }
 
+// ConstantTenant returns the tenant that consumers read, if it is the same for all rows of the table, or else "".
+func (p *Plan) ConstantTenant() string {
+	constants := Event{Headers: p.values}
+	if i := slices.IndexFunc(tenantHeaders, p.taken); i >= 0 {
+		return string(constants.header(tenantHeaders[i]))
+	}
+	return ""
+}
+
 // MayGive says whether an event of the relation can have a header of that name.
 func (p *Plan) MayGive(header string) bool {
 	if p.table.CloudEvents && slices.Contains(ceHeaders[:], header) || p.derived.traces() && (header == TraceParent || header == TraceState) {

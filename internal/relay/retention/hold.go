@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -25,7 +26,30 @@ func covered(t *Table) string {
 		}
 		return "(h." + held + " is null or h." + held + " in (" + forms + "))"
 	}
-	return same("tenant_id", t.Tenant) + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
+	tenant := same("tenant_id", t.Tenant)
+	if t.OnlyTenant != "" && t.Tenant != "" {
+		tenant = "(" + tenant + " or h.tenant_id = " + pg.QuoteLiteral(t.OnlyTenant) + ")"
+	} else if t.OnlyTenant != "" {
+		tenant = namesNoOtherTenant(t)
+	}
+	return tenant + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
+}
+
+// namesNoOtherTenant is the condition that hold h does not name the tenant of another table. So a hold on a misspelled
+// or renamed tenant covers every table.
+func namesNoOtherTenant(t *Table) string {
+	var others []string
+	for _, tenant := range t.Tenants {
+		if tenant != t.OnlyTenant {
+			others = append(others, pg.QuoteLiteral(tenant))
+		}
+	}
+	return "(h.tenant_id = any (array[" + strings.Join(others, ", ") + "]::text[])) is not true"
+}
+
+// IgnoresTenant reports whether a hold on a tenant covers the table's rows regardless of their tenant.
+func (t *Table) IgnoresTenant(tenant string) bool {
+	return t.ID != "" && t.Tenant == "" && (t.OnlyTenant == "" || !slices.Contains(t.Tenants, tenant))
 }
 
 // CountHeld counts the rows that a hold covers, up to most. No index helps with that, so it fails on a table that

@@ -43,6 +43,9 @@ const (
 type Table struct {
 	Def                                    *slot.Definition
 	ID, AggregateType, AggregateID, Tenant string
+	// OnlyTenant is the tenant that the configuration gives to all rows, and Tenants lists those of all tables.
+	OnlyTenant string
+	Tenants    []string
 	// Written is SQL: when a row was written. One that says never, or always, stays.
 	Written string
 	// NoID says that records can be without the id of their event, as behind Debezium's DropHeaders.

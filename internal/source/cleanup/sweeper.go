@@ -65,6 +65,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *confi
 	for _, name := range refused.Tables() {
 		tables = append(tables, retention.Table{Def: &slot.Definition{Table: name}, Refused: &pg.Error{Text: refused[name].Text, HintText: refused[name].HintText}})
 	}
+	assignTenants(cfg, tables)
 	return tables, nil
 }
 
