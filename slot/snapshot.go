@@ -277,9 +277,9 @@ func (s *Snapshot) Taken() time.Time { return s.taken }
 // until each returns. An error of each ends it. Memory does not grow with the
 // table, nor with a row that is larger than LongRow: it comes without its long values.
 //
-// They come as Order says.
+// They come as Order says. For this method alone, def.Select may also be a clause that begins with "where ".
 func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	if def.Select != "" {
+	if def = def.resolveWhere(); def.Select != "" {
 		return s.inPath(ctx, def, func() error { return s.selected(ctx, def, each) })
 	}
 	order, err := s.Order(ctx, def)

@@ -182,7 +182,7 @@ var mayImport = map[string][]string{
 	"internal/record/selection": {"internal/pg", "slot"},
 	"internal/record/tablecheck": {
 		"decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "slot",
+		"internal/record/rowchange", "internal/record/rows", "slot", "checkpoint",
 	},
 
 	"internal/relay": {
@@ -204,6 +204,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/snapshot": {
+		"internal/record/mapping",
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
 	},
 

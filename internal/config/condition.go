@@ -9,11 +9,12 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// Condition is a retention condition, rebuilt from its tokens with every name and string quoted. It cannot call a
+// Condition is a condition on rows, rebuilt from its tokens with every name and string quoted. It cannot call a
 // function, query another table or leave its parentheses. PostgreSQL checks its grammar and types.
 type Condition struct {
-	SQL     string // about a row named t
-	Columns []string
+	SQL         string // about a row named t
+	Unqualified string // the same without the name t
+	Columns     []string
 }
 
 var (
@@ -39,8 +40,37 @@ func (c *Config) RetentionCondition(schema, table string) (*Condition, error) {
 	return condition, nil
 }
 
+// SnapshotCondition returns the condition that selects a table's rows for the initial snapshot, or nil if none is configured.
+func (c *Config) SnapshotCondition(schema, table string) (*Condition, error) {
+	entry, _ := c.Postgres.Table(schema, table)
+	inFile, _ := findEntry(c.Postgres.InFile, schema, table)
+	text := cmp.Or(entry.SnapshotCondition, inFile.SnapshotCondition)
+	if text == "" {
+		return nil, nil
+	}
+	condition, bad := parseCondition(text)
+	if bad != nil {
+		return nil, &Error{Text: "snapshot_condition: " + bad.what, HintText: bad.hint}
+	}
+	return condition, nil
+}
+
+// checkSnapshotCondition refuses a condition that is invalid, or that the configured snapshot would ignore.
+func (l *loader) checkSnapshotCondition(t Table) {
+	const key = "postgres.tables"
+	where := t.String() + ": snapshot_condition: "
+	l.checkCondition(key, where, t.SnapshotCondition)
+	switch condition, _ := l.cfg.SnapshotCondition(t.Schema, t.Name); {
+	case condition == nil:
+	case l.cfg.Debezium.Enabled():
+		l.failAt(key, where+"set together with a Debezium connector", "use the connector's snapshot.select.statement.overrides")
+	case l.cfg.Source == SourcePoll && l.cfg.Postgres.Snapshot == SnapshotInitial:
+		l.failAt(key, where+"source poll cannot select rows by a condition", "remove it to publish all rows, or use --mark-column")
+	}
+}
+
 func parseCondition(text string) (*Condition, *fault) {
-	var tokens, columns []string
+	var tokens, unqualified, columns []string
 	depth, afterColumn := 0, false
 	for rest := strings.TrimSpace(text); rest != ""; {
 		m := conditionToken.FindStringSubmatch(rest)
@@ -58,15 +88,20 @@ func parseCondition(text string) (*Condition, *fault) {
 		case word != "" && !slices.Contains(conditionKeywords, word):
 			column = word
 		}
+		qualifier := ""
 		if afterColumn = column != ""; afterColumn {
-			token, columns = "t."+pg.QuoteIdent(column), append(columns, column)
+			qualifier = "t."
+			token = pg.QuoteIdent(column)
+			columns = append(columns, column)
 		}
-		tokens, rest = append(tokens, token), strings.TrimSpace(rest[len(m[0]):])
+		tokens = append(tokens, qualifier+token)
+		unqualified = append(unqualified, token)
+		rest = strings.TrimSpace(rest[len(m[0]):])
 	}
 	if depth > 0 || len(tokens) == 0 {
 		return nil, &fault{quote(text) + " is incomplete", conditionHint}
 	}
-	return &Condition{SQL: "(" + strings.Join(tokens, " ") + ")", Columns: columns}, nil
+	return &Condition{SQL: "(" + strings.Join(tokens, " ") + ")", Unqualified: "(" + strings.Join(unqualified, " ") + ")", Columns: columns}, nil
 }
 
 // lowerASCII folds an unquoted name as PostgreSQL does.

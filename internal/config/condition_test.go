@@ -58,3 +58,20 @@ func TestRetentionConditionOfATable(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotConditionIsNeverIgnored(t *testing.T) {
+	t.Parallel()
+	const file = "postgres.tables: [{name: a, snapshot_condition: not sent}]\n"
+	cfg, err := loadText(file, "WALPOST_TABLE=a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c, err := cfg.SnapshotCondition("public", "a"); err != nil || c == nil || c.Unqualified != `(not "sent")` {
+		t.Errorf("got %+v and %v", c, err)
+	}
+	for _, text := range []string{file + "source: poll\npostgres.snapshot: initial", file + "debezium.config: c.json", strings.Replace(file, "not", ";", 1)} {
+		if _, err := loadText(text); err == nil || !strings.Contains(err.Error(), "snapshot_condition") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

@@ -281,7 +281,7 @@ func TestFixtures(t *testing.T) {
 		},
 		"table-unknown-key": {
 			`walpost.yaml:6: unknown key "postgres.tables[0].filter"`,
-			`valid keys: name, columns, headers, ignore, retention_condition`,
+			`valid keys: name, columns, headers, ignore, retention_condition, snapshot_condition`,
 		},
 		"table-without-name": {
 			`walpost.yaml:5: postgres.tables[0]: the table has no name`,

@@ -94,7 +94,7 @@ func show(at any) (value any, text string) {
 		text = YAMLList(*p, Table.YAML)
 		var names []string
 		for _, t := range *p {
-			if t.Columns == (Columns{}) && len(t.Headers)+len(t.HeaderValues)+len(t.Ignore) == 0 && t.RetentionCondition == "" {
+			if t.Columns == (Columns{}) && len(t.Headers)+len(t.HeaderValues)+len(t.Ignore) == 0 && t.RetentionCondition+t.SnapshotCondition == "" {
 				names = append(names, t.String())
 			}
 		}

@@ -29,6 +29,8 @@ type Table struct {
 	Ignore []string `json:"ignore,omitempty"`
 	// RetentionCondition replaces Retention.Condition for this table.
 	RetentionCondition string `json:"retention_condition,omitempty"`
+	// SnapshotCondition selects the rows that the initial snapshot publishes.
+	SnapshotCondition string `json:"snapshot_condition,omitempty"`
 }
 
 // Columns names the columns with a meaning. An empty name means that the

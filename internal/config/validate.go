@@ -127,6 +127,7 @@ func (l *loader) checkTables() {
 		}
 		seen[name] = true
 		l.checkCondition("postgres.tables", name+": retention_condition: ", t.RetentionCondition)
+		l.checkSnapshotCondition(t)
 		headers := map[string]bool{}
 		all := slices.Clone(t.Headers)
 		for _, h := range t.HeaderValues {

@@ -140,7 +140,7 @@ func (f *file) tableName(name string, n *yaml.Node) Table {
 	return t
 }
 
-// table reads {name, columns, headers, ignore, retention_condition}.
+// table reads {name, columns, headers, ignore, retention_condition, snapshot_condition}.
 func (f *file) table(name string, n *yaml.Node) Table {
 	var t Table
 	f.mapping(name, n, func(key, value *yaml.Node) {
@@ -164,8 +164,10 @@ func (f *file) table(name string, n *yaml.Node) Table {
 			t.Ignore = f.texts(at, value)
 		case "retention_condition":
 			f.text(at, value, &t.RetentionCondition)
+		case "snapshot_condition":
+			f.text(at, value, &t.SnapshotCondition)
 		default:
-			f.unknownOf(at, key, "name", "columns", "headers", "ignore", "retention_condition")
+			f.unknownOf(at, key, "name", "columns", "headers", "ignore", "retention_condition", "snapshot_condition")
 		}
 	})
 	if t.Name == "" && !hasKey(n, "name") {

@@ -33,6 +33,9 @@ func (t Table) YAML() string {
 	if t.RetentionCondition != "" {
 		parts = append(parts, "retention_condition: "+YAMLText(t.RetentionCondition))
 	}
+	if t.SnapshotCondition != "" {
+		parts = append(parts, "snapshot_condition: "+YAMLText(t.SnapshotCondition))
+	}
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 

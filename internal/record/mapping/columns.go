@@ -16,11 +16,12 @@ import (
 
 // Column is what a guess knows about a column.
 type Column struct {
-	Name    string
-	Type    uint32 // the base type's OID
-	NotNull bool
-	Unique  bool // it has a unique index of its own
-	Counted bool // a sequence or a UUID function fills it
+	Name       string
+	Type       uint32 // the base type's OID
+	NotNull    bool
+	Unique     bool // it has a unique index of its own
+	Counted    bool // a sequence or a UUID function fills it
+	HasDefault bool
 	// NotObjects says that existing rows have something other than a JSON object in it.
 	NotObjects bool
 	// Finished are the values of a status column that seem to mean success, as SQL strings.
@@ -72,7 +73,8 @@ func (c *Column) kind() kind {
 const constraintsSQL = `
 select attname, attnotnull or typnotnull,
        exists (select from pg_index where indrelid = attrelid and indisunique and indisvalid and indpred is null and indnkeyatts = 1 and indkey[0] = attnum),
-       attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)')
+       attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)'),
+       atthasdef
   from pg_attribute join pg_type t on t.oid = atttypid
  where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
  order by attnum`
@@ -85,7 +87,7 @@ func constraints(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]C
 	}
 	var columns []Column
 	var c Column
-	_, err = pgx.ForEachRow(rows, []any{&c.Name, &c.NotNull, &c.Unique, &c.Counted}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&c.Name, &c.NotNull, &c.Unique, &c.Counted, &c.HasDefault}, func() error {
 		if at := slices.IndexFunc(def.Columns, func(d slot.Column) bool { return d.Name == c.Name }); at >= 0 {
 			c.Type = cmp.Or(def.Columns[at].BaseOID, def.Columns[at].TypeOID)
 			columns = append(columns, c)

@@ -50,6 +50,9 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 		} else if why != "" {
 			line(6, "# retention_condition: "+why, "")
 		}
+		if t.SnapshotCondition != "" {
+			line(6, "snapshot_condition: "+config.YAMLText(t.SnapshotCondition), p.Why["snapshot_condition"])
+		}
 		if why := p.Why["generated"]; why != "" {
 			line(6, "# "+why, "")
 		}

@@ -1,0 +1,112 @@
+package mapping
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+var (
+	// cancelledName matches the normalized names of columns, and of statuses, by which a relay gives a row up.
+	cancelledName = lazyregexp.New(`^(is)?(cancell?ed|discarded|skipped|ignored|aborted|abandoned|revoked|superseded|dead(letter(ed)?)?)(at|on|utc)*$`)
+	// deliveryStatusName matches the status of a row's delivery, and not that of its aggregate, such as order_status.
+	deliveryStatusName = lazyregexp.New(`^(outbox|event|message|msg|kafka|relay|publi[a-z]+|delivery|dispatch|process(ing)?|sen[dt]|sync)*` +
+		`(status|state)(name|id|code)?$`)
+)
+
+// statusValuesSQL lists the values of a status column. It reads more than a sample, because cancelled rows are rare.
+const statusValuesSQL = `
+select array(select enumlabel::text from pg_enum where enumtypid = $1
+             union (select left(concat(%s), 100) from %s limit 1000000) order by 1 limit 1000)`
+
+// GuessWaiting returns a condition for the rows that an earlier relay has neither published nor cancelled, and the
+// columns that seem to record this. Either can be empty. A row in an unknown state counts as waiting. marks is the
+// column in which a polling relay marks rows.
+func GuessWaiting(ctx context.Context, conn *pgx.Conn, def *slot.Definition, marks string) (condition string, state []string) {
+	columns, _ := constraints(ctx, conn, def) // other checks report an unreadable catalog
+	var terms []string
+	for _, c := range columns {
+		name := pg.QuoteIfNeeded(c.Name)
+		isStatus := deliveryStatusName.MatchString(normalize(c.Name))
+		if c.Name == marks || !isStatus && !meansSettled(c.Name) || c.is(kindJSON|kindBytes) {
+			continue
+		}
+		orNull := func(term string) string {
+			if c.NotNull {
+				return term
+			}
+			return "(" + name + " is null or " + term + ")"
+		}
+		switch {
+		case isStatus:
+			if values := settledValues(ctx, conn, def, &c); values != nil {
+				terms = append(terms, orNull(name+" not in ("+strings.Join(values, ", ")+")"))
+			}
+		case c.isTimeOrDate() && (c.NotNull || c.HasDefault):
+			continue // the time of the insert
+		case c.isTimeOrDate():
+			terms = append(terms, name+" is null")
+		case c.Type == pgtype.BoolOID:
+			terms = append(terms, name+" is not true")
+		case c.is(kindInteger):
+			terms = append(terms, orNull(name+" = 0"))
+		}
+		state = append(state, name)
+	}
+	return strings.Join(terms, " and "), state
+}
+
+// meansSettled reports whether a column's name, or a status, means published or cancelled.
+func meansSettled(name string) bool {
+	return finishedName.MatchString(normalize(name)) || cancelledName.MatchString(normalize(name))
+}
+
+// settledValues returns the values of a status column that mean published or cancelled, as SQL strings.
+func settledValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c *Column) (settled []string) {
+	var values []string
+	sql := fmt.Sprintf(statusValuesSQL, pg.QuoteIdent(c.Name), pg.QuoteQualified(def.Schema, def.Name))
+	if !c.is(kindText) || conn.QueryRow(ctx, sql, c.Type).Scan(&values) != nil {
+		return nil // as without SELECT on the table
+	}
+	for _, v := range values {
+		if meansSettled(v) {
+			settled = append(settled, "'"+strings.ReplaceAll(v, "'", "''")+"'")
+		}
+	}
+	return settled
+}
+
+// SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *slot.Error means that the
+// condition does not fit the table.
+func SnapshotCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (string, error) {
+	condition, err := cfg.SnapshotCondition(def.Schema, def.Name)
+	if condition == nil {
+		return "", err
+	}
+	invalid := func(why string) error {
+		return warning(fmt.Sprintf("the snapshot_condition of table %s is invalid: %s", def.Table, why),
+			"correct it in postgres.tables, with double quotes around a name in mixed case")
+	}
+	for _, name := range condition.Columns {
+		if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return c.Name == name }) {
+			return "", invalid("there is no column " + pg.QuoteIfNeeded(name))
+		}
+	}
+	_, err = conn.PgConn().Prepare(ctx, "", "select from "+pg.QuoteQualified(def.Schema, def.Name)+" where "+condition.Unqualified, nil)
+	if state := pg.SQLState(err); strings.HasPrefix(state, "42") || strings.HasPrefix(state, "22") { // syntax, types and values
+		return "", invalid(err.Error())
+	}
+	if err != nil {
+		return "", pg.Describe(err)
+	}
+	return condition.Unqualified, nil
+}
