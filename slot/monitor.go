@@ -61,6 +61,7 @@ type Observation struct {
 // it learns of a shutdown of the server at once: a walsender gets no such word
 // and would hold a fast shutdown up.
 type Monitor struct {
+	lender
 	opt         MonitorOptions
 	log         *zap.Logger
 	now         func() time.Time
@@ -81,6 +82,9 @@ type Monitor struct {
 	brokenReported bool
 	wake           context.CancelFunc // ends the wait of the session; nil while it works
 }
+
+// lender keeps the name of the embedded field unexported.
+type lender = pg.Lender
 
 // request is work for the monitor's connection.
 type request struct {
@@ -111,6 +115,7 @@ func NewMonitor(opt MonitorOptions) *Monitor {
 	}
 	m := &Monitor{opt: opt, log: opt.Log, now: opt.Now, requests: make(chan request, 16), serverMoved: make(chan struct{}, 1)}
 	m.opt.Config = m.bounded(opt.Config)
+	m.lender = m.ask
 	return m
 }
 

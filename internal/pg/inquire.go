@@ -30,6 +30,7 @@ var sources = []source{
 	function("pg_table_size", "'pg_class'::regclass", "bigint"),
 	function("pg_stat_get_live_tuples", "0", "bigint"),
 	function("pg_stat_get_tuples_inserted", "0", "bigint"),
+	function("pg_stat_get_tuples_updated", "0", "bigint"),
 	function("pg_stat_get_tuples_deleted", "0", "bigint"),
 	{
 		name: "pg_sequence_last_value", pattern: "pg_sequence_last_value" + arguments, standIn: "(case when (${1}) is null then null::bigint end)",

@@ -25,7 +25,7 @@ func (w *wiring) useSlot(opt *relay.Options) {
 	if opt.Source.Messages { // no table has the events
 		opt.Initial, opt.Backfill, opt.CountMissing = nil, nil, nil
 	}
-	w.sourceJobs = append(w.sourceJobs, w.guard, func(ctx context.Context) {
+	w.sourceJobs = append(w.sourceJobs, w.guard, w.watchUpdates, func(ctx context.Context) {
 		w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, func(wrong *int) {
 			if w.metrics.StandbysSeen(wrong); wrong != nil && *wrong > 0 {
 				w.surveyor.request()

@@ -136,6 +136,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	}
 	w.useOutbox()
 	w.buildServices()
+	w.logInvalidAttributes()
 	options := relay.Options{
 		SlotName: cfg.Postgres.Slot,
 		Instance: instance,

@@ -73,10 +73,25 @@ func (p *Plan) eventTimeColumn() int {
 // HasEventTime reports whether a column or the configuration provides ce_time.
 func (p *Plan) HasEventTime() bool { return p.eventTimeColumn() >= 0 || p.taken(ceHeaders[ceTime]) }
 
+// ConfiguresSource reports whether a column or the configuration provides ce_source.
+func (p *Plan) ConfiguresSource() bool { return p.taken(ceHeaders[ceSource]) }
+
+// HasDefaultSource reports whether a CloudEvent's source is the one derived from the table's name.
+func (p *Plan) HasDefaultSource(ev *Event) bool {
+	return bytes.Equal(ev.header(ceHeaders[ceSource]), p.derived.cloudEvents.source)
+}
+
+// isInvalidAttribute reports whether a header has the prefix of an attribute, but not a valid attribute name.
+func isInvalidAttribute(header string) bool {
+	name, found := strings.CutPrefix(header, "ce_")
+	return found && (name == "" || name == "data" || strings.ContainsFunc(name, func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') }))
+}
+
 // addHeaders puts the attributes after the event's other headers. A header that the event already has replaces
 // the derived attribute, in the syntax that the specification requires.
 func (ce *cloudEvents) addHeaders(c *decoder.Change, ev *Event, buf []byte) []byte {
 	values := [len(ceHeaders)][]byte{specVersion, ev.ID, ce.source, ev.Type, textOf(c, ce.subject), textOf(c, ce.time)}
+	ev.InvalidAttribute = ""
 	for i := len(ev.Headers) - 1; i >= 0; i-- {
 		h := &ev.Headers[i]
 		if h.Name == "" || h.Name[0] != 'c' && h.Name[0] != 'C' {
@@ -84,6 +99,9 @@ func (ce *cloudEvents) addHeaders(c *decoder.Change, ev *Event, buf []byte) []by
 		}
 		attribute := slices.Index(ceHeaders[:], h.Name)
 		if attribute < 0 {
+			if isInvalidAttribute(h.Name) {
+				ev.InvalidAttribute = h.Name
+			}
 			if len(values[ceContentType]) == 0 && (h.Name == "content_type" || h.Name == "contentType" || h.Name == "Content-Type") {
 				values[ceContentType] = h.Value
 			}

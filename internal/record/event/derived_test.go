@@ -78,3 +78,16 @@ func TestDerivedHeadersRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestInvalidAttribute(t *testing.T) {
+	t.Parallel()
+	var ev Event
+	for _, c := range [][2]string{{"ce_tenant_id", "ce_tenant_id"}, {"ce_tenant2", ""}, {"ce_", "ce_"}, {"cell_id", ""}, {"ce_Tenant", "ce_Tenant"}} {
+		rel, change := setup(seedRow(column{"headers", oidJSONB, `{"subject": "s", "` + c[0] + `": "x"}`})...)
+		table := Table{Table: "outbox", CloudEvents: true, Values: []HeaderValue{{"ce_subject", "<header:subject>"}}}
+		must.OK(t, plan(t, table, rel).Event(change, &ev))
+		if ev.InvalidAttribute != c[1] || string(ev.header(c[0])) != "x" || string(ev.header("ce_subject")) != "s" {
+			t.Errorf("%s: invalid attribute %q, headers %s", c[0], ev.InvalidAttribute, ev.Headers)
+		}
+	}
+}

@@ -20,6 +20,8 @@ type Event struct {
 	Dated         bool      // Time is that of the timestamp column
 	TimeFallback  bool      // the timestamp column could not be used; Time is the commit time
 	Headers       []Header  // in the order in which they are configured, without the id
+	// InvalidAttribute is the name of a ce_ header that CloudEvents does not allow, or empty. The header is sent anyway.
+	InvalidAttribute string
 }
 
 // Header of an event, from a column that is not NULL.

@@ -206,9 +206,6 @@ func (g *guesser) guessTopic(column *Column) {
 		g.Topic, g.Why["topic"] = "outbox.event.<aggregate_type>", "one topic for each aggregate type"
 	default:
 		g.Topic, g.Why["topic"] = fixedTopic(*t), "no column names a topic or an aggregate type, so all events go to one topic"
-		if t.Columns.Type != "" {
-			g.Why["topic"] += "; add <event_type> to route by type"
-		}
 	}
 }
 

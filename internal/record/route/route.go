@@ -38,6 +38,8 @@ type Router struct {
 	allow  Allow
 	topics map[string]string
 	name   []byte
+
+	onInvalidAttribute func(table, header string) // may be nil
 }
 
 // New checks the options.
@@ -80,6 +82,9 @@ func (r *Router) addMapped(key string, topic template.Template) {
 // those of the event, but for Headers, which belongs to rec and is reused. The
 // error is an *event.Reject, and rec is then not to be used.
 func (r *Router) Route(ev *event.Event, rec *sink.Record) error {
+	if ev.InvalidAttribute != "" && r.onInvalidAttribute != nil {
+		r.onInvalidAttribute(ev.Table, ev.InvalidAttribute)
+	}
 	topic, err := r.topic(ev)
 	if err != nil {
 		return err

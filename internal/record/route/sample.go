@@ -19,17 +19,41 @@ type Sample struct {
 	options Options
 	router  *Router
 	events  map[string]*event.Event // by their quoted values
+	topics  map[aggregate]string    // the first topic of each aggregate
+	split   string
 }
+
+type aggregate struct{ table, tenant, kind, id string }
 
 // NewSample returns an empty sample. It ignores o.Allow.
 func NewSample(o Options) (*Sample, error) {
 	o.Allow = nil
 	router, err := New(o)
-	return &Sample{options: o, router: router, events: make(map[string]*event.Event)}, err
+	return &Sample{options: o, router: router, events: make(map[string]*event.Event), topics: make(map[aggregate]string)}, err
+}
+
+// Split describes an aggregate whose events have different topics. It is empty if the sample has none.
+func (s *Sample) Split() string { return s.split }
+
+// compareTopic compares an event's topic with that of its aggregate's first event.
+func (s *Sample) compareTopic(ev *event.Event) {
+	topic, err := s.router.topic(ev)
+	if err != nil || len(ev.AggregateID) == 0 || s.split != "" {
+		return
+	}
+	tenant := ev.AppendValue(nil, &template.Part{Field: template.Header, Header: "tenant_id"})
+	tenant = ev.AppendValue(tenant, &template.Part{Field: template.Header, Header: "tenant"})
+	key := aggregate{ev.Table, string(tenant), string(ev.AggregateType), string(ev.AggregateID)}
+	if first, seen := s.topics[key]; seen && first != topic {
+		s.split = fmt.Sprintf("sampled rows with one key go to %s and %s", first, topic)
+	} else if len(s.topics) < maxSampled {
+		s.topics[key] = topic
+	}
 }
 
 // Add copies an event whose values are new.
 func (s *Sample) Add(ev *event.Event) {
+	s.compareTopic(ev)
 	parts := s.router.parts
 	if own, mapped := s.router.templateOf(ev); mapped {
 		parts = slices.Concat(parts, own)

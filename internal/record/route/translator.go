@@ -197,6 +197,16 @@ func (p *rowPlan) Record(c *decoder.Change, rec *sink.Record) (bool, error) {
 	return err == nil, err
 }
 
+// OnInvalidAttribute makes a translator call f for each event with an InvalidAttribute. A connector's has no such events.
+func OnInvalidAttribute(t Translator, f func(table, header string)) {
+	switch t := t.(type) {
+	case *Rows:
+		t.router.onInvalidAttribute = f
+	case *Messages:
+		t.router.onInvalidAttribute = f
+	}
+}
+
 // Forget makes a plan refer to its last row no more. A connector's plan keeps it until the next one.
 func Forget(plan Plan) {
 	if p, ok := plan.(*rowPlan); ok {

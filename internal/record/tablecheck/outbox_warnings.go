@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -39,6 +40,10 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*
 		}
 		list = append(list, MappingWarnings(ctx, conn, cfg, def)...)
 		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)
+	}
+	counts, _ := CountUpdates(ctx, conn, cfg, rows.SlotTables(cfg.Postgres.Tables))
+	if updated := UpdateWarning(ctx, conn, counts); updated != nil {
+		list = append(list, updated)
 	}
 	return list
 }

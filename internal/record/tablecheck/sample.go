@@ -23,21 +23,34 @@ const pagesSQL = `
 select coalesce(sum(pg_relation_size(relid)), 0)::float8 / current_setting('block_size')::int
   from (select relid from pg_partition_tree($1::oid::regclass) union select $1::oid::regclass) t`
 
-// SampleRows reads the columns of rel from a sample of a table's rows, and passes each row on as an insert.
-func SampleRows(ctx context.Context, conn *pgx.Conn, def *slot.Definition, rel *decoder.Relation, each func(*decoder.Change)) error {
+// sampleOf returns the FROM item that reads a sample of a table.
+func sampleOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (string, error) {
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	if err := pg.MayRead(ctx, conn, name); err != nil {
-		return err
+		return "", err
 	}
 	var pages float64
-	if err := conn.QueryRow(ctx, pagesSQL, def.OID).Scan(&pages); err != nil {
+	err := conn.QueryRow(ctx, pagesSQL, def.OID).Scan(&pages)
+	return fmt.Sprintf("%s tablesample system (%f) repeatable (0)", name, 100*samplePages/max(pages, samplePages)), err
+}
+
+// sampleHas reports whether a sampled row meets a condition. It is false if the table cannot be read.
+func sampleHas(ctx context.Context, conn *pgx.Conn, def *slot.Definition, condition string) (found bool) {
+	from, err := sampleOf(ctx, conn, def)
+	return err == nil && conn.QueryRow(ctx, "select exists (select from "+from+" where "+condition+")").Scan(&found) == nil && found
+}
+
+// SampleRows reads the columns of rel from a sample of a table's rows, and passes each row on as an insert.
+func SampleRows(ctx context.Context, conn *pgx.Conn, def *slot.Definition, rel *decoder.Relation, each func(*decoder.Change)) error {
+	from, err := sampleOf(ctx, conn, def)
+	if err != nil {
 		return err
 	}
 	var columns []string
 	for _, c := range rel.Columns {
 		columns = append(columns, fmt.Sprintf("case when pg_column_size(%[1]s) <= %[2]d then %[1]s end", pg.QuoteIdent(c.Name), sampleBytes))
 	}
-	sql := fmt.Sprintf("select %s from %s tablesample system (%f) repeatable (0) limit %d", strings.Join(columns, ", "), name, 100*samplePages/max(pages, samplePages), sampleRows)
+	sql := fmt.Sprintf("select %s from %s limit %d", strings.Join(columns, ", "), from, sampleRows)
 	sample, err := conn.Query(ctx, sql, pgx.QueryResultFormats{pgx.TextFormatCode})
 	if err != nil {
 		return err

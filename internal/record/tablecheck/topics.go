@@ -30,8 +30,9 @@ type TopicReport struct {
 func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (report TopicReport, err error) {
 	sample, err := sampleTopics(ctx, conn, cfg)
 	if err != nil {
-		return report, err
+		return TopicReport{Warnings: splitWarnings(ctx, conn, cfg, "")}, err
 	}
+	report.Warnings = splitWarnings(ctx, conn, cfg, sample.Split())
 	review, hint := sample.Review(), ""
 	report.Topics, report.Routes = slices.Sorted(maps.Values(review.Topics)), describeRoutes(review)
 	if review.NeedsFix() {

@@ -101,6 +101,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		list = append(list, nullable)
 	}
 	list = slices.Concat(list, topicWarnings(cfg, def, plan), Notes(cfg, def))
+	list = slices.Concat(list, delayWarnings(ctx, conn, def), olderRowsWarnings(ctx, conn, cfg, def), cloudEventsWarnings(ctx, conn, cfg, def, plan))
 	for _, t := range cfg.Postgres.Tables {
 		for _, h := range t.Headers {
 			if meant := meantHeader(h.Name); meant != "" && t.Schema == def.Schema && t.Name == def.Name {

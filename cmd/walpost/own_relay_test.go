@@ -1,0 +1,136 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// handWrittenTable has two events of one aggregate.
+const handWrittenTable = `
+create table box (id uuid primary key default gen_random_uuid(), ref text not null default '1', name text, body text, meta jsonb);
+insert into box (name) values ('Placed'), ('Paid');`
+
+// installationWith returns a new database and the environment of its commands. Kafka is unreachable.
+func installationWith(t *testing.T, sql, yaml string) (dsn string, env []string) {
+	t.Helper()
+	dsn = testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, sql)
+	file := filepath.Join(t.TempDir(), "walpost.yaml")
+	must.OK(t, os.WriteFile(file, []byte(yaml), 0o600))
+	return dsn, []string{"WALPOST_DSN=" + dsn, "WALPOST_SLOT=" + testkit.Unique("own"), "WALPOST_CONFIG=" + file, "WALPOST_BROKERS=127.0.0.1:1"}
+}
+
+func handWrittenConfig(entry string) string {
+	return "topic: t\npostgres.tables: [{name: box, columns: {id: id, aggregate_id: ref, type: name, payload: body, headers: meta}, " + entry + "}]"
+}
+
+func TestWarningsForAHandWrittenRelay(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	const (
+		numbers = "alter table box drop id, add id bigserial primary key;"
+		status  = "alter table box add status text not null default 'NEW'; insert into box (status) values ('SENT'), ('Cancelled'), ('FAILED');"
+		updated = "update box set body = 'final';"
+	)
+	marker := regexp.MustCompile(`IgnoreVersions|seems to delay|show updates|snapshot_condition|seems to track|ce_source|CloudEvents attribute`)
+	for name, c := range map[string]struct{ sql, entry, flags, want string }{
+		"plain":               {flags: "--cloudevents"},
+		"topic by type":       {sql: "truncate box", flags: "--topic=t.<event_type|kebab>", want: "IgnoreVersions"},
+		"topic by column":     {entry: "headers: [name]", flags: "--topic=t.<header:name>", want: "IgnoreVersions"},
+		"topic by tenant":     {entry: "headers: [{column: name, name: tenant_id}]", flags: "--topic=t.<header:tenant_id>"},
+		"delay by name":       {sql: "alter table box add available_at timestamptz", want: "available_at seems to delay"},
+		"delay by value":      {sql: "alter table box add eta timestamptz default now() + interval '1 hour'", want: "eta seems to delay"},
+		"other times":         {sql: "alter table box add eta date default now(), add expires_at date default now() + interval '9 days'"},
+		"updates":             {sql: updated, want: "show updates"},
+		"updates and polling": {sql: numbers + updated, flags: "--source=poll"},
+		"status":              {sql: status, want: "status not in (''Cancelled'', ''SENT'')"},
+		"flags":               {sql: "alter table box add sent bool, add cancelled_at date", want: "sent is not true and cancelled_at is null"},
+		"unknown status":      {sql: "alter table box add state int", want: "snapshot_condition: CONDITION"},
+		"no delivery state":   {sql: "alter table box add order_status text default 'CANCELLED', add published_at date default now()"},
+		"condition":           {sql: status, entry: "snapshot_condition: status = 'NEW'", want: "meet its snapshot_condition"},
+		"invalid condition":   {sql: status, entry: "snapshot_condition: status = 1", want: "is invalid"},
+		"status and marks": {
+			sql: numbers + status + "alter table box add mark timestamptz", flags: "--source=poll --mark-column=mark", want: "set mark = now()",
+		},
+		"numbers":            {sql: numbers, flags: "--cloudevents", want: "ce_source"},
+		"numbers, no rows":   {sql: numbers + "truncate box", flags: "--cloudevents", want: "ce_source"},
+		"numbers and source": {sql: numbers + "truncate box", entry: "headers: [{name: ce_source, value: /shop}]", flags: "--cloudevents"},
+		"invalid attribute":  {sql: `insert into box (meta) values ('{"ce_a_b": 1}')`, flags: "--cloudevents", want: "ce_a_b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dsn, env := installationWith(t, handWrittenTable+c.sql, handWrittenConfig(c.entry))
+			conn := testkit.Connect(t, dsn)
+			testkit.Await(t, "the statistics", func() (counted bool) {
+				must.OK(t, conn.QueryRow(t.Context(), "select pg_stat_get_tuples_updated('box'::regclass) > 0").Scan(&counted))
+				return counted || !strings.Contains(c.sql, updated)
+			})
+			for _, command := range []string{"init", "check"} {
+				got := execute(t, env, strings.Fields(command+" "+c.flags)...)
+				said := strings.Join(strings.Fields(got.stdout+got.stderr), " ")
+				if command == "init" && got.code != 0 || !strings.Contains(said, c.want) || marker.MatchString(said) != (c.want != "") {
+					t.Errorf("%s: exit code %d, want %q:\n%s%s", command, got.code, c.want, got.stdout, got.stderr)
+				}
+			}
+		})
+	}
+}
+
+func TestOwnTableGetsNoWarning(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	dsn, env := installationWith(t, "", "{}")
+	for range 2 {
+		if got := execute(t, env, "init", "--create-table"); got.code != 0 || strings.Contains(got.stderr, "warning") {
+			t.Fatalf("%+v", got)
+		}
+		testkit.Exec(t, dsn, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+			select gen_random_uuid(), 'kind' || n % 2, '1', 'Type' || n, '{}', now() + interval '1 hour' from generate_series(1, 4) n`)
+	}
+}
+
+func TestHintMakesATablePollable(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	const partitioned = `alter table box rename to part; create table box (like part) partition by hash (id);
+		alter table box attach partition part for values with (modulus 1, remainder 0)`
+	for name, sql := range map[string]string{
+		"UUID": "", "name taken": "alter table box add seq text", "no index": "alter table box add n bigserial", "partitioned": partitioned,
+	} {
+		t.Run(name, func(t *testing.T) {
+			dsn, env := installationWith(t, handWrittenTable+"alter table box add published_at timestamptz;"+sql, handWrittenConfig(""))
+			args := []string{"init", "--source=poll", "--mark-column=published_at"}
+			refused := execute(t, env, args...)
+			testkit.Exec(t, dsn, regexp.MustCompile(`(alter table|create unique index) [^;]+`).FindString(refused.stderr))
+			if got := execute(t, env, args...); refused.code == 0 || got.code != 0 {
+				t.Errorf("before: %+v\nafter: %+v", refused, got)
+			}
+		})
+	}
+}
+
+func TestHoldOnATenantsSchema(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	const tenant = `create schema %[1]s; set search_path = %[1]s;` + handWrittenTable + "alter table box add created_at timestamptz default now();"
+	sql := fmt.Sprintf(tenant, "shop_a") + fmt.Sprintf(tenant, `"shop_b's"`) + "insert into box default values"
+	yaml := strings.Replace(handWrittenConfig("headers: [{name: tenant_id, value: <schema>}]"), "box", "shop_*.box", 1)
+	_, env := installationWith(t, sql, yaml)
+	if got := execute(t, env, "init"); got.code != 0 {
+		t.Fatalf("%+v", got)
+	}
+	for flag, rows := range map[string]int{"--tenant=shop_a": 2, "--tenant=shop_b's": 3, "--tenant=typo": 5, "--aggregate=order/1": 5} {
+		got := execute(t, env, "hold", "add", flag, "--reason=audit")
+		if !strings.Contains(got.stdout, fmt.Sprintf(" %d rows", rows)) || strings.Contains(got.stderr, "warning") != (flag == "--tenant=typo") {
+			t.Errorf("%s: want %d rows: %+v", flag, rows, got)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package tablecheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/slot"
+)
+
+// olderRowsWarnings reports what the relay's first start would do with rows that an earlier relay has published or cancelled.
+func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) []*slot.Error {
+	if !olderRowsAreOpen(ctx, conn, cfg, def) {
+		return nil
+	}
+	condition, err := mapping.SnapshotCondition(ctx, conn, cfg, def)
+	if invalid, ok := errors.AsType[*slot.Error](err); ok {
+		return []*slot.Error{invalid}
+	}
+	if condition != "" && cfg.Source != config.SourcePoll {
+		if !sampleHas(ctx, conn, def, condition+" is not true") {
+			return nil
+		}
+		return []*slot.Error{tableProblem(
+			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),
+			"check that the other rows are already published or cancelled, and stop the old relay before the first run")}
+	}
+	marks := cfg.Postgres.MarkColumn
+	waiting, state := mapping.GuessWaiting(ctx, conn, def, marks)
+	candidates := "true"
+	if marks != "" {
+		candidates = pg.QuoteIfNeeded(marks) + " is null"
+	}
+	if state == nil || !sampleHas(ctx, conn, def, candidates) {
+		return nil
+	}
+	waiting = cmp.Or(waiting, "CONDITION")
+	entry, _ := cfg.Postgres.Table(def.Schema, def.Name)
+	entry.SnapshotCondition = waiting
+	effect := "--snapshot initial also sends the published and cancelled rows, and --snapshot none skips the waiting ones"
+	hint := "to snapshot only the waiting rows, write its entry in postgres.tables as " + entry.YAML()
+	switch {
+	case marks != "":
+		effect = "walpost publishes every row without a mark, also a cancelled one"
+		hint = fmt.Sprintf("before the first run, mark the rows that are not waiting: update %s set %s = now() where %s and not (%s)",
+			def.Table, pg.QuoteIfNeeded(marks), candidates, waiting)
+	case cfg.Source == config.SourcePoll:
+		hint = "let the old relay publish the waiting rows, and then start with --snapshot none"
+	}
+	text := fmt.Sprintf("another relay seems to track the rows of table %s in %s: %s", def.Table, strings.Join(state, ", "), effect)
+	return []*slot.Error{tableProblem(text, hint)}
+}
+
+// olderRowsAreOpen reports whether the relay may still publish the rows from before its slot or cursor.
+func olderRowsAreOpen(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) bool {
+	if cfg.Source == config.SourcePoll {
+		cursors, _ := checkpoint.PollersOf(ctx, conn, def.String())
+		return !slices.ContainsFunc(cursors, func(c checkpoint.Polled) bool { return c.Used })
+	}
+	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && !info.Exists {
+		return true
+	}
+	undecided, _ := checkpoint.Undecided(ctx, conn, cfg.Postgres.Slot)
+	owed, _ := checkpoint.Owed(ctx, conn, cfg.Postgres.Slot)
+	return undecided || owed
+}

@@ -1,0 +1,66 @@
+package tablecheck
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// updatesSQL counts the updated rows of tables and their partitions, except for walpost's append-only tables. Unlike
+// pg_partition_tree, it waits for no lock.
+const updatesSQL = `
+with recursive tree as (
+  select nspname, relname, c.oid
+    from pg_class c join pg_namespace n on n.oid = relnamespace
+   where (nspname, relname) in (select * from unnest($1::name[], $2::name[]))
+     and not exists (select from pg_trigger where tgrelid = c.oid and tgname = 'walpost_append_only' and tgenabled in ('O', 'A'))
+  union all
+  select nspname, relname, inhrelid from tree join pg_inherits on inhparent = tree.oid)
+select nspname::text, relname::text, sum(pg_stat_get_tuples_updated(oid))::bigint
+  from tree group by 1, 2 having sum(pg_stat_get_tuples_updated(oid)) > 0`
+
+// CountUpdates returns the number of row updates by table, for the tables whose statistics show any.
+func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (map[string]int64, error) {
+	if cfg.Source == config.SourcePoll {
+		return nil, nil // polling reads the committed row
+	}
+	var schemas, names []string
+	for _, t := range tables {
+		schemas = append(schemas, t.Schema)
+		names = append(names, t.Name)
+	}
+	counts := make(map[string]int64)
+	_, err := pg.Inquire(ctx, conn, updatesSQL, func(sql string) error {
+		var t slot.Table
+		var count int64
+		found, _ := conn.Query(ctx, sql, schemas, names) // ForEachRow returns the error
+		_, err := pgx.ForEachRow(found, []any{&t.Schema, &t.Name, &count}, func() error {
+			counts[t.String()] = count
+			return nil
+		})
+		return err
+	})
+	return counts, err
+}
+
+// UpdateWarning names the tables in a result of CountUpdates, except those in which a polling relay marks rows. It
+// returns nil if none is left.
+func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *slot.Error {
+	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(table string) bool {
+		cursors, _ := checkpoint.PollersOf(ctx, conn, table)
+		return slices.ContainsFunc(cursors, func(c checkpoint.Polled) bool { return c.MarkColumn != "" })
+	})
+	if len(tables) == 0 {
+		return nil
+	}
+	return tableProblem("PostgreSQL's statistics show updates of rows in "+firstFew(tables)+
+		": walpost publishes a row as it was inserted, even if the same transaction updates it, and a NULL payload as a tombstone",
+		"let the application insert the final payload, key and headers; updates that only track another relay's work are harmless")
+}
