@@ -57,6 +57,7 @@ var mayImport = map[string][]string{
 	"internal/base/socket":       {},
 
 	"internal/command": {
+		"internal/source/readers",
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup",
 		"internal/observe/admin", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
@@ -69,6 +70,7 @@ var mayImport = map[string][]string{
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/initcmd": {
+		"internal/source/readers",
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
 		"internal/record/selection", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
 	},
@@ -93,6 +95,7 @@ var mayImport = map[string][]string{
 		"internal/relay/retention", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/slotcmd": {
+		"internal/source/readers", "internal/source",
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/record/rows",
 		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "slot",
 	},
@@ -147,6 +150,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
 	},
 	"internal/diagnose/status": {
+		"internal/source/readers",
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
 		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
 		"internal/source/topology", "slot",
@@ -218,12 +222,14 @@ var mayImport = map[string][]string{
 		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/retention",
 		"internal/source/topology", "sink", "slot",
 	},
-	"internal/source/setup": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
+	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
+	"internal/source/setup":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
 	},
 
 	"internal/wire": {
+		"internal/source/readers",
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
 		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay",
@@ -240,11 +246,11 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
-			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
+			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/selection",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},

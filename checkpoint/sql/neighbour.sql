@@ -116,7 +116,7 @@ on conflict do nothing;
 -- before that position, and has no later gap that is open or was given up.
 select c.slot, c.lsn::text, c.tables from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = @slot
  where c.slot <> @slot and c.in_doubt = '' and c.system_identifier = ours.system_identifier and c.installation = ours.installation
-   and c.kafka_cluster = ours.kafka_cluster and c.kafka_cluster <> ''
+   and c.kafka_cluster = ours.kafka_cluster and c.kafka_cluster <> '' and (c.topic[1] = ours.topic[1]) is not false
    and exists (select from {{stored.Tables(c.tables)}} t join {{stored.Tables(ours.tables)}} o on t.oid = o.oid)
    and exists (select from walpost.gap g
                 where g.slot = c.slot and g.reason = 'slot_missing' and g.from_lsn <= @from::pg_lsn and {{stored.Backfilled(g.closed_because)}})

@@ -70,6 +70,9 @@ func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
 	for at := cmd; at.HasParent(); at = at.Parent() {
 		name = at.Name()
 	}
+	if name == "slot" && cmd.Name() == "drop" {
+		name = "slot drop"
+	}
 	reason, _ := cmd.Flags().GetString("give-up") // only recover has the flag
 	return source.Of(cfg).CheckSupported(name, reason != "" || name == "recover" && cmd.Flags().Changed("confirm"))
 }

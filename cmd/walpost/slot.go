@@ -31,7 +31,7 @@ func newSlotCommand(a *app) *cobra.Command {
 		flags.BoolVar(&f.Skip, "skip-undelivered", false, "give up unpublished events; cleanup treats their rows as published")
 		flags.StringVar(&f.Reason, "reason", "", "reason, stored in walpost.gap")
 		flags.BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")
-		flags.DurationVar(&f.Wait, "wait", time.Minute, "time limit for reading the WAL to count the events")
+		flags.DurationVar(&f.Wait, "wait", time.Minute, "time limit for reading the WAL to count the events, and for a successor to publish them")
 		cmd.AddCommand(c)
 	}
 	sub(&cobra.Command{
@@ -49,7 +49,10 @@ drain", or choose --leave-gap or --skip-undelivered.`,
 		Short: "Drop the slot permanently",
 		Long: `Drop the slot of an outbox that walpost no longer publishes. The command refuses while a
 relay uses the slot, or while events are unpublished or quarantined: publish them, or
-choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.`,
+choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.
+
+Events count as published if another slot or cursor has published them to the same topics.
+With the flag --source poll, the command drops a polling cursor.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
 	}, slotcmd.Drop)

@@ -78,6 +78,9 @@ func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
 			HintText: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and shows the next step if it has quarantined events`, shell.Quote(info.Name)),
 		}
 	}
+	if err := s.refuseRunningPeer(ctx); err != nil {
+		return nil, err
+	}
 	cfg, err := s.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil {
 		return nil, err

@@ -25,6 +25,9 @@ type Source struct {
 	Follows func() int32
 	// CommitsElsewhere returns an error if events may be committed on a server that is not streamed from.
 	CommitsElsewhere func() error
+	// Peers returns the checkpoints of the other slots and cursors that may have published this source's pending events to a
+	// Kafka cluster. first is set until the source has published anything. An error prevents the term.
+	Peers func(ctx context.Context, cluster string, first bool) ([]*checkpoint.Checkpoint, error)
 
 	// Messages says that events are logical messages, so no table has them.
 	Messages bool

@@ -59,6 +59,12 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return t.sinkError(ctx, err)
 	}
+	var peers []*checkpoint.Checkpoint
+	if find := t.opt.Source.Peers; find != nil {
+		if peers, err = find(ctx, cluster, lsnOf(from.stored) == 0); err != nil {
+			return err
+		}
+	}
 	stored, claimLater, err := t.claimAtStart(ctx, h, cluster, from.stored)
 	if err != nil {
 		return err
@@ -75,6 +81,9 @@ func (t *term) start(ctx context.Context, from origin) error {
 		plan.Register, plan.RegisterProducers = t.register, t.checkpointer.registerProducers
 	}
 	if err := t.widenScan(ctx, &scan, facts, from.scan); err != nil {
+		return err
+	}
+	if err := t.includePeers(ctx, plan, peers, from); err != nil {
 		return err
 	}
 	for p := range plan.Offsets {

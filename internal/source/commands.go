@@ -18,7 +18,7 @@ import (
 
 // Commands has the checks, actions and hints of the operator commands that depend on the source.
 type Commands interface {
-	// CheckSupported returns a usage error if the source does not support a top-level command, such as "drain".
+	// CheckSupported returns a usage error if the source does not support a top-level command, such as "drain", or "slot drop".
 	// givesUp says that the command is "recover --give-up".
 	CheckSupported(command string, givesUp bool) error
 	// CheckKnown returns a warning if the configuration names a source that this database has never had, or nil. A
@@ -51,7 +51,11 @@ func (c cursorSource) CheckSupported(command string, givesUp bool) error {
 	case c.cfg.Postgres.MarkColumn != "" && slices.Contains([]string{"verify", "replay", "cleanup"}, command):
 		return cli.UsageError("walpost "+command+" cannot determine when a marked row was written, because setting the mark updates the row",
 			`see "A table that may not be altered" in docs/polling.md`)
-	case command == "slot", command == "guard":
+	case c.cfg.Postgres.MarkColumn == "" && (command == "drain" || command == "slot drop" && c.cfg.Origin("source") == "flag --source"):
+		return nil
+	case c.cfg.Postgres.MarkColumn == "" && command == "slot drop":
+		hint = "add --source slot to drop a slot, or --source poll to drop the cursor"
+	case command == "slot", command == "slot drop", command == "guard":
 		hint = `"walpost status" shows the cursor, which retains no WAL`
 	case command == "drain":
 		hint = `"walpost run" publishes the pending events; stop it with SIGTERM when "walpost status" shows that none are left`
@@ -169,6 +173,9 @@ func drainHint(broken error) string {
 	return "walpost drain"
 }
 
-func (cursorSource) PendingHint(context.Context, func() (*pgx.Conn, error)) string {
+func (c cursorSource) PendingHint(context.Context, func() (*pgx.Conn, error)) string {
+	if c.cfg.Postgres.MarkColumn == "" {
+		return drainHint(nil)
+	}
 	return "walpost run, if no relay is running, to publish the pending events"
 }

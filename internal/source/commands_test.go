@@ -21,14 +21,16 @@ func TestPendingHintOfABrokenSlot(t *testing.T) {
 	}
 }
 
-// TestPendingHintNamesASupportedCommand: a polling relay has no slot that could be drained.
+// TestPendingHintNamesASupportedCommand: a cursor with marks cannot be drained.
 func TestPendingHintNamesASupportedCommand(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{config.SourceSlot, config.SourcePoll} {
-		src := Of(&config.Config{Source: kind})
+	for _, c := range []struct{ kind, marks string }{{config.SourceSlot, ""}, {config.SourcePoll, ""}, {config.SourcePoll, "published_at"}} {
+		cfg := &config.Config{Source: c.kind}
+		cfg.Postgres.MarkColumn = c.marks
+		src := Of(cfg)
 		hint := src.PendingHint(t.Context(), func() (*pgx.Conn, error) { return nil, errors.New("unreachable") })
-		if drains := src.CheckSupported("drain", false) == nil; strings.Contains(hint, "drain") != drains || drains != (kind == config.SourceSlot) {
-			t.Errorf("source %s: drain is supported: %t; hint: %s", kind, drains, hint)
+		if drains := src.CheckSupported("drain", false) == nil; strings.Contains(hint, "drain") != drains || drains != (c.marks == "") {
+			t.Errorf("%v: drain is supported: %t; hint: %s", c, drains, hint)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -45,6 +46,11 @@ func (w *wiring) checkPredecessors(ctx context.Context) error {
 		topic = ""
 	}
 	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
+		g, err := readers.Find(ctx, conn, w.opt.Config.Postgres.Slot, "", w.translation.Current())
+		w.onlyReader = err == nil && len(g.Others) == 0
+		if g.Alone {
+			return nil
+		}
 		return setup.CheckPredecessors(ctx, conn, w.opt.Config.Postgres.Slot, topic, w.translation.Current())
 	})
 	if errors.Is(err, slot.ErrUnfit) {

@@ -142,6 +142,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Instance: instance,
 		Source: relay.Source{
 			Locate:           w.locate,
+			Peers:            w.peers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
 			Messages:         w.opt.Config.Messages(),
@@ -303,6 +304,7 @@ type wiring struct {
 	otherRouting        atomic.Pointer[problem.Error]  // see compareRouting
 	migration           atomic.Int32                   // see migrate
 	predecessorsChecked bool
+	onlyReader          bool // at the start, no other slot or cursor had read the tables
 	patternsResolved    bool
 	topicNoted          bool            // the topic template
 	noted               map[string]bool // what the log has said about mappings

@@ -289,8 +289,7 @@ func TestPollSameRecords(t *testing.T) {
 	}
 }
 
-// TestPollSwitch goes from one source to the other and back, as docs/polling.md says, while events are written.
-// Nothing is lost, and first copies keep their order.
+// TestPollSwitch goes to a slot and back under load, and deletes the cursor in SQL. A cursor that is recreated without a slot has a gap.
 func TestPollSwitch(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
@@ -311,31 +310,39 @@ func TestPollSwitch(t *testing.T) {
 	slot.must("init", "--source", "slot")
 	polled.awaitCount("order", load.count()+100)
 	r.stop()
+	polled.exec("delete from walpost.poll_cursor")
+	slot.must("init")
 	r = slot.start()
 	r.awaitPublished(100)
-	slot.awaitClosed(counterReset) // a polling relay does not count deleted rows
 	r.awaitReady()
+
+	polled.must("init")
+	slot.must("drain")
+	r.stop()
+	r = polled.start()
+	r.awaitPublished(100)
+	slot.must("slot", "drop", "--reason", "switched")
+	written := load.stop()
+	polled.awaitPolled()
+	polled.must("status")
+	r.stop()
 
 	polled.exec("delete from walpost.poll_cursor")
 	polled.exec("update walpost.checkpoint set lsn = lsn - (lsn - '0/0') % 8 + 4") // the new cursor still counts as moved
 	if stdout, stderr, code := polled.run("init"); code != 0 || !strings.Contains(stderr, "walpost replay") || strings.Contains(stdout+stderr, "--snapshot") {
 		t.Errorf("init does not name one way to fill the gap: exit %d\n%s%s", code, stdout, stderr)
 	}
-	slot.must("drain")
-	r.stop()
 	r = polled.start()
-	r.awaitPublished(100)
-	written := load.stop()
-	polled.awaitPolled()
+	r.awaitReason("gap")
 	if _, stderr, code := polled.run("status"); code == 0 || !strings.Contains(stderr, "made anew") {
 		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stderr)
 	}
-	if out := polled.must("recover", "--give-up", "the relay of the slot has published them"); !strings.Contains(out, "walpost verify") {
+	if out := polled.must("recover", "--give-up", "nothing was written"); !strings.Contains(out, "walpost verify") {
 		t.Errorf("nothing says how to find out whether events are missing: %s", out)
 	}
 	polled.must("status")
 	r.stop()
-	t.Logf("%d events, %d repeats", written, checkNumbers(t, polled.read("order"), written))
+	polled.inOrder("order", written)
 }
 
 // TestPollCleanup: the relay's cursor tells what may go. What is published, and then deleted, is proven all the same.

@@ -274,7 +274,8 @@ create or replace trigger keep_deleted before delete on walpost.quarantine
   for each row when (old.state in ('refused', 'behind', 'topic') and current_setting('application_name') not like 'walpost/%') execute function walpost.keep_unpublished();
 
 -- operator_log has two rows for each command that changes something: one before it acts, and one with its outcome.
--- Relays record their routing here, under the command `walpost run`. No role needs to update or delete a row.
+-- Relays record their routing here, under the command `walpost run`. Under the run `start`, `init` records the LSN and
+-- transaction id at which a slot or cursor begins beside others of the same tables. No role needs to update or delete a row.
 create table if not exists walpost.operator_log (
   -- The order of the entries.
   id        bigint generated always as identity primary key,

@@ -70,11 +70,13 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 		}
 	}
 	src := source.Of(cfg)
+	others := prepareSwitch(ctx, a, cfg, &opt)
 	result, err := src.Init(ctx, conn, opt)
 	ended(err)
 	if err != nil {
 		return nil, nil, a.NameServer(proposeMapping(ctx, a, cfg, err), pg.Address(conn), nil)
 	}
+	recordStart(ctx, a, cfg, others, result)
 	granted, err := setup.Grant(ctx, conn, opt)
 	if err != nil {
 		return nil, nil, a.NameServer(err, pg.Address(conn), nil)

@@ -24,6 +24,9 @@ func Drain(ctx context.Context, a *command.App, wait time.Duration, plan bool) e
 }
 
 func (r *slotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
+	if checkpoint.IsCursor(r.info.Name) {
+		return r.drainCursor(ctx, wait, plan)
+	}
 	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 		return err
 	}
@@ -158,9 +161,7 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	if denied != nil {
 		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: problem.Hint(denied)}
 	}
-	if r.Config.Messages() {
-		checkpoint.OfMessages(gaps)
-	}
+	r.Source.DescribeGaps(gaps)
 	if len(gaps) > 0 {
 		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -54,8 +53,8 @@ type slotRun struct {
 	bare    bool     // there are no tables of walpost
 	tables  []string // with events, each with their number
 
-	sentByOther int64  // events that this slot has not sent, and another one has
-	successor   string // name of the other slot that has sent those
+	sentByOther int64      // events that this slot has not sent, and another one has
+	next        *successor // that other one, or nil
 }
 
 // onSlot calls do in a session on the slot.
@@ -196,28 +195,15 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		return err
 	}
 	r.counted = counted
-	var next checkpoint.Successor
-	since := make(map[uint32]int64) // events that the successor has not published either
-	if len(changes) > 0 && left != nil {
-		if next, err = checkpoint.SuccessorOf(ctx, r.Conn, r.info.Name, r.from); err != nil {
-			return pg.Describe(err)
-		}
-	}
-	if next.Slot != "" {
-		later, counted, err := r.peek(ctx, next.LSN)
-		if err != nil {
-			return err
-		}
-		if !counted {
-			next = checkpoint.Successor{}
-		}
-		for _, c := range later {
-			since[c.OID] = c.Events
-		}
-	}
 	tables, err := r.Tables(ctx)
 	if err != nil {
 		return err
+	}
+	var published map[uint32]int64
+	if left != nil {
+		if published, err = r.publishedBySuccessor(ctx, tables, changes); err != nil {
+			return err
+		}
 	}
 	for _, c := range changes {
 		name, is, err := r.outbox(ctx, c.OID, tables, left)
@@ -227,11 +213,8 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		if !is {
 			continue
 		}
-		if _, found := stored.FindTable(next.Tables, c.OID); found {
-			r.successor = next.Slot
-			r.sentByOther += c.Events - since[c.OID]
-			c.Events = since[c.OID]
-		}
+		r.sentByOther += published[c.OID]
+		c.Events -= published[c.OID]
 		if c.Events > 0 {
 			r.events += c.Events
 			r.tables = append(r.tables, fmt.Sprintf("%d of %s", c.Events, name))

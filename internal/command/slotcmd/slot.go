@@ -99,8 +99,8 @@ func (r *slotRun) refuse(given string) error {
 		hint = "pass the slot's publication with --publication to count them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop"
 	case r.noPublication:
 		hint = `"walpost init" recreates the publication, and then ` + hint
-	case r.successor != "":
-		hint = fmt.Sprintf("slot %q replaced this one: run this again when its relay has published them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop", r.successor)
+	case r.next != nil:
+		hint = r.next.hint() + "; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop"
 	}
 	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
 }
@@ -160,6 +160,9 @@ func Drop(ctx context.Context, a *command.App, f *Options) error {
 }
 
 func (r *slotRun) drop(ctx context.Context) error {
+	if checkpoint.IsCursor(r.info.Name) {
+		return r.dropCursor(ctx)
+	}
 	switch err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); {
 	case errors.Is(err, slot.ErrLost):
 		return r.dropLost(ctx)
@@ -195,6 +198,11 @@ func (r *slotRun) drop(ctx context.Context) error {
 	r.warnOfPatroni(ctx)
 	op := command.Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping()}, leaving(waiting)...)}
 	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
+		if given == "" {
+			if err := r.closeInheritedGaps(ctx); err != nil {
+				return "", err
+			}
+		}
 		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.SlotConn, r.info.Name)
 	})
 }
@@ -287,23 +295,9 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 	if r.Config.Messages() && !r.counted && r.flags.To == "" {
 		return "these events are lost permanently: logical messages are not stored in a table", nil
 	}
-	tables, err := r.Tables(ctx)
+	lacking, err := r.withoutRows(ctx, r.events)
 	if err != nil {
 		return "", err
-	}
-	since, err := checkpoint.PublishedBefore(ctx, r.Conn, r.info.Name)
-	if err != nil {
-		return "", err
-	}
-	lacking := r.events
-	for _, t := range tables {
-		if lacking <= 0 {
-			break
-		}
-		rows, _, counted := command.CountWritten(ctx, r.Conn, config.Table{Schema: t.Schema, Name: t.Name}, r.Config.Retention.TimeColumn, since)
-		if lacking -= rows; !counted {
-			lacking = 0
-		}
 	}
 	if lacking > 0 {
 		return fmt.Sprintf("at least %d of %s would be lost permanently: no table has their rows", lacking, health.Plural(r.events, "event")), nil
@@ -313,6 +307,29 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 		gone = "events may be lost permanently: " + gone
 	}
 	return gone, err
+}
+
+// withoutRows returns how many of a number of pending events are known to have no row.
+func (r *slotRun) withoutRows(ctx context.Context, events int64) (int64, error) {
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return 0, err
+	}
+	since, err := checkpoint.PublishedBefore(ctx, r.Conn, r.info.Name)
+	if err != nil {
+		return 0, err
+	}
+	lacking := events
+	for _, t := range tables {
+		if lacking <= 0 {
+			break
+		}
+		rows, _, counted := command.CountWritten(ctx, r.Conn, config.Table{Schema: t.Schema, Name: t.Name}, r.Config.Retention.TimeColumn, since)
+		if lacking -= rows; !counted {
+			lacking = 0
+		}
+	}
+	return lacking, nil
 }
 
 // acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
@@ -337,7 +354,7 @@ func (r *slotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
 func (r *slotRun) skip(ctx context.Context, op command.Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("skip %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
+		op.Plan = append(op.Plan, fmt.Sprintf("skip %s that %s has published", health.Plural(r.sentByOther, "event"), r.next))
 	}
 	// "walpost init" makes no tables for a note before this slot is gone.
 	first := r.bare && r.noPublication && !r.flags.Gap

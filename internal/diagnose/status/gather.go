@@ -147,8 +147,10 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	g.queryStore(ctx, each)
 	if !inRecovery { // else other slots are on the primary
 		each.Run("other slots", func() (err error) {
-			f.Stranded, err = setup.Stranded(ctx, conn, f.Name, f.Tables)
-			return err
+			if f.Stranded, err = setup.Stranded(ctx, conn, f.Name, f.Tables); err != nil {
+				return err
+			}
+			return queryReaders(ctx, conn, f)
 		})
 	}
 	if each.Err != nil {

@@ -170,6 +170,9 @@ var (
 	NoRelay = define("no_relay", Kind{Relay, Stops, Page, true, byOperator, "no relay is running",
 		"No relay has the slot or the cursor's lease, so nothing is published.",
 		"Start `walpost run`, or read its log."})
+	WrongSlot = define("wrong_slot", Kind{Relay, Stops, Page, false, byOperator, "another slot or cursor serves these tables",
+		"The configured slot or cursor has never existed, and another one reads the same tables. The name may be mistyped.",
+		"Correct `postgres.slot` and `source`. Run `walpost init` only to replace that reader or to add a second one."})
 	WrongSource = define("wrong_source", Kind{Relay, Stops, Page, false, byOperator, "this name has a polling cursor and no slot",
 		"The configuration reads a slot, but this name belongs to a polling cursor.",
 		"Set `source: poll`, or choose another `postgres.slot`."})
@@ -197,6 +200,12 @@ var (
 	Quarantined = define("quarantined", Kind{Relay, Attention, Ticket, false, byRelay, "events are quarantined",
 		"Refused events wait in the [quarantine](../quarantine.md), along with later events of their aggregates. Other events flow.",
 		"Fix the cause that `walpost status` shows, then run `walpost quarantine retry`."})
+	AbandonedReader = define("abandoned_reader", Kind{Relay, Attention, Ticket, true, byOperator, "another slot or cursor is abandoned",
+		"A slot or cursor that published the same tables to the same topics has no relay. It blocks cleanup, and a slot retains WAL.",
+		"Drop it with the `walpost slot drop` command in the hint."})
+	DuplicateReader = define("duplicate_reader", Kind{Relay, Attention, Ticket, false, byOperator, "two relays publish the same events",
+		"The relay of another slot or cursor publishes the same tables to the same topics, so every event arrives twice.",
+		"Stop one of the two relays."})
 	Stranded = define("stranded", Kind{Relay, Attention, Ticket, false, byRelay, "another slot has quarantined events",
 		"A slot without a relay still has quarantined events of these tables.",
 		"Follow the hint to publish or discard them."})
@@ -244,6 +253,9 @@ var (
 	StandbyUnseen = define("standby_unseen", Kind{Postgres, Attention, NoAlert, true, byDBA, "a failover may lose the slot",
 		"The primary has standbys that the DSN does not list, so the slot cannot be checked there.",
 		"List every server in the DSN."})
+	UnusedReader = define("unused_reader", Kind{Relay, Attention, NoAlert, true, byOperator, "another slot or cursor is unused",
+		"A slot or cursor was created for the same tables, and no relay has used it. A slot retains WAL, and a cursor blocks cleanup.",
+		"Start its relay, or drop it with the command in the hint."})
 	LagPostgres = define("lag_postgres", Kind{Postgres, Attention, NoAlert, true, byDBA, "PostgreSQL is decoding a backlog of WAL",
 		"The WAL sender is decoding a backlog, which includes the changes of all other tables.",
 		"Wait, or slow down bulk writes."})

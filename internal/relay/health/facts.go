@@ -76,6 +76,10 @@ type Facts struct {
 
 	// Found are the findings of checks that need no other fact.
 	Found []Finding
+	// Notes are like Found, but are not faults.
+	Notes []Finding
+	// Serving names the reader of the tables if the configured slot or cursor has never existed.
+	Serving *Finding
 
 	Operations []Operation // the newest first
 	Skipped    []error     // checks that could not be made

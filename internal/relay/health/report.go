@@ -77,7 +77,7 @@ func (f *Facts) notes(found list) (notes []Finding) {
 	if unseen := UnseenStandbys(f.Name, f.Followers, len(f.Standbys)); unseen != nil {
 		notes = append(notes, *unseen)
 	}
-	return notes
+	return append(notes, f.Notes...)
 }
 
 // lead is the first finding with the worst impact.

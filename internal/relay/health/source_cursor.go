@@ -10,6 +10,9 @@ import (
 type CursorSource struct{}
 
 func (CursorSource) addFaults(f *Facts, l *list, _ []Finding) bool {
+	if f.Serving != nil {
+		l.add(*f.Serving)
+	}
 	if f.Cursor == nil {
 		l.addErr(sourceCode(f.CursorErr), f.CursorErr)
 		return true

@@ -23,6 +23,9 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 	}
 	l.addSlotErr(TwoPrimaries, f.TwoPrimaries)
 	l.addErr(WrongSource, f.WrongSource) // the slot may be lost all the same
+	if f.Serving != nil {
+		l.add(*f.Serving)
+	}
 	if f.SlotErr != nil {
 		l.add(f.slotFault())
 	}
@@ -60,6 +63,8 @@ func (f *Facts) slotFault() Finding {
 	case f.Dropped != nil && len(f.Gaps) == 0:
 		found.advise(`no action is needed unless you want to publish again: "walpost init" creates a new slot`)
 		found.Role = byOwner
+	case f.Serving != nil:
+		found.advise(f.Serving.Hint)
 	case found.Code == SlotMissing && !f.HadSlot:
 		found.run("walpost init")
 		found.Role = byOwner

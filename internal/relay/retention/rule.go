@@ -96,6 +96,9 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	}
 	for _, p := range pollers {
 		gone := "if cursor " + p.Source + " is no longer used: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(p.Source)
+		if p.MarkColumn == "" {
+			gone = "if cursor " + p.Source + ` is no longer used: "walpost slot drop ` + checkpoint.RelayFlags(p.Source) + ` --reason WHY"`
+		}
 		undecided, err := checkpoint.Undecided(ctx, s.Conn, p.Source)
 		if err != nil {
 			return r, err

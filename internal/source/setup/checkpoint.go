@@ -156,6 +156,9 @@ func noteGap(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, 
 	name, from := opt.Slot, opt.Slot
 	c, err := checkpoint.Read(ctx, conn, name)
 	if err == nil && c == nil {
+		if opt.Switches {
+			return false, nil
+		}
 		if from, err = copyCheckpoint(ctx, conn, opt, info, existing); err == nil && from != "" {
 			c, err = checkpoint.Read(ctx, conn, name)
 		}

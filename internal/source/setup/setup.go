@@ -47,6 +47,8 @@ type Options struct {
 	LaterSlot bool
 	// NoSlot says that no stream follows that snapshot (snapshot.mode=initial_only).
 	NoSlot bool
+	// Switches says that a cursor publishes the events before a new slot, which therefore begins without a gap.
+	Switches bool
 	// NoteOlder notes in the checkpoint that rows are older than a new slot or cursor: status and the relay tell of them.
 	NoteOlder bool
 	// Wider takes a publication that has more than inserts of the outbox tables: a

@@ -1,0 +1,39 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/source/readers"
+)
+
+// queryReaders adds the findings about other slots and cursors of the same tables.
+func queryReaders(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
+	g, err := readers.Find(ctx, conn, f.Name, "", f.Tables)
+	own := &g.Own
+	peers := g.Peers()
+	for _, r := range g.Others {
+		drop := "walpost slot drop " + g.Flags(r) + " --reason replaced"
+		switch {
+		case !r.Exists:
+		case !g.Known && f.Serving == nil && f.Cursor == nil && (f.Slot == nil || !f.Slot.Exists):
+			f.Serving = new(health.Advice(health.WrongSlot, fmt.Sprintf("%s has never existed, and %s already serves these tables", own, r),
+				"correct the configuration to "+g.Flags(r)+`; run "walpost init" only to replace that reader or to add a second one`, ""))
+		case !own.Active: // either of two idle readers may be the one to keep
+		case !r.Used:
+			f.Notes = append(f.Notes, health.Advice(health.UnusedReader, fmt.Sprintf("%s also reads these tables, and no relay has used it yet", r),
+				`if it was created by mistake, run "`+drop+`"`, ""))
+		case !slices.Contains(peers, r):
+		case readers.Connected(ctx, conn, r):
+			f.Found = append(f.Found, health.Advice(health.DuplicateReader, fmt.Sprintf("the relay of %s publishes the same tables to the same topics", r), "", ""))
+		case !r.Active && !r.Quarantined: // quarantined events are reported as stranded
+			f.Found = append(f.Found, health.Advice(health.AbandonedReader, fmt.Sprintf("%s has published the same tables, and has no relay", r),
+				`it retains WAL or outbox rows until you run "`+drop+`"`, drop))
+		}
+	}
+	return err
+}
