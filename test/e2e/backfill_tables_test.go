@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -44,6 +45,9 @@ func TestI2BackfillWaitsForAnotherDatabase(t *testing.T) {
 				o.awaitCount("order", 20)
 			} else {
 				r.awaitReason("open_transaction")
+				if stdout, stderr, _ := o.run("status"); !strings.Contains(stdout+stderr, "pg_terminate_backend(") {
+					t.Errorf("status names no PID:\n%s%s", stdout, stderr)
+				}
 			}
 			r.awaitLateBackfill(expires)
 			testkit.ExecOn(t, other, "commit")
@@ -111,7 +115,6 @@ func TestRestoredTenantIsSearchedInKafka(t *testing.T) {
 		r.stop()
 		o.exec("update walpost.checkpoint_offset set older_offset = log_offset, newer_offset = log_offset") // as after two minutes
 		o.exec("drop schema tenant_b cascade")
-		o.relay(flags).stop()
 		o.create("tenant_b")
 		o.exec("insert into tenant_b.outbox table dump")
 		r = o.relay(flags)

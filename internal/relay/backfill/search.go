@@ -1,6 +1,7 @@
 package backfill
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -91,6 +92,7 @@ func (j *Job) surveyTables(ctx context.Context) (searches []search, err error) {
 	if err != nil {
 		return nil, err
 	}
+	saved = cmp.Or(saved, &checkpoint.Checkpoint{})
 	gap := j.oldest()
 	for _, t := range j.tables {
 		table := stored.Table{OID: t.def.OID, Name: t.def.PublishedAs().String()}
@@ -98,13 +100,11 @@ func (j *Job) surveyTables(ctx context.Context) (searches []search, err error) {
 		if err != nil {
 			return nil, err
 		}
-		replaces := saved != nil && Replaces(saved.Tables, table)
-		_, known := stored.FindTable(gap.Entries, table.OID)
-		known = known && !j.ofAnyAge() && (j.hasOlder[table.OID] || !replaces)
+		known := j.wasStreamed(table, saved.Gaps)
 		if !j.HasTable(t.def) || known && j.Tables == nil && len(others) == 0 {
 			continue
 		}
-		s := search{table: table.Name, likely: !known && (replaces || len(others) > 0)}
+		s := search{table: table.Name, likely: !known && (Replaces(saved.Tables, table) || len(others) > 0)}
 		if s.Survey, err = j.rows.Survey(ctx, t.def); err != nil {
 			return nil, err
 		}
@@ -114,6 +114,20 @@ func (j *Job) surveyTables(ctx context.Context) (searches []search, err error) {
 		}
 	}
 	return searches, nil
+}
+
+// wasStreamed reports whether this slot published a table before the plan's gaps, so that the rows to send are new events
+// and not a restored history.
+func (j *Job) wasStreamed(table stored.Table, open []checkpoint.Gap) bool {
+	lists := func(g checkpoint.Gap) bool {
+		_, found := stored.FindTable(g.Entries, table.OID)
+		return found
+	}
+	if j.ofAnyAge() || !lists(j.oldest()) {
+		return false
+	}
+	undecided := slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return Limited(g) && g.Problem != "" && awaitsBackfill(g) && lists(g) })
+	return !undecided && (j.hasOlder[table.OID] || !Replaces(j.oldest().Entries, table))
 }
 
 // setStart decides from which time Kafka is searched.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -89,6 +90,27 @@ func TestSearchBeforeSending(t *testing.T) {
 		}
 		if s := job.Scan; !s.AnyProducer || !s.Whole.Topics("t") || s.Whole.Topics("other") || tt.sent && time.Since(s.Whole.Time) < tt.age {
 			t.Errorf("%s: scan %+v", name, s.Whole)
+		}
+	}
+}
+
+func TestWasStreamed(t *testing.T) {
+	t.Parallel()
+	table := stored.Table{OID: 2, Name: "public.a"}
+	own := []string{table.String()}
+	for name, tt := range map[string]struct {
+		entries []string
+		open    []checkpoint.Gap
+		want    bool
+	}{
+		"known":                   {own, nil, true},
+		"created during the gap":  {nil, nil, false},
+		"replaced during the gap": {[]string{"1 public.a", "2 public.a"}, nil, false},
+		"left to the operator":    {own, []checkpoint.Gap{{Only: true, Entries: own, Problem: "nothing was sent"}}, false},
+	} {
+		plan, _ := Next([]checkpoint.Gap{{Reason: checkpoint.SlotLost, PublishedBefore: "700", Entries: tt.entries}})
+		if got := (&Job{Plan: plan}).wasStreamed(table, tt.open); got != tt.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

@@ -79,7 +79,9 @@ func (j *Job) entriesOf(g checkpoint.Gap, name string) (entries []string) {
 		}
 	}
 	for _, entry := range g.Entries {
-		if t, _ := stored.ParseTable(entry); !t.Replaced && (t.Name == name || j.parents[t.Name] == name || oid != 0 && t.OID == oid) {
+		t, _ := stored.ParseTable(entry)
+		byName := t.Name == name && (oid == 0 || Limited(g)) // a gap of all tables keeps the earlier tables of that name
+		if !t.Replaced && (byName || j.parents[t.Name] == name || oid != 0 && t.OID == oid) {
 			entries = append(entries, entry)
 		}
 	}
