@@ -159,7 +159,7 @@ func (g Gap) Same(other Gap) bool {
 	case g.Lengthened || other.Lengthened:
 		return true
 	case g.limitedToTables() && other.limitedToTables():
-		return slices.Equal(g.tableNames(), other.tableNames())
+		return slices.Equal(g.tableNames(), other.tableNames()) && (g.ID != 0 || other.ID != 0 || slices.Equal(g.Tables, other.Tables)) // unstored ones have OIDs
 	}
 	return g.Only == other.Only
 }

@@ -282,7 +282,7 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	if r.Topic == "" { // its aggregate is not known
 		one = k.quarantine.name(reason, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.Tag.Commit), r.Tag.Ordinal), false)
 	}
-	if reason != RowTooLarge { // no configuration makes an event of a row that is too large
+	if reason != RowTooLarge && reason != stored.TableUnfit { // neither suggests a wrong configuration
 		k.quarantine.made = true
 		if !k.quarantine.countRefusal(one, r.Tag.Commit, reason) {
 			return &InARowError{k.quarantine.InARow, reason}

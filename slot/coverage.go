@@ -48,8 +48,23 @@ func (p *Published) byName() map[Table]PublishedTable {
 	return byName
 }
 
-// selectTables runs the selector, if there is one. A table that was selected before stays so as long as it exists: leaving
-// the publication is a fault.
+// selectAndCheck is check for the named tables and those that the selector finds. A migration can commit between the
+// selection and the check, so a refusal counts only if a second attempt confirms it.
+func (c *coverage) selectAndCheck(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (published *Published, err error) {
+	for range 2 {
+		if err = c.selectTables(ctx, conn, selector, active); err != nil {
+			return nil, err
+		}
+		published, err = c.check(ctx, conn)
+		if selector == nil || !errors.Is(err, ErrPublication) && !errors.Is(err, ErrTable) {
+			break
+		}
+	}
+	return published, err
+}
+
+// selectTables runs the selector, if there is one. A table that was selected before stays so as long as it exists,
+// unless the selector reports it: leaving the publication unnoticed is a fault.
 func (c *coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (err error) {
 	if selector == nil {
 		return nil
@@ -67,6 +82,10 @@ func (c *coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Se
 	for _, t := range c.named {
 		seen[t] = true
 	}
+	for _, t := range c.selection.Waiting {
+		seen[t.Table] = true
+	}
+	c.selected = nil
 	for _, t := range append(all, c.selection.Tables...) {
 		if !seen[t] {
 			seen[t], c.selected = true, append(c.selected, t)
@@ -123,7 +142,7 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 			HintText: fix + "; rows written meanwhile are shown as a gap",
 		})
 	}
-	published := &Published{Publication: *p, Incomplete: c.selection.Err != nil}
+	published := &Published{Publication: *p, Waiting: c.selection.Waiting, Incomplete: c.selection.Err != nil}
 	defs, err := found.definitions()
 	if err == nil {
 		published.Dropped, err = c.dropped(ctx, conn, tables, defs)
@@ -210,14 +229,28 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 		if err := setColumns(ctx, conn, defs, columns, p.Name); err != nil {
 			return err
 		}
-		for _, def := range defs {
-			if err := def.Check(c.fits); err != nil {
-				return err
-			}
+		if err := c.checkFits(defs); err != nil {
+			return err
 		}
 	}
 	if !c.complete {
 		return nil
 	}
 	return checkComplete(ctx, conn, published, slices.Concat(c.named, c.selected), parents)
+}
+
+// checkFits refuses a named table that does not fit the mapping. It refuses a selected one only if no table fits.
+func (c coverage) checkFits(defs []*Definition) error {
+	var unfit []error
+	for _, def := range defs {
+		if err := def.Check(c.fits); err != nil && slices.Contains(c.named, def.Table) {
+			return err
+		} else if err != nil {
+			unfit = append(unfit, err)
+		}
+	}
+	if len(unfit) < len(defs) {
+		return nil
+	}
+	return unfit[0]
 }

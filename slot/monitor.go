@@ -338,10 +338,7 @@ func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info)
 	m.mu.Unlock()
 	streams := c.before != nil && !c.before.elsewhere(info)
 	c.noHistory = !streams
-	if err := c.selectTables(ctx, conn, m.opt.Select, streams); err != nil {
-		return c, nil, err
-	}
-	published, err := c.check(ctx, conn)
+	published, err := c.selectAndCheck(ctx, conn, m.opt.Select, streams)
 	return c, published, err
 }
 

@@ -25,7 +25,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	if before == nil {
 		return nil
 	}
-	if len(before.Tables) == 0 && len(tables) > 0 {
+	if len(before.Tables) == 0 && !before.Incomplete && len(tables) > 0 {
 		return withWay(&Error{
 			Kind:     ErrUnfit,
 			Text:     fmt.Sprintf("slot %q is for logical messages: using it for table %s would lose those messages", name, tables[0]),

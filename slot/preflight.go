@@ -138,12 +138,12 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active 
 	if opt.Expected == nil { // else the tables fitted then
 		c.fits = opt.Fits
 	}
-	if err := c.selectTables(ctx, conn, opt.Select, active); err != nil {
-		return nil, err
-	}
-	published, err := c.check(ctx, conn)
+	published, err := c.selectAndCheck(ctx, conn, opt.Select, active)
 	if err != nil || opt.Expected == nil {
 		return published, err
+	}
+	if opt.Select != nil && len(opt.Expected.Tables) > 1 && published.Publication == opt.Expected.Publication {
+		return published, nil // one table's change stops no stream; a Monitor reports it
 	}
 	return published, opt.Expected.Changed(published)
 }

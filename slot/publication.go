@@ -95,6 +95,8 @@ type Published struct {
 	Looked *Looked `json:",omitempty"`
 	// Unpublished are tables that a relay has seen since, in a Mark.
 	Unpublished []Unpublished `json:",omitempty"`
+	// Waiting are those of a Selector's Matches.
+	Waiting []WaitingTable `json:",omitempty"`
 	// Incomplete says that a Selector has found further tables, which are not published.
 	Incomplete bool `json:",omitempty"`
 	// CompleteBefore is, in the Mark of an Incomplete publication, the oldest running transaction of the last look

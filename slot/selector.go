@@ -15,6 +15,16 @@ type Selector func(ctx context.Context, conn *pgx.Conn, active bool) (Matches, e
 type Matches struct {
 	// Tables are the selected tables that are in the publication.
 	Tables []Table
-	// Err names selected tables that are not published, and the remedy. It does not affect the others.
+	// Waiting are the selected tables whose rows do not reach the stream.
+	Waiting []WaitingTable
+	// Err names selected tables that are not published or do not fit the mapping, and the remedy. It does not affect the others.
 	Err error
+}
+
+// WaitingTable is a selected table whose rows do not reach the stream.
+type WaitingTable struct {
+	Table
+	OID uint32
+	// LastPublished is, in a Mark, the last check at which they did. It is nil if they never have.
+	LastPublished *Looked `json:",omitempty"`
 }

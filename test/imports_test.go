@@ -191,7 +191,7 @@ var mayImport = map[string][]string{
 
 	"internal/relay": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/relay/backfill", "internal/relay/continuity",
+		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/selection", "internal/relay/backfill", "internal/relay/continuity",
 		"internal/relay/health", "internal/relay/quarantine", "sink", "slot",
 	},
 	"internal/relay/backfill":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},

@@ -8,7 +8,7 @@ with updated as (
          to_lsn = case when reason = 'slot_moved' and to_lsn > @to::pg_lsn then to_lsn
                        when @to::pg_lsn <> '0/0' then @to::pg_lsn
                        when reason not in ('slot_missing', 'slot_lost') then to_lsn end,
-         detail = @detail,
+         detail = case when @lengthened and {{stored.OnlyFlag(recent)}} then detail else @detail end,
          problem = case when reason = 'another_kafka' and detail <> @detail then '' else problem end,
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason

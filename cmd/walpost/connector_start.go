@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,14 +14,16 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
 // translation does what a connector does at its start, as long as PostgreSQL
-// takes, and gives what the relay needs to go on; nil without a connector.
-func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logger) (*wire.Translation, error) {
+// takes, and gives what the relay needs to go on; nil without a connector. With
+// awaitTable it also waits for the application to create its outbox.
+func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logger, awaitTable bool) (*wire.Translation, error) {
 	if a.Connector == nil {
 		return nil, nil
 	}
@@ -32,15 +35,20 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 	var t *debezium.Translator
 	var probed *waiting
 	defer func() { probed.end() }()
+	opt := a.StartOptions(cfg, conn, log)
+	opt.Streams = true
+	awaited, logged := false, ""
 	for {
-		t, err = debezium.Start(ctx, a.StartOptions(cfg, conn, log))
+		t, err = debezium.Start(ctx, opt)
 		if err == nil {
 			break
 		}
 		if ctx.Err() != nil {
 			return nil, wire.ErrStopped
 		}
-		if !slot.IsPassing(err) {
+		awaited = awaited || awaitTable && errors.Is(err, selection.ErrNoTable)
+		migrating := awaited && errors.Is(err, slot.ErrTable) // a later migration may add the columns
+		if !slot.IsPassing(err) && !migrating {
 			return nil, command.StartExit(err)
 		}
 		if probed == nil {
@@ -51,10 +59,17 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 		}
 		probed.failed(err)
 		wait := backoff.Next()
-		log.Warn("cannot start yet", zap.Error(err), zap.Duration("retry_in", wait))
+		if !migrating {
+			log.Warn("cannot start yet", zap.Error(err), zap.Duration("retry_in", wait))
+		} else if wait = time.Second; logged != err.Error() {
+			logged = err.Error()
+			log.Warn("waiting for an outbox table", zap.Error(err), zap.String("hint", problem.Hint(err)))
+		}
 		if retry.Wait(ctx, wait) != nil {
 			return nil, wire.ErrStopped
 		}
 	}
-	return a.RelayTranslation(t, cfg, conn, log), nil
+	translation := a.RelayTranslation(t, cfg, conn, log)
+	translation.Awaited = awaited
+	return translation, nil
 }

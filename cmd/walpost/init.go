@@ -103,7 +103,8 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if cfg.Postgres.HasPatterns() && f.print {
 		return cli.UsageError("--print cannot resolve table patterns, because it does not connect to the database", "omit --print, or name the tables in full")
 	}
-	if cfg, err = a.ResolvePatterns(cmd.Context(), cfg, true); err != nil {
+	patterns := cfg.Postgres.HasPatterns()
+	if cfg, err = initcmd.ResolvePatterns(cmd.Context(), &a.App, cfg); err != nil {
 		return err
 	}
 	check, err := rows.CheckTable(cfg)
@@ -123,6 +124,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Topic:     cfg.Topic,
 		Messages:  cfg.Messages(),
+		Patterns:  patterns,
 		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,

@@ -87,7 +87,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	cfg, log := opt.Config, opt.Log
 	info, _ := debug.ReadBuildInfo()
 	built := newVersionInfo(info, version, revision)
-	translation, err := a.translation(intake, cfg, log)
+	translation, err := a.translation(intake, cfg, log, beside == nil)
 	if errors.Is(err, wire.ErrStopped) {
 		return nil
 	}

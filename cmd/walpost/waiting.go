@@ -62,6 +62,7 @@ func (w *waiting) failed(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
+	w.reason = relay.ReasonOf(err)
 }
 
 // saw notes the slot and gaps, for the metrics.

@@ -40,6 +40,7 @@ type Options struct {
 	Slot        string
 	Tables      []slot.Table // instead of what the connector's lists select
 	Look        bool         // makes nothing that is missing
+	Streams     bool         // it is the translator of a relay's stream
 	JavaVersion int          // whose text of numbers is reproduced
 	ExpandLimit int64        // of each kafkaconnect.Budget; zero: none
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
@@ -54,6 +55,7 @@ type Translator struct {
 	opt    Options
 	router *router.Router
 	allow  route.Allow
+	spare  pg.Spare
 
 	mu     sync.Mutex
 	tables []slot.Table // add appends to them
@@ -108,6 +110,7 @@ func (t *Translator) Selector() *selection.Selector {
 	}
 	s := start.Selector(t.opt.Spec)
 	s.Adopt = t.include
+	s.Selects = t.selection.Captured
 	return s
 }
 
@@ -198,7 +201,8 @@ func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, n
 	if err != nil {
 		return false, err
 	}
-	if _, err := t.router.Compile(rel, describe(rel, columns)); err != nil {
+	tenant := slices.ContainsFunc(t.Selected(), func(other slot.Table) bool { return other.Name == table.Name }) // its rows wait in quarantine
+	if _, err := t.router.Compile(rel, describe(rel, columns)); err != nil && !tenant {
 		t.opt.Log.Warn("the connector selects a new table that is not an outbox; skipping its rows", zap.Stringer("table", table), zap.Error(err),
 			zap.String("hint", "remove the table from table.include.list, or give the router a predicate; Debezium would stop here"))
 		return false, nil
@@ -381,11 +385,15 @@ func (t *Translator) look(ctx context.Context, rel *decoder.Relation) ([]column.
 }
 
 func (t *Translator) read(ctx context.Context, oid uint32) ([]column.Info, error) {
-	conn, err := pg.Connect(ctx, t.opt.Config, t.opt.Application)
+	conn, err := t.spare.Connect(ctx, t.opt.Config, t.opt.Application)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if t.opt.Streams && len(t.Selected()) > 1 { // the first row of the next table may follow
+		defer t.spare.Keep(conn, t.opt.Config)
+	} else {
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	}
 	return catalog.Read(ctx, conn, oid)
 }
 

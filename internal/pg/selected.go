@@ -32,6 +32,11 @@ func isSelected(conn *pgx.Conn, table string) bool {
 	return set && selected(schema, name)
 }
 
+// IsSelected reports whether walpost knows a table only through a pattern.
+func IsSelected(conn *pgx.Conn, schema, name string) bool {
+	return isSelected(conn, QuoteQualified(schema, name))
+}
+
 type skipsSelected struct{}
 
 // SkipSelected returns a context in which CheckSelected refuses nothing, for a caller that has just checked its tables

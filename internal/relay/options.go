@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
@@ -15,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
 
 // Store is the part of checkpoint.Store that the relay uses.
@@ -156,9 +158,11 @@ type Options struct {
 	Heartbeat *route.Heartbeat
 	// Translator makes the records.
 	Translator route.Translator
-	// Selects says that the monitor finds new outbox tables while the relay runs.
-	Selects bool
-	Metrics Metrics
+	// Selects reports whether a pattern selects a table of that name. It is nil if the configuration names all tables.
+	Selects func(slot.Table) bool
+	// FittingLayout is rows.FittingLayout. It is required with Selects.
+	FittingLayout func(context.Context, *decoder.Relation) ([]decoder.Column, error)
+	Metrics       Metrics
 	// ConfirmNothing leaves the slot where it is, for looking without taking.
 	ConfirmNothing bool
 	// DrainTimeout bounds a soft stop. Default 20 s.

@@ -87,7 +87,7 @@ func assemble(opt Options) (*Relay, error) {
 	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}
 	p.publication = &publication{
 		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, checkpointer: p.checkpointer,
-		mended: make(chan struct{}, 1),
+		tables: p.tables, mended: make(chan struct{}, 1),
 	}
 	p.monitor = opt.Source.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
 	p.publication.monitor = p.monitor

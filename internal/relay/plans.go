@@ -50,6 +50,11 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 			p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
 		}
 	}
+	if former, err := slot.ParseTable(p.tables.gone[rel.OID]); !ok && err == nil {
+		if table, ok, err = p.adoptAs(ctx, rel, former); err != nil {
+			return nil, err
+		}
+	}
 	if !ok {
 		root, published, exists, err := p.findRoot(ctx, rel)
 		if err != nil {
@@ -64,6 +69,11 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 				return nil, err
 			} else if adopted {
 				return p.findPlan(ctx, c)
+			}
+		}
+		if exists && !ok && root.Name == rel.Name && root.Schema != rel.Namespace { // its schema was renamed before a relay saw it
+			if table, ok, err = p.adoptAs(ctx, rel, slot.Table{Schema: rel.Namespace, Name: rel.Name}); err != nil {
+				return nil, err
 			}
 		}
 		switch {
@@ -93,7 +103,22 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 			return nil, nil
 		}
 	}
-	return p.compile(ctx, rel, table)
+	plan, err := p.compile(ctx, rel, table)
+	if reject, unfit := errors.AsType[*event.Reject](err); unfit {
+		return p.planUnfit(ctx, rel, table, reject)
+	}
+	return plan, err
+}
+
+// adoptAs makes a renamed table an outbox table if the configuration selects its former name.
+func (p *pump) adoptAs(ctx context.Context, rel *decoder.Relation, former slot.Table) (table int, ok bool, err error) {
+	if adopter, can := p.opt.Translator.(route.Adopter); can {
+		_, err = p.adopt(ctx, adopter, rel, former)
+	}
+	if table, ok = p.opt.Translator.Lookup(former.Schema, former.Name); ok {
+		p.tables.add(rel.OID, table, former)
+	}
+	return table, ok, err
 }
 
 // adopt lets a connector's translator ask the catalog, too.

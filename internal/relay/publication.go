@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +30,7 @@ type publication struct {
 	backfills    *backfill.Scheduler
 	confirmer    *confirmer
 	checkpointer *checkpointer
+	tables       *outboxes
 
 	mended chan struct{} // a token when the publication is right again
 
@@ -42,6 +42,7 @@ type publication struct {
 	unpublished []slot.Unpublished
 	// completeBefore is slot.Published.CompleteBefore.
 	completeBefore string
+	waiting        []slot.WaitingTable // those of expected, with LastPublished
 
 	stateText, markText description
 }
@@ -70,10 +71,7 @@ func (d *description) get(key descriptionKey, build func() string) string {
 // and was not in between, or may not have been. What committed meanwhile is a gap; the
 // stream goes on. A change that lost nothing is only noted: a cleanup compares with it.
 func (p *publication) changed(change slot.PublicationChange) {
-	if !change.Again {
-		p.noteSelected(change)
-	}
-	if change.Err == nil {
+	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)
 		return
 	}
@@ -148,14 +146,14 @@ func (p *publication) current() *slot.Published {
 // expect takes the publication as the first session finds it. Where it changed since
 // the checkpoint was written, while no relay looked, what committed since is a gap.
 func (p *publication) expect(now *slot.Published, session *resume) {
-	stored := session.stored
-	continues := stored != nil && (stored.LSN > 0 || stored.Began > 0) && stored.SystemID == session.found.SystemID
-	completeBefore := ""
-	if continues {
-		completeBefore = slot.CompleteBefore(stored.Publication)
-	}
-	if server := session.found.Info; server != nil {
-		p.noteIncomplete(now, cmp.Or(completeBefore, server.OldestXID))
+	check := p.checkAtStart(now, session)
+	p.noteTables(check)
+	if session.continues() && !check.isolates() {
+		if err := now.ChangedSince(session.stored.Publication); err != nil {
+			gap := checkpoint.Gap{From: check.last.LSN, To: check.end, PublishedBefore: check.last.OldestXID}
+			gap.Tables = append(published(now.Tables), replacedIn(err)...)
+			p.noteLeftOut(now, check.server, gap, err)
+		}
 	}
 	p.set(now)
 	if server := session.found.Info; server.PassesOver() && !p.opt.Source.Messages {
@@ -165,27 +163,6 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
 	}
 	p.monitor.Expect(now, session.found.Info)
-	if !continues {
-		return
-	}
-	asked := *now
-	asked.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t slot.PublishedTable) bool {
-		return t.Inherited && slices.Contains(stored.Tables, entry(t.OID, t.Table)) // a relay has adopted it, and had all its rows
-	})
-	from := max(stored.LSN, stored.Began)
-	gap := checkpoint.Gap{From: from, To: session.found.WALEnd} // rows of any age
-	if stored.LSN == 0 {
-		gap.PublishedBefore = stored.PublishedBefore // rows from before the first slot are not wanted
-	}
-	p.noteAdded(now, session.found.Info, gap, asked.AddedSince(p.lastKnown(now, stored), p.notPassedOver(stored)), completeBefore)
-	if err := now.ChangedSince(stored.Publication); err != nil {
-		gap := checkpoint.Gap{From: from, To: session.found.WALEnd, PublishedBefore: stored.PublishedBefore, Tables: append(published(now.Tables), replacedIn(err)...)}
-		if looked := slot.LookedAt(stored.Publication); looked != nil && gap.PublishedBefore != "" {
-			// The last relay went on until it would have looked again.
-			gap.From, gap.PublishedBefore = min(from, looked.LSN), looked.OldestXID // the checkpoint's own may be older still
-		}
-		p.noteLeftOut(now, session.found.Info, gap, err)
-	}
 }
 
 // noteLeftOut notes that rows were left out until the gap's end.
@@ -299,9 +276,7 @@ func (p *publication) mark() string {
 		return p.uncompared
 	}
 	return p.markText.get(descriptionKey{p.expected, good, len(p.unpublished), p.completeBefore}, func() string {
-		marked := *p.expected
-		marked.Unpublished, marked.CompleteBefore = p.unpublished, p.completeBefore
-		return marked.MarkAt(good)
+		return p.remembered().MarkAt(good)
 	})
 }
 

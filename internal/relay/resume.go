@@ -54,6 +54,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 			t.gapEnd = found.Slot
 		}
 		t.gaps.StreamBegan(found.Slot)
+		t.publication.expectBeforeBackfill(r)
 		return 0, false, backfill.ErrDue
 	}
 	r.fresh, r.alone = prior.SystemID == "", prior.Alone()

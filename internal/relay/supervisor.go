@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -21,6 +22,7 @@ type pacing struct {
 	passing, permanent, costly retry.Backoff
 	// nothingDue says that the last session ended for a backfill that turned out not to be due.
 	nothingDue bool
+	noTable    bool    // a pattern has matched no table, so the application's migrations may still be running
 	outage     *outage // nil unless the last attempt found no primary
 }
 
@@ -219,7 +221,8 @@ func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.St
 func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (wait time.Duration, err error) {
 	cause = r.explainMissingSlot(ctx, cause)
 	kind := classify(cause)
-	if r.publication.current() == nil && !r.initialFound && kind.setup && !r.checkpointer.hasPublished {
+	pace.noTable = pace.noTable || errors.Is(cause, selection.ErrNoTable)
+	if r.publication.current() == nil && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
 	}
 	waiting := r.status.is(WaitingForSlot, kind.reason)

@@ -1,83 +1,105 @@
 package relay
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
 )
 
-// noteSelected records gaps for the tables that the monitor has found since its last look. The stream lacks the rows that
-// they got before they joined the publication.
-func (p *publication) noteSelected(change slot.PublicationChange) {
+// checkAtStart returns the comparison of a relay's first session with the checkpoint. If the checkpoint describes no
+// publication of this server, the comparison finds no difference.
+func (p *publication) checkAtStart(now *slot.Published, session *resume) *tableCheck {
+	c := &tableCheck{before: now, now: now, end: session.found.WALEnd, server: session.found.Info, selects: p.opt.Selects}
+	stored := session.stored
+	if !session.continues() {
+		return c
+	}
+	c.last = slot.Looked{LSN: max(stored.LSN, stored.Began), OldestXID: stored.PublishedBefore}
+	c.completeBefore = slot.CompleteBefore(stored.Publication)
+	c.streamed = stored.Tables
+	c.notSkipped = p.notPassedOver(stored)
+	if c.firstStart = stored.LSN == 0; c.firstStart {
+		c.completeBefore = cmp.Or(c.completeBefore, stored.PublishedBefore)
+	}
+	var marked slot.Published
+	if json.Unmarshal([]byte(stored.Publication), &marked) == nil {
+		c.before = &marked
+	} else if c.selects != nil && len(stored.Tables) > 0 {
+		// A snapshot or a full backfill leaves only the list of the tables that it has read.
+		c.before = new(*now)
+		c.before.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t slot.PublishedTable) bool {
+			return !slices.Contains(stored.Tables, entry(t.OID, t.Table))
+		})
+	}
+	if looked := marked.Looked; looked != nil && c.last.OldestXID != "" {
+		// The last relay went on until it would have looked again. The checkpoint's own position may be older still.
+		c.last = slot.Looked{LSN: min(c.last.LSN, looked.LSN), OldestXID: looked.OldestXID}
+	}
+	return c
+}
+
+// continues reports whether the checkpoint has a position on the session's server.
+func (r *resume) continues() bool {
+	return r.stored != nil && (r.stored.LSN > 0 || r.stored.Began > 0) && r.stored.SystemID == r.found.SystemID
+}
+
+// expectBeforeBackfill checks selected tables before a relay's first backfill, which overwrites what the checkpoint
+// knows of them.
+func (p *publication) expectBeforeBackfill(session *resume) {
+	if now := session.found.Published; p.current() == nil && p.checkAtStart(now, session).hasSeveral() {
+		p.expect(now, session)
+	}
+}
+
+// checkSelected records the gaps of single tables after a change that the monitor has found. It reports whether they
+// account for the whole change.
+func (p *publication) checkSelected(change slot.PublicationChange) bool {
 	p.mu.Lock()
-	expected, completeBefore := p.expected, p.completeBefore
+	before, completeBefore := p.remembered(), p.completeBefore
 	p.mu.Unlock()
-	if !p.opt.Selects || expected == nil || change.Before == nil {
-		return
+	if p.opt.Selects == nil || before == nil || change.Before == nil {
+		return false
 	}
-	if completeBefore == "" {
-		completeBefore = change.Before.OldestXID
+	c := &tableCheck{
+		before: before, now: change.Now, end: change.After, server: p.monitor.Latest().Info, selects: p.opt.Selects,
+		last:           slot.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID},
+		completeBefore: cmp.Or(completeBefore, change.Before.OldestXID),
+		streamed:       p.tables.entries(),
+		notSkipped:     func(slot.PublishedTable) bool { return true },
+		broken:         p.confirmer.publicationError() != nil,
 	}
-	added := change.Now.AddedSince(expected.Mark(), func(slot.PublishedTable) bool { return true })
-	p.noteAdded(change.Now, p.monitor.Latest().Info, checkpoint.Gap{From: change.Before.CurrentLSN, To: change.After}, added, completeBefore)
-	p.noteIncomplete(change.Now, completeBefore)
+	p.noteTables(c)
+	return c.isolates()
 }
 
-// lastKnown returns the checkpoint's description of the publication. A snapshot or a full backfill leaves none, and a pattern
-// can select further tables while it runs, so then the description lists the tables that were read.
-func (p *publication) lastKnown(now *slot.Published, stored *checkpoint.Checkpoint) string {
-	if stored.Publication != "" || !p.opt.Selects || len(stored.Tables) == 0 {
-		return stored.Publication
+// noteTables records the gaps of a check, and keeps what later checks need. A table can stay reported for days.
+func (p *publication) noteTables(c *tableCheck) {
+	for _, gap := range c.gaps() {
+		p.noteLeftOut(c.now, c.server, gap, errors.New(gap.Detail))
+		p.backfills.Reconsider()
 	}
-	read := *now
-	read.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t slot.PublishedTable) bool { return !slices.Contains(stored.Tables, entry(t.OID, t.Table)) })
-	return read.Mark()
-}
-
-// noteIncomplete keeps completeBefore for as long as a selected table is missing from the publication, which can be days.
-func (p *publication) noteIncomplete(now *slot.Published, completeBefore string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.completeBefore = ""; now.Incomplete {
-		p.completeBefore = completeBefore
+	p.waiting = c.waiting()
+	if p.completeBefore = ""; c.now.Incomplete {
+		p.completeBefore = cmp.Or(c.completeBefore, c.server.OldestXID)
 	}
 }
 
-// noteAdded completes and records gap for tables that are new to this slot. Selected tables that were created since
-// completeBefore are backfilled at once. For any other the operator decides: its rows may be years of history, or
-// published by somebody else.
-func (p *publication) noteAdded(now *slot.Published, server *slot.Info, gap checkpoint.Gap, added []slot.PublishedTable, completeBefore string) {
-	var created, older []slot.PublishedTable
-	for _, t := range added {
-		entry, _ := strconv.ParseUint(t.Version, 10, 32)
-		switch {
-		case !p.opt.Selects || gap.PublishedBefore != "" || !isSince(t.Made, completeBefore, server):
-			older = append(older, t)
-		case t.Inherited && !isSince(uint32(entry), completeBefore, server):
-			// A new partition of a table that was in the publication already: the stream has all its rows.
-		default:
-			created = append(created, t)
-		}
+// remembered returns the expected publication with what only the relay knows of it, or nil. The caller holds mu.
+func (p *publication) remembered() *slot.Published {
+	if p.expected == nil {
+		return nil
 	}
-	note := func(tables []slot.PublishedTable, format string) {
-		if len(tables) == 0 {
-			return
-		}
-		var why []string
-		for _, t := range tables {
-			why = append(why, fmt.Sprintf(format, t.Table))
-		}
-		gap.Tables, gap.Only = published(tables), true
-		p.noteLeftOut(now, server, gap, errors.New(strings.Join(why, "; ")))
-	}
-	note(older, "table %s is new in the configuration, and may have rows that were not published")
-	gap.NewTables = true
-	note(created, "table %s is new, and may have had rows before it joined the publication")
+	all := *p.expected
+	all.Unpublished = p.unpublished
+	all.Waiting = p.waiting
+	all.CompleteBefore = p.completeBefore
+	return &all
 }
 
 // isSince reports whether a catalog row's xmin is transaction xid or a later one. It has only 32 bits, so the upper bound

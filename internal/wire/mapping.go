@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/slot"
@@ -43,4 +44,15 @@ func (w *wiring) fits(def *slot.Definition) error {
 		}
 	}
 	return nil
+}
+
+// fittingLayout is rows.FittingLayout on the relay's server.
+func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
+	at := w.hosts.Config()
+	conn, err := w.spare.Connect(ctx, at, w.name)
+	if err != nil {
+		return nil, err
+	}
+	defer w.spare.Keep(conn, at)
+	return rows.FittingLayout(ctx, conn, w.translation, rel)
 }

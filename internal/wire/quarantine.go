@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/quarantine"
@@ -43,8 +42,9 @@ func (w *wiring) remake(ctx context.Context, was *checkpoint.Quarantined) (*sink
 		return nil, false, err
 	}
 	again := rows.Remaking{Translator: translator, Limit: int64(w.opt.Config.Relay.MaxEventBytes), Parts: w.store.Parts, Connect: func(ctx context.Context) (*pgx.Conn, func(), error) {
-		conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
-		return conn, func() { _ = conn.Close(context.WithoutCancel(ctx)) }, err
+		at := w.hosts.Config()
+		conn, err := w.spare.Connect(ctx, at, w.name)
+		return conn, func() { w.spare.Keep(conn, at) }, err
 	}}
 	return again.Record(ctx, was)
 }

@@ -166,7 +166,6 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CopyDetector:   w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:          w.store,
 		Translator:     translation.Translator,
-		Selects:        w.selector != nil,
 		Heartbeat:      translation.Heartbeat,
 		Metrics:        m,
 		DrainTimeout:   cfg.Relay.DrainTimeout,
@@ -175,6 +174,10 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Log:            log,
 	}
 	options.OnlyWalpostDeletes = cfg.Retention.OnlyWalpostDeletes
+	if s := translation.Selector; s != nil {
+		options.Selects = s.Selects
+		options.FittingLayout = w.fittingLayout
+	}
 	if cfg.Source == config.SourcePoll {
 		w.useCursor(&options, instance)
 	} else {

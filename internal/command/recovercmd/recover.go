@@ -416,7 +416,7 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 			return err
 		}
 	}
-	readable, err := selection.WithoutRefused(ctx, r.SlotConn, opt.Tables)
+	readable, err := selection.WithoutRefused(ctx, r.SlotConn, opt.Tables, opt.CheckTable)
 	if err != nil {
 		return pg.Describe(err)
 	}

@@ -86,7 +86,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	}
 	if pg.IsNotPlain(err) { // the publication gets the other tables
 		var again error
-		if found.Outbox, again = selection.WithoutRefused(ctx, conn, tables); again == nil {
+		if found.Outbox, again = selection.WithoutRefused(ctx, conn, tables, nil); again == nil {
 			again = ensurePublication(ctx, conn, opt, found)
 		}
 		if again != nil && !pg.IsNotPlain(again) {

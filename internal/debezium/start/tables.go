@@ -143,8 +143,9 @@ type Selected struct {
 	// Outside are outbox tables that an include list selects, and that a publication lacks which walpost leaves alone.
 	Outside []slot.Table
 
-	extend bool  // see mayExtend
-	unfit  error // names a table that would be added to the publication if it were an outbox
+	damaged []candidate // outbox tables that lack a column; see isDamagedOutbox
+	extend  bool        // see mayExtend
+	unfit   error       // names a table that would be added to the publication if it were an outbox
 }
 
 // Unrouted says that no table comes to the router.
@@ -163,6 +164,14 @@ func Selector(spec *connectorconfig.Spec) *selection.Selector {
 	return &selection.Selector{Publication: spec.PublicationName, Find: func(ctx context.Context, conn *pgx.Conn) (selection.Found, error) {
 		s, err := Select(ctx, conn, spec)
 		found := selection.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, Err: s.unfit}
+		found.Unfit = make(map[slot.Table]error)
+		for _, c := range s.damaged {
+			found.Outbox = append(found.Outbox, c.Table)
+			found.Unfit[c.Table] = &slot.Error{
+				Kind: slot.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
+				HintText: "add the columns, or remove the table from table.include.list",
+			}
+		}
 		if errors.Is(err, slot.ErrTable) {
 			found.Err, err = err, nil
 		}
@@ -193,6 +202,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		return found, err
 	}
 	var others, misses []string
+	var unfit []candidate
 	var left []slot.Table // outbox tables that the router's predicate leaves out
 	for _, c := range all {
 		switch {
@@ -221,17 +231,22 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 				found.Outside = append(found.Outside, c.Table)
 			case lacks == "":
 				found.Outbox = append(found.Outbox, c.Table)
-			case Serves(c.Table, spec):
-			case outside(c.Table): // none of its rows reach the router
-				if extend && len(s.tableInclude) > 0 {
-					found.unfit = &slot.Error{
-						Kind: slot.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
-						HintText: "add the columns, or remove the table from table.include.list",
-					}
-				}
-			default:
-				others = append(others, c.String())
-				misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
+			case !Serves(c.Table, spec):
+				unfit = append(unfit, c)
+			}
+		}
+	}
+	for _, c := range unfit {
+		switch lacks := missing(c, spec); {
+		case isDamagedOutbox(c, lacks, found.Outbox):
+			found.damaged = append(found.damaged, c)
+		case !outside(c.Table):
+			others = append(others, c.String())
+			misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
+		case extend && len(s.tableInclude) > 0: // none of its rows reach the router
+			found.unfit = &slot.Error{
+				Kind: slot.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
+				HintText: "add the columns, or remove the table from table.include.list",
 			}
 		}
 	}
@@ -257,11 +272,17 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		}
 	case len(found.Outbox) == 0:
 		return found, &slot.Error{
-			Kind: slot.ErrTable, Text: "the connector's include and exclude lists select no table",
+			Kind: selection.ErrNoTable, Text: "the connector's include and exclude lists select no table",
 			HintText: `check table.include.list, whose regular expressions must match schema.table; "\dt *.*" in psql lists the tables`,
 		}
 	}
 	return found, nil
+}
+
+// isDamagedOutbox distinguishes an outbox that lacks columns from a business table that the lists capture by mistake.
+// The former has the name of a working outbox in another schema, or lacks a single column.
+func isDamagedOutbox(c candidate, lacks string, working []slot.Table) bool {
+	return slices.ContainsFunc(working, func(t slot.Table) bool { return t.Name == c.Name || !strings.Contains(lacks, ", ") })
 }
 
 // wayToMatch says what the predicate of the router compares.

@@ -15,6 +15,9 @@ const (
 	crashPrefix = "a relay ended while it published this event, perhaps for want of memory. Before that: "
 )
 
+// TableUnfit is the quarantine reason of a row whose table did not fit the mapping when the row was written.
+const TableUnfit = "table_unfit"
+
 // TopicNotCreated precedes Kafka's error in the cause if the sink failed to create a missing topic.
 const TopicNotCreated = "cannot be made:"
 

@@ -23,6 +23,8 @@ type Reject struct {
 	TooLarge bool
 	// Unmapped says that the configuration does not name enough of the table's columns.
 	Unmapped bool
+	// Unfit marks a row that waits in quarantine because its table does not fit the mapping.
+	Unfit bool
 }
 
 func (e *Reject) Error() string {

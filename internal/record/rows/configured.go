@@ -45,7 +45,7 @@ func OwnTranslation(cfg *config.Config) (*Translation, error) {
 // namedMapper has the tables that the configuration names in full.
 func namedMapper(cfg *config.Config) (*event.Mapper, error) {
 	named := cfg.Postgres.Named()
-	if len(named) == 0 && (cfg.Messages() || cfg.Postgres.HasPatterns()) {
+	if len(named) == 0 {
 		return new(event.Mapper), nil
 	}
 	return event.NewMapper(EventTables(cfg, named))

@@ -21,11 +21,11 @@ select n.nspname, c.relname from pg_class c join pg_namespace n on n.oid = c.rel
 
 // matchPatterns finds the tables that a pattern of postgres.tables matches, unless the configuration also names them in full.
 func matchPatterns(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (selection.Found, error) {
-	found := selection.Found{Extend: true}
+	found := selection.Found{Extend: true, Named: len(cfg.Postgres.Named()) > 0}
 	var table slot.Table
 	rows, _ := conn.Query(ctx, userTablesSQL)
 	if _, err := pgx.ForEachRow(rows, []any{&table.Schema, &table.Name}, func() error {
-		if t, ok := cfg.Postgres.Table(table.Schema, table.Name); ok && t.MatchedBy != nil {
+		if matchesPattern(cfg, table) {
 			found.Outbox = append(found.Outbox, table)
 		}
 		return nil
@@ -33,13 +33,18 @@ func matchPatterns(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (sel
 		return found, pg.Describe(err)
 	}
 	selection.CheckOwners(ctx, conn, found.Outbox)
-	if len(found.Outbox) == 0 && len(cfg.Postgres.Named()) == 0 {
+	if len(found.Outbox) == 0 && !found.Named {
 		found.Err = &slot.Error{
-			Kind: slot.ErrTable, Text: "no table matches " + cfg.Postgres.Tables[0].String(),
+			Kind: selection.ErrNoTable, Text: "no table matches " + cfg.Postgres.Tables[0].String(),
 			HintText: "create the first outbox table, or correct postgres.tables: * stands for any characters, and names are case sensitive",
 		}
 	}
 	return found, nil
+}
+
+func matchesPattern(cfg *config.Config, table slot.Table) bool {
+	t, ok := cfg.Postgres.Table(table.Schema, table.Name)
+	return ok && t.MatchedBy != nil
 }
 
 // patternSelector compares the patterns of postgres.tables with the catalog.
@@ -49,21 +54,23 @@ func patternSelector(cfg *config.Config) *selection.Selector {
 		Find: func(ctx context.Context, conn *pgx.Conn) (selection.Found, error) {
 			return matchPatterns(ctx, conn, cfg)
 		},
-		Fits: func(ctx context.Context, conn *pgx.Conn, t slot.Table) error {
-			def, err := slot.FindTable(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, t) // no row is read
-			if def == nil {
-				return err
-			}
-			mapper, err := mapperOf(cfg, t.Schema, t.Name)
-			if err != nil {
-				return err
-			}
-			router, err := route.New(RouteOptions(cfg))
-			if err != nil {
-				return err
-			}
-			return def.Check(FitsDefinition(Fits(mapper, router)))
-		},
+		Selects: func(table slot.Table) bool { return matchesPattern(cfg, table) },
+		Fits:    FitsEntry(cfg),
+	}
+}
+
+// FitsEntry returns a check of a table against its entry in postgres.tables, which may be a pattern.
+func FitsEntry(cfg *config.Config) func(*slot.Definition) error {
+	return func(def *slot.Definition) error {
+		mapper, err := mapperOf(cfg, def.Schema, def.Name)
+		if err != nil {
+			return err
+		}
+		router, err := route.New(RouteOptions(cfg))
+		if err != nil {
+			return err
+		}
+		return CheckDefinition(def, Fits(mapper, router), cfg.Postgres.Publication)
 	}
 }
 

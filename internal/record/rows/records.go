@@ -79,7 +79,7 @@ func Values(slotName string, t *Translation) checkpoint.Values {
 				return err
 			}
 		}
-		outbox, err := Resolve(ctx, conn, slotName, t)
+		outbox, err := resolveCurrent(ctx, conn, slotName, t)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package rows
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -13,7 +14,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Refused has the selected tables that must not be read, each with the reason: see pg.CheckSelected.
+// Refused has the selected tables that do not fit the mapping or must not be read (see pg.CheckSelected), each with the
+// reason.
 type Refused map[slot.Table]*slot.Error
 
 // Tables returns the refused tables, sorted by name.
@@ -27,6 +29,20 @@ func (r Refused) Err() error {
 		return nil
 	}
 	return r[r.Tables()[0]]
+}
+
+// addUnfit adds the selected tables that do not fit the mapping, unless no table does.
+func (r Refused) addUnfit(conn *pgx.Conn, t *Translation, defs map[slot.Table]*slot.Definition) {
+	unfit := Refused{}
+	for name, def := range defs {
+		selected := t.Selector != nil && !slices.Contains(t.Tables, name) || pg.IsSelected(conn, name.Schema, name.Name)
+		if err, ok := errors.AsType[*slot.Error](def.Check(FitsDefinition(t.Fits))); ok && selected {
+			unfit[name] = err
+		}
+	}
+	if len(unfit) < len(defs) {
+		maps.Copy(r, unfit)
+	}
 }
 
 // FindReadable is slot.FindTables for a caller that continues without the refused tables.

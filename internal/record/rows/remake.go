@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -52,7 +53,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	case c.Long > r.Limit:
 		return nil, false, rowchange.TooLarge(c, nil)
 	case c.Long > 0 && c.Transaction != nil && c.Transaction.XID == 0:
-		if err := r.fromTable(ctx, c); err != nil {
+		if err := r.fromTable(ctx, c, slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}); err != nil {
 			return nil, false, err
 		}
 	case c.Long > 0:
@@ -66,9 +67,22 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 		return record, needed, err
 	}
 	plan, err := Compile(ctx, r.Translator, c.Relation)
-	if err != nil {
+	if err == nil {
+		return r.apply(plan, c)
+	}
+	if was.Reason != stored.TableUnfit && was.Reason != sink.RowTooLarge {
 		return nil, false, err
 	}
+	record, needed, err := r.refit(ctx, c)
+	if err != nil {
+		return nil, false, stillUnfit(c.Relation, err)
+	}
+	return record, needed, nil
+}
+
+// apply makes the record of a row, with the operator's key.
+func (r *Remaking) apply(plan route.Plan, c *decoder.Change) (*sink.Record, bool, error) {
+	record := &sink.Record{Partition: sink.ByKey}
 	if found, ok := plan.(route.LookupPlan); ok && r.Key != nil {
 		if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == found.Columns().AggregateID }); at >= 0 {
 			c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], []byte(*r.Key))}
@@ -95,8 +109,7 @@ const replaceHint = `supply the payload with "walpost quarantine replace ID --pa
 
 // fromTable reads the omitted values of a snapshot row from its table. The stored table name is trusted only if
 // the configuration and the catalog agree: another name could be a view that runs functions with our privileges.
-func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
-	table := slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}
+func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change, table slot.Table) error {
 	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {
 		return problem.New("the row is only in "+table.String()+", which is not configured", "add the table to the configuration, restart the relay and retry the event")
 	}
@@ -142,7 +155,11 @@ func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
 		return pg.WrongAnswer()
 	}
 	for i, v := range read.Rows[0] {
-		if c.New[i].Kind == decoder.Unchanged {
+		switch {
+		case c.New[i].Kind != decoder.Unchanged:
+		case v == nil:
+			c.New[i] = decoder.Value{Kind: decoder.Null}
+		default:
 			c.New[i] = decoder.Value{Kind: decoder.Text, Data: v}
 		}
 	}

@@ -30,14 +30,24 @@ func (o Outbox) All() []*slot.Definition { return slices.Concat(o.Older, o.Curre
 // Resolve says which tables are the outbox. Whoever looks for events that were already written uses it. If only the
 // lookup of renamed tables fails, the result has Current beside the error.
 func Resolve(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
-	if o, err = ResolveReadable(ctx, conn, slotName, t); len(o.Refused) > 0 {
+	if o, err = resolveCurrent(ctx, conn, slotName, t); len(o.Refused) > 0 {
 		return Outbox{}, o.Refused.Err()
 	}
 	return o, err
 }
 
-// ResolveReadable is Resolve for a caller that continues without the refused tables.
+// ResolveReadable is Resolve for a caller that continues without the refused tables. For a relay, Older also has the
+// tables that were renamed out of a pattern, because a gap can include their last rows.
 func ResolveReadable(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
+	if o, err = resolveCurrent(ctx, conn, slotName, t); err != nil || t.Selector == nil {
+		return o, err
+	}
+	err = o.addRetired(ctx, conn, slotName, t)
+	return o, err
+}
+
+// resolveCurrent finds the tables that have the name of an outbox table, and those that they replaced.
+func resolveCurrent(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
 	if o.Current, o.Refused, err = ReadableTables(ctx, conn, t); err != nil {
 		return Outbox{}, err
 	}
@@ -71,6 +81,7 @@ func ReadableTables(ctx context.Context, conn *pgx.Conn, translation *Translatio
 	if err != nil {
 		return nil, nil, err
 	}
+	refused.addUnfit(conn, translation, defs)
 	tables, err := checkOutboxes(ctx, conn, translation, slices.DeleteFunc(slices.Clone(all), func(t slot.Table) bool { return refused[t] != nil }), defs)
 	return tables, refused, err
 }
@@ -183,4 +194,45 @@ func (o *Outbox) findRenamed(ctx context.Context, conn *pgx.Conn, slotName strin
 		}
 	}
 	return nil
+}
+
+// retiredSQL finds the former outbox tables that have another name, except those in $2.
+var retiredSQL = `
+select n.nspname, c.relname, (parse_ident(was.name))[1], (parse_ident(was.name))[2]
+  from walpost.checkpoint k, ` + stored.TablesSQL("k.tables") + ` was
+  join pg_class c on c.oid = was.oid and c.relkind in ('r', 'p') and not c.relispartition
+  join pg_namespace n on n.oid = c.relnamespace
+ where k.slot = $1 and c.oid <> all ($2::oid[]) and parse_ident(was.name) <> array[n.nspname::text, c.relname::text]
+ order by c.oid`
+
+// addRetired adds the tables that a pattern selected until they were renamed. Their records keep the former name.
+func (o *Outbox) addRetired(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) error {
+	known := []uint32{}
+	for _, def := range o.All() {
+		known = append(known, def.OID)
+	}
+	var is, was slot.Table
+	var names []slot.Table
+	former := make(map[slot.Table]slot.Table)
+	rows, _ := conn.Query(ctx, retiredSQL, slotName, known)
+	if _, err := pgx.ForEachRow(rows, []any{&is.Schema, &is.Name, &was.Schema, &was.Name}, func() error {
+		if t.Selector.Selects(was) && o.Refused[is] == nil {
+			names = append(names, is)
+			former[is] = was
+		}
+		return nil
+	}); err != nil {
+		return pg.Describe(err)
+	}
+	defs, refused, err := FindReadable(ctx, conn, names)
+	for _, name := range names {
+		if def := defs[name]; def != nil {
+			def.Was = former[name]
+			o.Were[def.OID] = def.Was
+			o.Older = append(o.Older, def)
+		} else if refused[name] != nil {
+			o.Refused[former[name]] = refused[name]
+		}
+	}
+	return err
 }

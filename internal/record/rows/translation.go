@@ -30,6 +30,8 @@ type Translation struct {
 	// SnapshotMode is one of Debezium's: no_data, initial, initial_only, always,
 	// when_needed. Empty leaves it to the configuration.
 	SnapshotMode string
+	// Awaited reports that the tables were created after this process had started, so that no row is an old one.
+	Awaited bool
 	// SnapshotSelects are queries for the rows of the first snapshot, by schema.table.
 	SnapshotSelects map[string]string
 	Failover        bool // for a slot that is made

@@ -35,14 +35,21 @@ func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
 	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
-// WithoutRefused returns the tables that pg.CheckSelected accepts. If that would leave none, it returns all of them, so
-// that the caller's own check reports the refusal.
-func WithoutRefused(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]slot.Table, error) {
+// WithoutRefused leaves out the selected tables that pg.CheckSelected or fits refuses; fits may be nil. If that would
+// leave none, it returns all of them, so that the caller's own check reports the refusal.
+func WithoutRefused(ctx context.Context, conn *pgx.Conn, tables []slot.Table, fits func(*slot.Definition) error) ([]slot.Table, error) {
 	refused, err := Refusals(ctx, conn, tables, false)
-	if len(refused) == len(tables) {
+	if err != nil {
 		return tables, err
 	}
-	return slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool { return refused[t] != nil }), err
+	unfit, err := Unfit(ctx, conn, tables, fits)
+	rest := slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool {
+		return refused[t] != nil || unfit[t] != nil && pg.IsSelected(conn, t.Schema, t.Name)
+	})
+	if len(rest) == 0 {
+		return tables, err
+	}
+	return rest, err
 }
 
 // Refusals is pg.CheckSelected by table. The map is never nil.

@@ -1,11 +1,13 @@
-// Package selection keeps the publication in step with outbox tables that a configuration selects by pattern: a
-// connector's include and exclude lists, or a wildcard in postgres.tables. A selected table is either added to the
-// publication or reported with the statement that adds it. The relay backfills its earlier rows in both cases.
+// Package selection decides what happens to the outbox tables that a configuration selects by pattern: a connector's
+// include and exclude lists, or a wildcard in postgres.tables. Decide has the rule. A Selector applies it to the
+// catalog, and adds or reports tables. The relay applies it to what has changed, and records the gaps.
 package selection
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -16,26 +18,35 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// ErrNoTable means that the configuration selects no table, as before the application's first migration.
+var ErrNoTable = fmt.Errorf("%w: none is selected", slot.ErrTable)
+
 // Found are the tables that a configuration selects, whether they are in the publication or not.
 type Found struct {
 	Outbox []slot.Table
-	Others []slot.Table // tables whose changes a connector publishes as they are
-	Extend bool         // walpost may add tables to the publication
-	Err    error        // further tables are selected, and cannot be published
+	Unfit  map[slot.Table]error // those of Outbox that are known to lack a column
+	Others []slot.Table         // tables whose changes a connector publishes as they are
+	Named  bool                 // the configuration also names tables in full
+	Extend bool                 // walpost may add tables to the publication
+	Err    error                // further tables are selected, and cannot be published
 }
 
-// Selector compares a configuration with the catalog. Publication and Find are required, and a relay also sets Log.
+// Selector compares a configuration with the catalog. Publication and Find are required, and a relay also needs
+// Selects and Log.
 type Selector struct {
 	Publication string
 	Find        func(context.Context, *pgx.Conn) (Found, error)
-	// Fits returns a *slot.Error for a table that must not be added to the publication.
-	Fits func(context.Context, *pgx.Conn, slot.Table) error
+	// Selects reports whether the configuration would select a table of that name.
+	Selects func(slot.Table) bool
+	// Fits checks a table's columns against the mapping.
+	Fits func(*slot.Definition) error
 	// Adopt gets the published outbox tables before the relay does.
 	Adopt    func(context.Context, *pgx.Conn, []slot.Table) error
 	ReadOnly bool
 	Log      *zap.Logger
 
-	logged atomic.Value // the text of the last Matches.Err
+	fitting atomic.Value // a map[layout]bool of the tables that passed Fits at the last check
+	logged  atomic.Value // the text of the last Matches.Err
 }
 
 // Select implements slot.Selector.
@@ -47,7 +58,7 @@ func (s *Selector) Select(ctx context.Context, conn *pgx.Conn, active bool) (slo
 	matches := slot.Matches{Tables: found.Outbox, Err: found.Err}
 	p, err := slot.FindPublication(ctx, conn, s.Publication)
 	if err == nil && p != nil {
-		err = s.leaveOutLacking(ctx, conn, p, found, active, &matches)
+		matches, err = s.decideEach(ctx, conn, p, found, active && found.Extend && !s.ReadOnly)
 	}
 	if err == nil && s.Adopt != nil {
 		err = s.Adopt(ctx, conn, matches.Tables)
@@ -60,67 +71,56 @@ func (s *Selector) Select(ctx context.Context, conn *pgx.Conn, active bool) (slo
 
 // logChange logs a problem once, and again if it comes back.
 func (s *Selector) logChange(err error) {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrNoTable) {
 		s.logged.Store("")
 	} else if s.logged.Swap(err.Error()) != err.Error() {
 		s.Log.Error("a selected table is not published", zap.Error(err), zap.String("hint", problem.Hint(err)))
 	}
 }
 
-// leaveOutLacking adds what it can to the publication, and moves the rest from matches.Tables to matches.Err. If that
-// would leave no table, all but the refused ones stay, so that the check of the publication fails.
-func (s *Selector) leaveOutLacking(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found, active bool, matches *slot.Matches) error {
-	lacking, err := p.Lacking(ctx, conn, slices.Concat(found.Outbox, found.Others))
-	if err != nil || len(lacking) == 0 {
-		return err
-	}
-	unread := func(t slot.Table) bool { return !slices.Contains(found.Outbox, t) } // only the stream has their rows
-	refused, err := Refusals(ctx, conn, slices.DeleteFunc(slices.Clone(lacking), unread), false)
+// decideEach adds or reports each table that does not flow. If no table would be left for the relay, the unpublished
+// ones stay in the result, so that the check of the publication fails.
+func (s *Selector) decideEach(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found, extend bool) (slot.Matches, error) {
+	tables, err := s.inspect(ctx, conn, p, found)
 	if err != nil {
-		return err
+		return slot.Matches{}, err
 	}
-	matches.Tables = slices.DeleteFunc(slices.Clone(found.Outbox), func(t slot.Table) bool { return refused[t] != nil })
-	var addable []slot.Table
-	waiting := make(map[slot.Table]bool)
-	for _, t := range lacking {
-		if waiting[t] {
-			continue
+	var lacking, added []slot.Table
+	var fault error
+	for _, t := range tables {
+		switch Decide(Facts{Selected: true, Published: t.published, Fits: t.unfit == nil, Addable: t.obstacle == nil}).Action {
+		case Add:
+			lacking = append(lacking, t.Table)
+		case Report:
+			fault = cmp.Or(fault, t.obstacle, t.unfit)
 		}
-		if waiting[t] = true; refused[t] != nil {
-			matches.Err = refused[t]
-			continue
+	}
+	if extend && len(lacking) > 0 {
+		if added, err = s.addOwned(ctx, conn, lacking); err != nil {
+			return slot.Matches{}, err
 		}
-		err := checkWritable(ctx, conn, p, t)
-		if err == nil && s.Fits != nil {
-			err = s.Fits(ctx, conn, t)
+	}
+	if lacking = slices.DeleteFunc(lacking, func(t slot.Table) bool { return slices.Contains(added, t) }); len(lacking) > 0 {
+		if fault, err = notPublished(ctx, conn, p.Name, lacking); err != nil {
+			return slot.Matches{}, err
 		}
-		_, unfit := errors.AsType[*slot.Error](err)
+	}
+	matches := slot.Matches{Err: cmp.Or(fault, found.Err)}
+	var readable []slot.Table
+	for _, t := range tables {
 		switch {
-		case unfit:
-			matches.Err = err
-		case err == nil:
-			addable = append(addable, t)
+		case !t.outbox:
+		case t.published || slices.Contains(added, t.Table):
+			matches.Tables = append(matches.Tables, t.Table)
 		default:
-			return err
+			matches.Waiting = append(matches.Waiting, slot.WaitingTable{Table: t.Table, OID: t.OID})
+			if !t.refused {
+				readable = append(readable, t.Table)
+			}
 		}
 	}
-	if active && found.Extend && !s.ReadOnly {
-		added, err := s.addOwned(ctx, conn, addable)
-		if err != nil {
-			return err
-		}
-		for _, t := range added {
-			delete(waiting, t)
-		}
-		addable = slices.DeleteFunc(addable, func(t slot.Table) bool { return !waiting[t] })
+	if len(matches.Tables) == 0 && !found.Named {
+		return slot.Matches{Tables: readable, Err: matches.Err}, nil
 	}
-	if len(addable) > 0 {
-		if matches.Err, err = notPublished(ctx, conn, p.Name, addable); err != nil {
-			return err
-		}
-	}
-	if published := slices.DeleteFunc(slices.Clone(found.Outbox), func(t slot.Table) bool { return waiting[t] }); len(published) > 0 {
-		matches.Tables = published
-	}
-	return nil
+	return matches, nil
 }

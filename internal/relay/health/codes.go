@@ -109,8 +109,8 @@ var (
 		"An outbox table is missing or lacks a required column.",
 		"Fix the table or its mapping. The relay resumes automatically."})
 	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, byOwner, "a selected table is not published",
-		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the publication lacks, and the relay cannot add it. Other tables are published.",
-		"Run the statement in the hint as the table's owner, or exclude the table."})
+		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
+		"Follow the hint as the table's owner, or exclude the table."})
 	TableLocked = define("table_locked", Kind{Postgres, Stops, Page, true, byDBA, "another session has locked a table",
 		"Another session, such as a migration, has locked an outbox table or one of walpost's tables.",
 		"Wait, or terminate the session named in the detail."})

@@ -92,6 +92,7 @@ var meanings = map[string]string{
 	sink.NoSuchPartition:    "their partition does not exist",
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and can no longer be found there",
 	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
+	stored.TableUnfit:       "their table did not have the mapped columns",
 	NotMappable:             "their rows cannot be mapped to events",
 }
 
@@ -99,7 +100,7 @@ var meanings = map[string]string{
 func Meaning(r *checkpoint.QuarantineReason) string {
 	why, _ := r.Words()
 	if text, ok := meanings[r.Reason]; ok {
-		if r.Reason == NotMappable && why != "" { // the code stands for many causes
+		if (r.Reason == NotMappable || r.Reason == stored.TableUnfit) && why != "" { // the code stands for many causes
 			text += ", for example " + oneLine(why)
 		}
 		return text + " (" + r.Reason + ")"
@@ -171,6 +172,8 @@ func Remedy(r checkpoint.QuarantineReason) string {
 		return checkpoint.ErrNewerInKafka.Hint()
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, raise walpost's memory by five times the increase, and restart" + then + other
+	case stored.TableUnfit:
+		return "give the table its mapped columns again, and fill an added column in the existing rows" + then
 	case NotMappable:
 		hint := `if the configuration is at fault, correct it and restart` + then
 		if r.Topic == "" {
@@ -202,6 +205,8 @@ func quarantineCause(reason, topic string) string {
 		return "no ACL for topic " + topic
 	case sink.Unavailable:
 		return "a partition of topic " + topic + " is unavailable"
+	case stored.TableUnfit:
+		return "the table lacked a column"
 	case NotMappable:
 		return "no valid event in the row"
 	}
@@ -215,6 +220,8 @@ func quarantineRole(reason string) string {
 		return byKafka
 	case sink.RowTooLarge, NotMappable:
 		return byOperator
+	case stored.TableUnfit:
+		return byOwner
 	}
 	return byRelay
 }

@@ -211,6 +211,8 @@ func reasonOf(cause error) string {
 	}
 	if reject, ok := errors.AsType[*event.Reject](cause); ok && reject.TooLarge {
 		return sink.RowTooLarge
+	} else if ok && reject.Unfit {
+		return stored.TableUnfit
 	}
 	return health.NotMappable
 }

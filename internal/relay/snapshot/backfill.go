@@ -87,11 +87,16 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 	if err != nil {
 		return "", err
 	}
-	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
+	at := r.Hosts.Config()
+	conn, err := r.spare.Connect(ctx, at, r.Application)
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if len(r.Translation.Current()) > 1 { // the next table follows at once
+		defer r.spare.Keep(conn, at)
+	} else {
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	}
 	def, err := slot.FindTable(pg.SkipSelected(ctx), conn, name) // no row is read
 	if err != nil || def == nil {
 		return "", err

@@ -135,7 +135,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	case owed:
 		// What an interrupted snapshot has sent is found in Kafka.
 		return planSnapshot, nil
-	case !there && (mode == modeNoData || mode == modeNone):
+	case !there && (mode == modeNoData || mode == modeNone) && !r.Translation.Awaited:
 		return planSlot, nil
 	case !there, mode == modeAlways:
 		return planSnapshot, nil

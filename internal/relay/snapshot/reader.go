@@ -31,7 +31,8 @@ type Reader struct {
 	Named map[string]bool
 
 	delivered *sink.Since // see Predecessor
-	olderTold sync.Once   // the warning about rows from before the slot
+	spare     pg.Spare
+	olderTold sync.Once // the warning about rows from before the slot
 }
 
 // Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial

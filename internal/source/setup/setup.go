@@ -29,6 +29,8 @@ type Options struct {
 	Topic string
 	// Messages says that events are logical messages, and that there are no Tables.
 	Messages bool
+	// Patterns allows empty Tables, because the relay selects tables later.
+	Patterns bool
 	// CreateTables makes the tables that are missing.
 	CreateTables bool
 	Payload      string // type of the payload column; default jsonb
@@ -134,7 +136,7 @@ func (o *Options) check() error {
 			HintText: "use a name of 1 to 63 bytes",
 		}
 	}
-	if len(o.Tables) == 0 && !o.Messages {
+	if len(o.Tables) == 0 && !o.Messages && !o.Patterns {
 		return &slot.Error{Kind: slot.ErrTable, Text: "no outbox table is configured", HintText: "name one with --table"}
 	}
 	return slot.CheckName(o.Slot)
@@ -442,7 +444,7 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	misfit := func(text, sql, remark string) error {
 		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, HintText: sql + remark, HintSQL: sql}
 	}
-	if opt.Wider && !opt.Messages {
+	if (opt.Wider || len(opt.Tables) == 0) && !opt.Messages {
 		return nil
 	}
 	// The relay refuses the same. It works with a publication that has more, and a failover is no time for tidying up.
@@ -647,6 +649,7 @@ func notePublication(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return err
 	}
+	published.Incomplete = len(opt.Tables) == 0 && !opt.Messages // unlike a slot for logical messages, it awaits tables
 	if err := checkpoint.NotePublication(ctx, conn, opt.Slot, published.Mark()); err != nil {
 		return failed("record the slot's publication", err)
 	}

@@ -52,7 +52,7 @@ func createGuard() (string, error) {
 // no tables in it.
 func publicationStatement(name string, tables []slot.Table) string {
 	if len(tables) == 0 {
-		return "create publication " + pg.QuoteIdent(name) + " with (publish = 'insert')"
+		return "create publication " + pg.QuoteIdent(name) + " with (publish = 'insert', publish_via_partition_root = true)"
 	}
 	quoted := make([]string, len(tables))
 	for i, t := range tables {

@@ -1,0 +1,103 @@
+package rows
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// FittingLayout returns the columns that rel probably should have: those of its own table if that fits the mapping
+// again, or else those of the most similar outbox table that does. It returns nil if no table fits.
+func FittingLayout(ctx context.Context, conn *pgx.Conn, t *Translation, rel *decoder.Relation) (layout []decoder.Column, err error) {
+	tables := t.Current()
+	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables) // no row is read
+	mostShared := -1
+	for _, name := range tables {
+		if defs[name] == nil {
+			continue
+		}
+		other, shared := rowchange.RelationOf(defs[name]), 0
+		for _, column := range other.Columns {
+			if slices.ContainsFunc(rel.Columns, func(c decoder.Column) bool { return c.Name == column.Name }) {
+				shared++
+			}
+		}
+		if other.OID == rel.OID {
+			shared = len(rel.Columns) + 1
+		}
+		if shared > mostShared && t.Fits(other) == nil {
+			layout = other.Columns
+			mostShared = shared
+		}
+	}
+	return layout, err
+}
+
+// refit makes the record of a row that was written while its table did not fit the mapping. The row gets the table's
+// present columns, and the values that it lacks are read from the table.
+func (r *Remaking) refit(ctx context.Context, c *decoder.Change) (*sink.Record, bool, error) {
+	def, err := r.presentTable(ctx, c.Relation)
+	if err != nil {
+		return nil, false, err
+	}
+	c = rowchange.NewConformer(c.Relation, rowchange.RelationOf(def).Columns).Conform(c, decoder.Value{Kind: decoder.Unchanged})
+	lacked := slices.Clone(c.New)
+	if slices.ContainsFunc(lacked, func(v decoder.Value) bool { return v.Kind == decoder.Unchanged }) {
+		if err := r.fromTable(ctx, c, def.Table); err != nil {
+			return nil, false, err
+		}
+	}
+	plan, err := Compile(ctx, r.Translator, c.Relation)
+	if err != nil {
+		return nil, false, err
+	}
+	record, needed, err := r.apply(plan, c)
+	for i, was := range lacked {
+		if err == nil && record.Value == nil && r.Payload == nil && was.Kind == decoder.Unchanged && c.New[i].Kind == decoder.Null {
+			return nil, false, problem.New("column "+c.Relation.Columns[i].Name+" is still NULL in this row, and the event would be a tombstone",
+				`fill the column, then run "walpost quarantine retry"`)
+		}
+	}
+	return record, needed, err
+}
+
+// presentTable returns the table of a stored row: the one with its OID, or else the one with its name.
+func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*slot.Definition, error) {
+	conn, done, err := r.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	name, _, exists, err := slot.Root(ctx, conn, "", rel.OID)
+	if err != nil {
+		return nil, err
+	}
+	if !exists {
+		name = slot.Table{Schema: rel.Namespace, Name: rel.Name}
+	}
+	def, err := slot.FindTable(ctx, conn, name)
+	if def == nil && err == nil {
+		err = problem.New("the table no longer exists", `create it with the mapped columns, then run "walpost quarantine retry"`)
+	}
+	return def, err
+}
+
+// stillUnfit turns an error of refit into a rejection that keeps the row's quarantine reason.
+func stillUnfit(rel *decoder.Relation, err error) error {
+	reject, ok := errors.AsType[*event.Reject](err)
+	if !ok {
+		reject = &event.Reject{Table: slot.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), HintText: problem.Hint(err)}
+	}
+	reject.Unfit = true
+	return reject
+}

@@ -1,0 +1,126 @@
+package selection
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// table is what the catalog shows of a selected table.
+type table struct {
+	layout
+	outbox    bool
+	published bool
+	unfit     error // why its rows make no events
+	obstacle  error // why it must not be added to the publication
+	refused   bool  // the obstacle is one of pg.CheckSelected
+}
+
+// layout is a row of layoutsSQL. It changes with everything that Selector.Fits depends on.
+type layout struct {
+	slot.Table
+	OID     uint32
+	Logged  bool
+	Columns int64 // a hash of their names and types
+}
+
+// layoutsSQL looks each schema up first. With a join, the planner may read every tenant's table of that name.
+const layoutsSQL = `
+select t.schema, t.name, c.oid, c.relpersistence = 'p',
+       hashtextextended(array(select (attname, atttypid, attgenerated) from pg_attribute
+                               where attrelid = c.oid and attnum > 0 order by attnum)::text, 0)
+  from unnest($1::text[], $2::text[]) with ordinality t (schema, name, place)
+ cross join lateral (select oid, relpersistence from pg_class
+                      where relname = t.name::name and relnamespace = (select oid from pg_namespace where nspname = t.schema::name) limit 1) c
+ order by t.place`
+
+// inspect reads the facts of the tables that still exist. Its number of queries grows only with the tables that
+// the publication lacks.
+func (s *Selector) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+	outbox := setOf(found.Outbox)
+	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
+	schemas, names := split(all)
+	rows, _ := conn.Query(ctx, layoutsSQL, schemas, names)
+	layouts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[layout])
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	unfit, err := s.findUnfit(ctx, conn, layouts)
+	if err != nil {
+		return nil, err
+	}
+	lacking, err := p.Lacking(ctx, conn, all)
+	if err != nil {
+		return nil, err
+	}
+	lacks := setOf(lacking)
+	// Only outbox tables are ever read.
+	refused, err := Refusals(ctx, conn, slices.DeleteFunc(lacking, func(t slot.Table) bool { return !outbox[t] }), false)
+	if err != nil {
+		return nil, err
+	}
+	tables := make([]table, len(layouts))
+	for i, l := range layouts {
+		t := table{layout: l, outbox: outbox[l.Table], published: l.Logged && !lacks[l.Table], unfit: cmp.Or(found.Unfit[l.Table], unfit[l.Table])}
+		if t.refused = refused[t.Table] != nil; t.refused {
+			t.obstacle = refused[t.Table]
+		} else if lacks[t.Table] {
+			t.obstacle = checkWritable(ctx, conn, p, t.Table)
+		}
+		if _, definite := errors.AsType[*slot.Error](t.obstacle); t.obstacle != nil && !definite {
+			return nil, t.obstacle
+		}
+		tables[i] = t
+	}
+	return tables, nil
+}
+
+// findUnfit is Unfit for the tables that have not passed with their present layout.
+func (s *Selector) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout) (map[slot.Table]error, error) {
+	if s.Fits == nil {
+		return nil, nil
+	}
+	fitted, _ := s.fitting.Load().(map[layout]bool)
+	var unchecked []slot.Table
+	for _, l := range layouts {
+		if !fitted[l] {
+			unchecked = append(unchecked, l.Table)
+		}
+	}
+	unfit, err := Unfit(ctx, conn, unchecked, s.Fits)
+	if err != nil {
+		return nil, err
+	}
+	fitting := make(map[layout]bool, len(layouts))
+	for _, l := range layouts {
+		fitting[l] = unfit[l.Table] == nil
+	}
+	s.fitting.Store(fitting)
+	return unfit, nil
+}
+
+// Unfit returns an error for each of the tables that is unlogged or that fits refuses. It reads no rows.
+func Unfit(ctx context.Context, conn *pgx.Conn, tables []slot.Table, fits func(*slot.Definition) error) (map[slot.Table]error, error) {
+	defs, err := slot.FindTables(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, tables)
+	unfit := make(map[slot.Table]error)
+	for name, def := range defs {
+		if err := def.Check(fits); err != nil {
+			unfit[name] = err
+		}
+	}
+	return unfit, err
+}
+
+func setOf(tables []slot.Table) map[slot.Table]bool {
+	set := make(map[slot.Table]bool, len(tables))
+	for _, t := range tables {
+		set[t] = true
+	}
+	return set
+}

@@ -1,0 +1,200 @@
+package relay
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/selection"
+	"github.com/walpost/walpost/slot"
+)
+
+// tableCheck compares the outbox tables with those of the previous check, by OID, and gives each table's facts to
+// selection.Decide. At a start, the previous check is the last one of the previous relay. It does no I/O.
+type tableCheck struct {
+	before, now *slot.Published
+	last        slot.Looked   // when before was seen
+	end         pglogrepl.LSN // where the WAL ended after now was seen
+	server      *slot.Info
+
+	selects        func(slot.Table) bool          // see Options.Selects
+	completeBefore string                         // see slot.Published.CompleteBefore
+	streamed       []string                       // the entries of all tables that were ever outbox tables
+	notSkipped     func(slot.PublishedTable) bool // see slot.Published.AddedSince
+	firstStart     bool                           // rows from before the slot are not wanted
+	broken         bool                           // the publication was found unusable in between
+}
+
+// hasSeveral reports whether there is, or was, more than one selected table.
+func (c *tableCheck) hasSeveral() bool {
+	return c.selects != nil && max(len(c.before.Tables)+len(c.before.Waiting), len(c.now.Tables)+len(c.now.Waiting)) > 1
+}
+
+// isolates reports whether every difference concerns a single table. Otherwise the caller records one gap for all the
+// names that flowed before.
+func (c *tableCheck) isolates() bool {
+	return c.hasSeveral() && !c.broken && c.before.Publication == c.now.Publication && len(c.before.Unpublished) == 0
+}
+
+// tableFacts are the facts of one table, with what its gap would need.
+type tableFacts struct {
+	selection.Facts
+	entries []string
+	since   slot.Looked
+	detail  string
+}
+
+// gaps returns a gap for each table that needs one. Tables that are merely new in the configuration share a gap,
+// because an operator decides on them together.
+func (c *tableCheck) gaps() (gaps []checkpoint.Gap) {
+	shared := -1
+	for _, f := range slices.Concat(c.vanished(), c.published()) {
+		d := selection.Decide(f.Facts)
+		gap := checkpoint.Gap{From: f.since.LSN, To: c.end, Reason: checkpoint.PublicationChanged, Detail: f.detail, Tables: f.entries, Only: true}
+		switch {
+		case d.Missing == selection.NoRows:
+			continue
+		case d.Action == selection.Retire:
+		case d.Missing == selection.RecentRows, c.firstStart && !f.Young:
+			gap.PublishedBefore = f.since.OldestXID
+		case !d.Ask:
+			gap.NewTables = true
+		case shared < 0:
+			shared = len(gaps)
+		default:
+			gaps[shared].Tables = append(gaps[shared].Tables, f.entries...)
+			gaps[shared].Detail += "; " + f.detail
+			continue
+		}
+		gaps = append(gaps, gap)
+	}
+	return gaps
+}
+
+// vanished returns the facts of the reported tables that were dropped or renamed out of the selection. A table that an
+// operator has excluded in the configuration is not among them.
+func (c *tableCheck) vanished() (list []tableFacts) {
+	published, waiting := publishedByOID(c.now), waitingByOID(c.now)
+	for _, t := range c.before.Waiting {
+		if published[t.OID] == nil && waiting[t.OID] == nil && c.selects != nil && c.selects(t.Table) {
+			list = append(list, tableFacts{
+				Facts: selection.Facts{Known: selection.Reported}, entries: []string{entry(t.OID, t.Table)}, since: c.last,
+				detail: fmt.Sprintf("table %s was dropped or renamed while it was not published, so events that were written to it are missing", t.Table),
+			})
+		}
+	}
+	return list
+}
+
+// published returns the facts of the tables that are published.
+func (c *tableCheck) published() (list []tableFacts) {
+	flowed, waited, flows := publishedByOID(c.before), waitingByOID(c.before), publishedByOID(c.now)
+	names := make(map[slot.Table]bool, len(flowed))
+	nameless := *c.before // so that AddedSince goes by OID
+	nameless.Tables = nil
+	for _, t := range c.before.Tables {
+		names[t.Table] = true
+		nameless.Tables = append(nameless.Tables, slot.PublishedTable{OID: t.OID})
+	}
+	late := publishedByOID(&slot.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)})
+	for _, t := range c.now.Tables {
+		f := tableFacts{entries: []string{entry(t.OID, t.Table)}, since: c.last}
+		f.Facts = selection.Facts{Selected: true, Published: true, Fits: true, Young: c.selects != nil && isSince(t.Made, c.completeBefore, c.server)}
+		f.detail = fmt.Sprintf("table %s is new in the configuration, and may have rows that were not published", t.Table)
+		if f.Young {
+			f.detail = fmt.Sprintf("table %s is new, and may have had rows before it joined the publication", t.Table)
+		}
+		switch w := waited[t.OID]; {
+		case slices.ContainsFunc(t.Above, func(oid uint32) bool { return flows[oid] != nil }):
+			continue // a partition's rows are those of its table
+		case w != nil:
+			f.Known = selection.Reported
+			if f.OlderRows = !t.Unwritten; w.LastPublished != nil {
+				f.Known = selection.Interrupted
+				f.since = *w.LastPublished
+				f.detail = fmt.Sprintf("table %s was not published for a while", t.Table)
+			}
+		case !c.isolates() && (flowed[t.OID] != nil || names[t.Table]):
+			continue
+		case flowed[t.OID] != nil:
+			f.Known = selection.Flowing
+			if err := c.interruption(*flowed[t.OID], t); err != nil {
+				f.OlderRows = true
+				f.detail = err.Error()
+				f.entries = append(f.entries, replacedIn(err)...)
+			}
+		case names[t.Table]:
+			f.Known = selection.Namesake
+			f.OlderRows = late[t.OID] != nil
+			f.detail = fmt.Sprintf("another table has taken the place of %s", t.Table)
+		default:
+			f.OlderRows = late[t.OID] != nil && !c.streamHasAll(t, f.Young)
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// interruption returns why the stream may lack rows of a table that was published at both checks, or nil. A new name
+// loses no rows, because the publication's entry names the table by OID.
+func (c *tableCheck) interruption(was, is slot.PublishedTable) error {
+	if was.Table != is.Table {
+		was.Table = is.Table
+		was.Named = is.Named
+		was.Schemas = is.Schemas
+	}
+	alone := func(t slot.PublishedTable) *slot.Published {
+		return &slot.Published{Publication: c.now.Publication, Tables: []slot.PublishedTable{t}}
+	}
+	return alone(was).Changed(alone(is))
+}
+
+// streamHasAll reports whether the stream has all rows of a table that the previous check did not list. That holds for
+// a new partition of a published table, and for an outbox that stayed published while its name was not selected.
+func (c *tableCheck) streamHasAll(t slot.PublishedTable, young bool) bool {
+	if t.Inherited && slices.Contains(c.streamed, entry(t.OID, t.Table)) {
+		return true
+	}
+	joined, err := strconv.ParseUint(t.Version, 10, 32)
+	if err != nil || c.selects == nil || t.Membership == 0 || c.completeBefore == "" || isSince(uint32(joined), c.completeBefore, c.server) {
+		return false
+	}
+	_, wasOutbox := stored.FindTable(c.streamed, t.OID)
+	return wasOutbox || t.Inherited && young
+}
+
+// waiting returns the reported tables, each with the last check at which it was published.
+func (c *tableCheck) waiting() []slot.WaitingTable {
+	flowed, waited := publishedByOID(c.before), waitingByOID(c.before)
+	list := slices.Clone(c.now.Waiting)
+	for i, t := range list {
+		if flowed[t.OID] != nil {
+			list[i].LastPublished = new(c.last)
+		}
+		if w := waited[t.OID]; w != nil {
+			list[i].LastPublished = cmp.Or(w.LastPublished, list[i].LastPublished)
+		}
+	}
+	return list
+}
+
+func publishedByOID(p *slot.Published) map[uint32]*slot.PublishedTable {
+	byOID := make(map[uint32]*slot.PublishedTable, len(p.Tables))
+	for i, t := range p.Tables {
+		byOID[t.OID] = &p.Tables[i]
+	}
+	return byOID
+}
+
+func waitingByOID(p *slot.Published) map[uint32]*slot.WaitingTable {
+	byOID := make(map[uint32]*slot.WaitingTable, len(p.Waiting))
+	for i, t := range p.Waiting {
+		byOID[t.OID] = &p.Waiting[i]
+	}
+	return byOID
+}

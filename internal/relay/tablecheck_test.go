@@ -1,0 +1,67 @@
+package relay
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/walpost/walpost/slot"
+)
+
+// TestI9GapsOfSingleTables changes table b beside table a. The previous check saw transaction 500.
+func TestI9GapsOfSingleTables(t *testing.T) {
+	t.Parallel()
+	table := func(oid uint32, name string, created uint32) slot.PublishedTable {
+		p := publishedTable(oid, name)
+		p.Made = created
+		p.Version = fmt.Sprint(created)
+		p.Named = name
+		return p
+	}
+	flowing := func(more ...slot.PublishedTable) *slot.Published {
+		return &slot.Published{Tables: append(more, table(10, "a", 100))}
+	}
+	waiting := func(oid uint32, name string, last *slot.Looked) *slot.Published {
+		p := flowing()
+		p.Waiting = []slot.WaitingTable{{Table: slot.Table{Schema: "public", Name: name}, OID: oid, LastPublished: last}}
+		return p
+	}
+	b, putBack := table(20, "b", 100), table(20, "b", 100)
+	putBack.Membership++
+	for name, c := range map[string]struct {
+		before, now *slot.Published
+		want        []string
+	}{
+		"dropped":                     {flowing(b), flowing(), nil},
+		"renamed":                     {flowing(b), flowing(table(20, "c", 100)), nil},
+		"renamed back":                {flowing(), flowing(b), nil},
+		"reset, and reported":         {flowing(b), waiting(30, "b", nil), nil},
+		"reported, and renamed":       {waiting(30, "b", nil), waiting(30, "c", nil), nil},
+		"reported, and then excluded": {waiting(30, "excluded", nil), flowing(), nil},
+		"reset":                       {flowing(b), flowing(table(30, "b", 600)), []string{"[30 public.b] all"}},
+		"put back":                    {flowing(b), flowing(putBack), []string{"[20 public.b] since 500"}},
+		"put back days later":         {waiting(20, "b", &slot.Looked{OldestXID: "300"}), flowing(putBack), []string{"[20 public.b] since 300"}},
+		"reported, and renamed away":  {waiting(30, "b", nil), flowing(), []string{"[30 public.b] ask"}},
+		"reported, and reset":         {waiting(30, "b", nil), flowing(table(40, "b", 600)), []string{"[30 public.b] ask", "[40 public.b] all"}},
+		"two sign-ups":                {flowing(), flowing(table(30, "b", 600), table(40, "c", 600)), []string{"[30 public.b] all", "[40 public.c] all"}},
+		"a wider pattern":             {flowing(), flowing(table(30, "b", 100), table(40, "c", 100)), []string{"[30 public.b 40 public.c] ask"}},
+	} {
+		check := tableCheck{
+			before: c.before, now: c.now, last: slot.Looked{OldestXID: "500"}, completeBefore: "500", server: &slot.Info{NextXID: "700"},
+			selects: func(t slot.Table) bool { return t.Name != "excluded" }, streamed: []string{"10 public.a", "20 public.b"},
+		}
+		var got []string
+		for _, gap := range check.gaps() {
+			rows := "ask"
+			if gap.NewTables {
+				rows = "all"
+			} else if gap.PublishedBefore != "" {
+				rows = "since " + gap.PublishedBefore
+			}
+			got = append(got, fmt.Sprint(gap.Tables, " ", rows))
+		}
+		if !slices.Equal(got, c.want) || !check.isolates() {
+			t.Errorf("%s: gaps %q, want %q; isolated: %t", name, got, c.want, check.isolates())
+		}
+	}
+}
