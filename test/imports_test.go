@@ -194,7 +194,9 @@ var mayImport = map[string][]string{
 		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/selection", "internal/relay/backfill", "internal/relay/continuity",
 		"internal/relay/health", "internal/relay/quarantine", "sink", "slot",
 	},
-	"internal/relay/backfill":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
+	"internal/relay/backfill": {
+		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
+	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "slot"},
 	"internal/relay/health": {
@@ -208,7 +210,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/snapshot": {
-		"internal/record/mapping",
+		"internal/record/event", "internal/record/mapping",
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
 	},
 
