@@ -16,7 +16,9 @@ import (
 // Unproven reports whether all rows of the gap are backfilled, and only the proof that none was deleted before is missing.
 func (g Gap) Unproven() bool {
 	u, _, ok := stored.GapProblem(g.Problem).Unproven()
-	return ok && !g.Requested && g.To > 0 && uint64(g.To) <= u.UpTo && len(g.Replaced) == 0
+	// The end of these gaps also moves when nothing more is missing. NoteGap clears their problem when something is.
+	covered := g.Reason == PublicationChanged || stored.KindOf(g.Reason).WasPublished || uint64(g.To) <= u.UpTo
+	return ok && !g.Requested && g.To > 0 && covered && len(g.Replaced) == 0
 }
 
 // explainUnproven returns what is known about an unproven gap and what is not, and the operator's next step.

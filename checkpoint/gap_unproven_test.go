@@ -49,3 +49,20 @@ func TestI9ConfirmAbandonsNothing(t *testing.T) {
 	}
 	confirm("backfilled to its end", endAt(0x300), true)
 }
+
+func TestI9UnprovenGapOfAPublication(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, withTables(t), "orders")
+	claim(t, s, "first")
+	gap := checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, PublishedBefore: "700"}
+	must.OK(t, s.NoteGap(t.Context(), gap))
+	must.OK(t, s.RequestAutoRefill(t.Context()))
+	must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), stored.Unproven{Summary: stored.BackfillSummary(1, 1), UpTo: 0x200}.Problem("")))
+	for _, gap.Lengthened = range []bool{true, false} {
+		gap.To += 0x100
+		must.OK(t, s.NoteGap(t.Context(), gap))
+		if got := gaps(t, s)[0]; got.Unproven() != gap.Lengthened || got.Refillable() == gap.Lengthened {
+			t.Errorf("lengthened %t: %+v", gap.Lengthened, got)
+		}
+	}
+}

@@ -9,7 +9,10 @@ with updated as (
                        when @to::pg_lsn <> '0/0' then @to::pg_lsn
                        when reason not in ('slot_missing', 'slot_lost') then to_lsn end,
          detail = case when @lengthened and {{stored.OnlyFlag(recent)}} then detail else @detail end,
-         problem = case when reason = 'another_kafka' and detail <> @detail then '' else problem end,
+         problem = case when reason = 'another_kafka' and detail <> @detail then ''
+                        -- Lengthening adds only the transactions for which a backfill has waited. Another change needs another backfill.
+                        when reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and {{stored.Unproven(problem)}} then ''
+                        else problem end,
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason
      and (reason <> 'publication_changed' or (published_before is null) = (@published_before = '')
@@ -120,7 +123,8 @@ with closed as (
   update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = @because, to_lsn = @end::pg_lsn
     from unnest(@ids::bigint[], @losses::integer[], @unproven::text[]) as read (id, losses, unproven)
    where slot = @slot and closed_at is null and g.id = read.id
-     and case when unproven = '' then requested_at is not null else requested_at is null and problem = unproven and to_lsn <= @end::pg_lsn end
+     and case when unproven = '' then requested_at is not null
+              else requested_at is null and problem = unproven and (reason = 'publication_changed' or to_lsn <= @end::pg_lsn) end
      and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)
      and (reason not in ('slot_missing', 'slot_lost') or coalesce(to_lsn <= @end::pg_lsn, @end::pg_lsn = '0/0'))
   returning g.id, g.noted_at, g.from_lsn, g.reason),
