@@ -35,7 +35,11 @@ func Begin(ctx context.Context, conn *pgx.Conn, slot, systemID string, create fu
 
 // BeginSQL returns the statement that a script runs right before it creates a slot. With BeganSQL, it replaces Begin.
 func BeginSQL(slot string) string {
-	return bind("printedBeforeSlot", nil).fill("slot", pg.QuoteLiteral(slot)).sql()
+	q := bind("printedBeforeSlot", nil).fill("slot", pg.QuoteLiteral(slot))
+	if IsCursor(slot) {
+		q = q.without(featureWAL)
+	}
+	return q.sql()
 }
 
 // BeganSQL returns the statement that a script runs right after it has created a slot.

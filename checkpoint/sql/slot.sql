@@ -8,20 +8,23 @@ insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cl
 values (@slot, @system_id, 0, '0/0', '', now(), @oldest::xid8, @oldest::xid8, @lsn::pg_lsn,
         {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}},
         coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)))
-on conflict (slot) do update set saved_at = excluded.saved_at,
+on conflict (slot) do update set saved_at = excluded.saved_at, system_identifier = coalesce(nullif(checkpoint.system_identifier, ''), excluded.system_identifier),
        published_before = excluded.published_before, next_before = excluded.next_before, next_lsn = excluded.next_lsn, counted_in = excluded.counted_in,
        deletes = checkpoint.deletes or checkpoint.counted_in not in ('', excluded.counted_in)
  where checkpoint.lsn = '0/0' and checkpoint.published_before is null;
 
 -- name: printedBeforeSlot
--- printedBeforeSlot is the first half of beginCheckpoint, for a script that creates the slot next.
-insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, database_id)
-values ({{slot}}, '', 0, '0/0', '', pg_snapshot_xmin(pg_current_snapshot()), coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)));
+-- printedBeforeSlot is the first half of beginCheckpoint, for a script that creates the slot next. The script may stop before
+-- that, so published_before, which shows that there was a slot, is left to the second half. A cursor exists by now.
+insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, next_before, database_id)
+values ({{slot}}, '', 0, '0/0', '', {{if wal}}null, pg_snapshot_xmin(pg_current_snapshot()){{else}}pg_snapshot_xmin(pg_current_snapshot()), null{{end}},
+        coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)));
 
 -- name: printedAfterSlot
 -- printedAfterSlot is the second half. It keeps a position that is already stored, so that the first relay notices a slot
 -- that was recreated.
-update walpost.checkpoint c set next_before = published_before, next_lsn = s.confirmed_flush_lsn, saved_at = now(),
+update walpost.checkpoint c set published_before = coalesce(published_before, next_before), next_before = coalesce(published_before, next_before),
+       next_lsn = s.confirmed_flush_lsn, saved_at = now(),
        system_identifier = (select system_identifier::text from pg_control_system()),
        counted_in = {{stored.StatsPeriod(pg_walfile_name(pg_current_wal_insert_lsn()))}}
   from pg_replication_slots s where s.slot_name = c.slot and c.slot = {{slot}} and c.epoch = 0 and c.next_lsn is null;
