@@ -141,7 +141,9 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	case f.GiveUp != "":
 		return r.Operate(ctx, command.Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
 	}
-	if hint := r.grants(); hint != "" {
+	if hint := r.grants(); hint != "" && len(r.unread) < len(r.tables) {
+		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", hint)
+	} else if hint != "" {
 		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), HintText: hint}
 	}
 	before := r.quarantined(ctx)
