@@ -331,10 +331,13 @@ func (s scheduling) Passed(g checkpoint.Gap) bool {
 	stream, _ := s.confirmer.current()
 	t := s.current()
 	waits := s.opt.WaitOnLoss && g.HoldsTopics()
-	return stream != nil && !t.starting() && !waits && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))
+	return stream != nil && !t.starting() && !waits && !s.awaitsVerdict(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))
 }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
+	if s.awaitsVerdict(g) {
+		return true
+	}
 	t := s.current()
 	reached := max(t.tracker.Mark(), pglogrepl.LSN(t.taken.Load())) // a new term has no mark yet
 	if g.To > reached && followsReplaced(g, s.tables.entries(), s.publication.current(), t.nextTable.Load()) {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -67,6 +68,7 @@ type parts struct {
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
+	judging      sync.Map // the ids of backfilled gaps that await their verdict
 	census       quarantine.Census
 	recent       recent
 	topicIDs     topicIDs

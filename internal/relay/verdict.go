@@ -7,20 +7,57 @@ import (
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 )
 
 // concludeBackfill judges the gaps of a backfill whose snapshot was taken at end, and returns the results of runBackfill.
 func (t *term) concludeBackfill(ctx context.Context, job *backfill.Job, result backfill.Result, end pglogrepl.LSN) (provenTo pglogrepl.LSN, err error) {
-	verdicts, err := job.Conclude(ctx, result, t.opt.OnlyWalpostDeletes)
+	conclusion, err := job.Conclude(ctx, result, t.opt.OnlyWalpostDeletes)
+	if err != nil {
+		return 0, err
+	}
+	log := t.log.With(zap.Int("rows", result.Rows), zap.Uint64("published", result.Published))
+	if conclusion.Waits() && !slices.ContainsFunc(job.Gaps, func(g checkpoint.Gap) bool { return !g.Only || g.Asked }) {
+		t.judgeLater(ctx, conclusion, job.Gaps, end, log)
+		return 0, nil
+	}
+	verdicts, err := conclusion.Verdicts(ctx)
 	if err != nil {
 		return 0, err
 	}
 	if job.Complete() && slices.ContainsFunc(verdicts, backfill.Verdict.ProvesAllTables) {
 		provenTo = end
 	}
-	return provenTo, t.storeVerdicts(ctx, verdicts, end, t.log.With(zap.Int("rows", result.Rows), zap.Uint64("published", result.Published)))
+	return provenTo, t.storeVerdicts(ctx, verdicts, end, log)
+}
+
+// judgeLater waits for the server's statistics beside the stream, so that a new table does not delay the others. The gaps
+// stay requested meanwhile, so their backfill is repeated after an error, a failover or a restart of the relay.
+func (p *parts) judgeLater(ctx context.Context, conclusion *backfill.Conclusion, gaps []checkpoint.Gap, end pglogrepl.LSN, log *zap.Logger) {
+	for _, g := range gaps {
+		p.judging.Store(g.ID, nil)
+	}
+	before := p.status.history()
+	go func() {
+		verdicts, err := conclusion.Verdicts(ctx)
+		if now := p.status.history(); err == nil && now.SystemID == before.SystemID && now.Timeline == before.Timeline {
+			err = p.storeVerdicts(ctx, verdicts, end, log)
+		}
+		if err != nil && ctx.Err() == nil {
+			log.Warn("cannot judge a backfilled gap; its backfill is repeated", zap.Error(err))
+		}
+		for _, g := range gaps {
+			p.judging.Delete(g.ID)
+		}
+	}()
+}
+
+// awaitsVerdict reports whether judgeLater has the gap.
+func (p *parts) awaitsVerdict(g checkpoint.Gap) bool {
+	_, found := p.judging.Load(g.ID)
+	return found
 }
 
 // recheckProofs judges the gaps again whose proof has waited for a transaction.

@@ -87,7 +87,9 @@ func conclude(t *testing.T, store Store, rows Rows, gaps ...checkpoint.Gap) Verd
 	plan, _ := Next(gaps)
 	job, err := Prepare(t.Context(), plan, rows, Options{Store: store, Log: zap.NewNop(), Now: time.Now})
 	must.OK(t, err)
-	verdicts, err := job.Conclude(t.Context(), Result{}, false)
+	conclusion, err := job.Conclude(t.Context(), Result{}, false)
+	must.OK(t, err)
+	verdicts, err := conclusion.Verdicts(t.Context())
 	must.OK(t, err)
 	return verdicts[0]
 }

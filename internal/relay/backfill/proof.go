@@ -193,33 +193,32 @@ func (now count) deletedFromTables(gap checkpoint.Gap) (rows int64, known bool) 
 // isLimited reports whether a gap concerns only the tables that it lists, and their OIDs are valid.
 func isLimited(gap checkpoint.Gap) bool { return Limited(gap) && !gap.FromDump() }
 
-// readCount waits until the server has counted what other sessions and walpost's cleanup have deleted, unless that
-// cannot change the verdict on any of the parts.
-func (j *Job) readCount(ctx context.Context, parts []*Job, declared bool) (count, error) {
-	var busy []string // at the first look
-	tables := append(oids(j.rows.Tables()), oidsOfGaps(j.Gaps...)...)
-	for began, first := j.opt.Now(), true; ; first = false {
-		call, cancel := context.WithTimeout(ctx, storeTimeout)
-		deletions, err := j.opt.Store.Deleted(call, tables)
-		cancel()
-		if err != nil {
-			return count{}, err
-		}
-		if first {
-			busy = deletions.Busy
-		}
-		now := count{deletions, deletions.StillBusy(busy)}
-		undecided := !now.All && slices.ContainsFunc(parts, func(part *Job) bool {
-			c := now.counterOf(part.Plan)
-			return c.Enabled && c.Deleted <= 0 && (c.Valid || c.Upgraded && !c.EverDeleted || declared && !c.Counted)
-		})
-		if !undecided && !now.Lately || j.opt.Now().Sub(began) > checkpoint.CountedWithin {
-			return now, nil
-		}
+// awaitCount waits until the server has counted what other sessions and walpost's cleanup have deleted.
+func (c *Conclusion) awaitCount(ctx context.Context) (now count, err error) {
+	for now = c.first; !c.isFinal(now) && c.opt.Now().Sub(c.firstAt) <= checkpoint.CountedWithin; {
 		if err := retry.Wait(ctx, 500*time.Millisecond); err != nil {
 			return now, err
 		}
+		if now.Deletions, err = c.readDeletions(ctx); err != nil {
+			return now, err
+		}
+		now.busyPID = now.StillBusy(c.first.Busy)
 	}
+	return now, nil
+}
+
+// isFinal reports whether late reports of deletions cannot change a verdict.
+func (c *Conclusion) isFinal(now count) bool {
+	return !now.Lately && (now.All || !slices.ContainsFunc(c.parts, func(part *Job) bool {
+		n := now.counterOf(part.Plan)
+		return n.Enabled && n.Deleted <= 0 && (n.Valid || n.Upgraded && !n.EverDeleted || c.declared && !n.Counted)
+	}))
+}
+
+func (c *Conclusion) readDeletions(ctx context.Context) (checkpoint.Deletions, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return c.opt.Store.Deleted(ctx, c.tables)
 }
 
 // oidsOfGaps returns the tables of those gaps that are limited to some.

@@ -28,38 +28,71 @@ func (v Verdict) ProvesAllTables() bool {
 	return v.Doubt == nil && slices.ContainsFunc(v.Gaps, func(g checkpoint.Gap) bool { return !isLimited(g) })
 }
 
-// Conclude decides for each gap whether the published rows were all that it can have had. declared is Evidence.Declared.
-func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (verdicts []Verdict, err error) {
-	summary := stored.BackfillSummary(result.Published, result.Rows)
-	if from := j.Wanted.From; !from.IsZero() {
-		summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+// Conclusion is what the snapshot of a finished backfill shows. Its verdicts need only the server's statistics besides.
+type Conclusion struct {
+	opt      Options
+	tables   []uint32
+	summary  string
+	declared bool
+	verdicts []Verdict      // those that need no count
+	parts    []*Job         // the rest
+	noRows   *problem.Error // see topicsWithoutRows
+	first    count
+	firstAt  time.Time
+}
+
+// Conclude checks for each gap whether the published rows were all that it can have had. declared is Evidence.Declared.
+func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Conclusion, err error) {
+	c := &Conclusion{
+		opt: j.opt, tables: append(oids(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
+		summary: stored.BackfillSummary(result.Published, result.Rows),
 	}
-	parts := j.split()
-	var now *count // read once, and only if it matters
-	for i, part := range parts {
+	if from := j.Wanted.From; from.IsZero() {
+		c.noRows = j.topicsWithoutRows(result)
+	} else {
+		c.summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+	}
+	for _, part := range j.split() {
 		doubt, err := part.outOfReach(ctx)
 		if err != nil {
 			return nil, err
 		}
-		evidence := Evidence{Tables: part.tables, WasPublished: part.WasPublished(), FromDump: part.fromDump(), Declared: declared}
-		if doubt == nil && !evidence.truncated() {
-			if now == nil {
-				now = new(count)
-				if *now, err = j.readCount(ctx, parts[i:], declared); err != nil {
-					return nil, err
-				}
-			}
-			evidence.Counter = now.counterOf(part.Plan)
-		}
-		v := evidence.Judge()
-		if doubt == nil && (v.Doubt == nil || v.Unproven) && j.Wanted.From.IsZero() {
-			doubt = j.topicsWithoutRows(result)
+		if evidence := (Evidence{Tables: part.tables}); doubt == nil && evidence.truncated() {
+			doubt = evidence.Judge().Doubt
 		}
 		if doubt != nil {
-			v = Verdict{Doubt: doubt}
+			c.verdicts = append(c.verdicts, Verdict{Gaps: part.Gaps, Summary: c.summary, Doubt: doubt})
+		} else {
+			c.parts = append(c.parts, part)
+		}
+	}
+	if len(c.parts) > 0 {
+		c.firstAt = j.opt.Now()
+		c.first.Deletions, err = c.readDeletions(ctx)
+		c.first.busyPID = c.first.StillBusy(c.first.Busy)
+	}
+	return c, err
+}
+
+// Waits reports whether Verdicts has to wait for the statistics, which takes up to checkpoint.CountedWithin.
+func (c *Conclusion) Waits() bool { return !c.isFinal(c.first) }
+
+// Verdicts judges the gaps. The snapshot may be closed by then.
+func (c *Conclusion) Verdicts(ctx context.Context) ([]Verdict, error) {
+	now, err := c.awaitCount(ctx)
+	if err != nil {
+		return nil, err
+	}
+	verdicts := slices.Clone(c.verdicts)
+	for _, part := range c.parts {
+		v := Evidence{
+			Tables: part.tables, Counter: now.counterOf(part.Plan), WasPublished: part.WasPublished(), FromDump: part.fromDump(), Declared: c.declared,
+		}.Judge()
+		if c.noRows != nil && (v.Doubt == nil || v.Unproven) {
+			v = Verdict{Doubt: c.noRows}
 		}
 		v.Gaps = part.Gaps
-		v.Summary = summary
+		v.Summary = c.summary
 		verdicts = append(verdicts, v)
 	}
 	return verdicts, nil

@@ -97,7 +97,9 @@ func TestI9EachTableIsJudgedAlone(t *testing.T) {
 		job.Gaps = append(job.Gaps, gap)
 		job.tables = append(job.tables, Table{def: def, NeverTruncated: name != "truncated"})
 	}
-	verdicts, err := job.Conclude(t.Context(), Result{}, true)
+	conclusion, err := job.Conclude(t.Context(), Result{}, true)
+	must.OK(t, err)
+	verdicts, err := conclusion.Verdicts(t.Context())
 	must.OK(t, err)
 	if len(verdicts) != len(job.Gaps) {
 		t.Fatalf("verdicts: %+v", verdicts)
