@@ -45,14 +45,14 @@ func TestI9UnprovenAfterACrash(t *testing.T) {
 			_, metrics, err := r.get("/metrics")
 			return err == nil && strings.Contains(string(metrics), `walpost_gaps_unproven{slot="`+o.slot+`"} 1`)
 		})
-		t.Log(o.says(3, " 5 events backfilled", "status"))
-		t.Log(o.says(3, "--confirm REASON --gap 1", "verify", "--settle", "0s"))
+		o.says(3, " 5 events backfilled", "status")
+		o.says(3, "--confirm REASON --gap 1", "verify", "--settle", "0s")
 		o.must("recover", "--confirm", "nobody deletes")
 		r.awaitReady()
 		r.stop()
 
 		crash()
-		t.Log(o.must("recover", "--offline", declared))
+		o.must("recover", "--offline", declared)
 		if n := query[int](o, `select count(*) from walpost.operator_log where reason like '%only_walpost_deletes%'`); n != 2 {
 			t.Errorf("%d rows of the operator log name the declaration, want 2", n)
 		}
@@ -66,7 +66,7 @@ func TestI9UnprovenAfterACrash(t *testing.T) {
 		})
 		r.stop()
 		crash()
-		t.Log(o.says(3, "--give-up", "recover", "--offline", declared))
+		o.says(3, "--give-up", "recover", "--offline", declared)
 		o.says(4, "--give-up", "recover", "--confirm", "in vain")
 		o.must("recover", "--give-up", "one published row was erased")
 
@@ -115,7 +115,8 @@ func TestPrintedSQLWithoutItsSlot(t *testing.T) {
 			if _, after, _ := strings.Cut(rest, "slot_begins_at;"); onlyTheSlot {
 				sql += after
 			}
-			o.statements(sql)
+			_, err := o.db.PgConn().Exec(t.Context(), sql).ReadAll()
+			must.OK(t, err)
 			if query[bool](o, `select exists (select from pg_replication_slots where slot_name = $1)`, o.slot) {
 				t.Fatal("the script has created the slot")
 			}

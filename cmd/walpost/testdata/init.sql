@@ -126,8 +126,9 @@ end if; end $walpost$;
 -- The relay's state, which lets the next relay resume without duplicates.
 set local lock_timeout = '5s';
 CHECKPOINT.UPGRADE;
-insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, database_id)
-values ('orders', '', 0, '0/0', '', pg_snapshot_xmin(pg_current_snapshot()), coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12))) on conflict do nothing;
+insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, next_before, database_id)
+values ('orders', '', 0, '0/0', '', null, pg_snapshot_xmin(pg_current_snapshot()),
+        coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12))) on conflict do nothing;
 
 commit;
 
@@ -140,7 +141,8 @@ select case when exists (select from pg_publication where pubname = 'Pub-1')
   and not exists (select from pg_replication_slots where slot_name = 'orders' and database = current_database())
   then (select lsn::text from pg_create_logical_replication_slot('orders', 'pgoutput', temporary => false, twophase => false, failover => true)) end as slot_begins_at;
 -- Record the slot's start position, so that the first relay can detect a recreated slot.
-update walpost.checkpoint c set next_before = published_before, next_lsn = s.confirmed_flush_lsn, saved_at = now(),
+update walpost.checkpoint c set published_before = coalesce(published_before, next_before), next_before = coalesce(published_before, next_before),
+       next_lsn = s.confirmed_flush_lsn, saved_at = now(),
        system_identifier = (select system_identifier::text from pg_control_system()),
        counted_in = (select case when current_setting('track_counts') = 'on' and not exists (
            select from pg_db_role_setting, unnest(setconfig) c where setdatabase in (0, d.oid) and c like 'track\_counts=%' and not substr(c, 14)::boolean) then concat_ws(' ', d.oid, left(pg_walfile_name(pg_current_wal_insert_lsn()), 8), extract(epoch from a.stats_reset),
