@@ -21,7 +21,7 @@ import (
 func (s *Stream) Receive() (Message, error) {
 	m, err := s.receive()
 	if err != nil {
-		s.ending.Do(func() { close(s.ended) })
+		err = s.endWith(err)
 	}
 	return m, err
 }
@@ -30,6 +30,11 @@ func (s *Stream) receive() (Message, error) {
 	overwrite.Freed(s.lent)
 	s.lent = nil
 	for {
+		for len(s.streamed.replay) > 0 {
+			if m, skip := s.nextReplayed(); !skip {
+				return m, nil
+			}
+		}
 		msg, err := s.conn.ReceiveMessage(context.Background())
 		if err != nil {
 			select {
@@ -101,6 +106,9 @@ func (s *Stream) copyData(data []byte) (m Message, skip bool, err error) {
 	}
 	if s.warned {
 		s.heldNoMore()
+	}
+	if a := s.streamed.assembler; a != nil && a.Wants(m.Data) {
+		return Message{}, true, s.assemble(m)
 	}
 	s.lent = m.Data
 	return m, s.noteReceived(m.WALStart, false), nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/streaming"
 )
 
 // StreamOptions say what to stream from where.
@@ -118,6 +119,8 @@ type Stream struct {
 	writing sync.Mutex // one message at a time
 	silence silenceReader
 	frames  *frames
+
+	streamed streamed
 }
 
 // walSenderTimeoutDefault is asked for unless the DSN says otherwise: after an
@@ -247,14 +250,14 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 		// tables' rows from a time when there was no such publication.
 		names = ""
 	}
-	arguments := []string{
-		"proto_version '1'",
-		"publication_names " + pg.QuoteLiteral(names),
-	}
+	arguments := append(s.chooseProtocol(info), "publication_names "+pg.QuoteLiteral(names))
 	if s.opt.Messages {
 		arguments = append(arguments, "messages 'true'")
 	}
 	err = pglogrepl.StartReplication(ctx, s.conn, pg.QuoteIdent(s.opt.Slot), s.start, pglogrepl.StartReplicationOptions{PluginArgs: arguments})
+	if s.refusedStreaming(err) {
+		return &streaming.FallbackError{Reason: streaming.Refused, LSN: s.start, Cause: err}
+	}
 	if err != nil {
 		return s.typedError(ctx, err)
 	}

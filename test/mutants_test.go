@@ -1,6 +1,7 @@
 package test
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -14,13 +15,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestPollMutants: the tests of O4, O5 and O9 fail when the code breaks their rule. The compiler gets the
+// TestMutants: the tests of O4, O5, O9 and streaming fail when the code breaks their rule. The compiler gets the
 // broken file as an overlay, so the product needs no switch for this.
-func TestPollMutants(t *testing.T) {
+func TestMutants(t *testing.T) {
 	tier.Long(t, tier.Builds)
 	t.Parallel()
 	testkit.DependOn(t, "..")
-	for _, m := range []struct{ name, file, right, wrong, test, says string }{
+	for _, m := range []struct{ name, file, right, wrong, pkg, test, says string }{
 		{
 			name: "O4: transactions that commit late are forgotten",
 			file: "internal/relay/poll/window.go", right: `if running != "" { // transactions`, wrong: `if false { // transactions`,
@@ -36,6 +37,11 @@ func TestPollMutants(t *testing.T) {
 			file: "internal/relay/retention/rule.go", right: `for _, p := range pollers {`, wrong: `for _, p := range pollers { if p.Source != s.Slot { continue }`,
 			test: "TestO9", says: "the other relay has published nothing",
 		},
+		{
+			name: "streaming holds the rows of subtransactions",
+			file: "internal/pg/streaming/assembler.go", right: `if xid != a.block.xid {`, wrong: `if false {`,
+			pkg: "slot", test: "TestStreamingEqualsProtocol1", says: "-protocol 1 +streaming",
+		},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			source, err := os.ReadFile(filepath.Join("..", m.file))
@@ -49,7 +55,7 @@ func TestPollMutants(t *testing.T) {
 			text, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: mutant}})
 			must.OK(t, err)
 			must.OK(t, os.WriteFile(overlay, text, 0o600))
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+m.test+"$", "./"+path.Dir(m.file))
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+m.test+"$", "./"+cmp.Or(m.pkg, path.Dir(m.file)))
 			cmd.Dir = ".."
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), m.says) {
 				t.Errorf("%s does not fail with %q: %v\n%s", m.test, m.says, err, out)
