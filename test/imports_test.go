@@ -40,7 +40,7 @@ var mayImport = map[string][]string{
 		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/isolation", "internal/kafka/kafkafacts", "internal/pg/stored",
 	},
 	"sink/sinktest": {"sink"},
-	"slot":          {"internal/pg", "internal/pg/stored"},
+	"slot":          {"internal/pg", "internal/pg/stored", "internal/pg/streaming"},
 
 	"internal/base/cli":          {"internal/base/logging", "internal/base/problem"},
 	"internal/base/ctxlock":      {},
@@ -172,8 +172,9 @@ var mayImport = map[string][]string{
 		"internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot",
 	},
 
-	"internal/pg":        {},
-	"internal/pg/stored": {},
+	"internal/pg":           {},
+	"internal/pg/stored":    {},
+	"internal/pg/streaming": {},
 
 	"internal/record/event":     {"decoder", "internal/config/template"},
 	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
@@ -192,7 +193,7 @@ var mayImport = map[string][]string{
 	"internal/relay": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
 		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/selection", "internal/relay/backfill", "internal/relay/continuity",
-		"internal/relay/health", "internal/relay/quarantine", "sink", "slot",
+		"internal/relay/health", "internal/relay/quarantine", "internal/pg/streaming", "sink", "slot",
 	},
 	"internal/relay/backfill": {
 		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
@@ -248,7 +249,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
@@ -268,7 +269,7 @@ var onlyIn = []struct {
 var pure = []string{
 	"decoder", "internal/record/event", "internal/record/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
-	"internal/record/rowchange", "internal/config/template", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored",
+	"internal/record/rowchange", "internal/config/template", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored", "internal/pg/streaming",
 }
 
 // testOnly modules never reach the product's binary.

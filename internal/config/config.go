@@ -101,6 +101,7 @@ type Postgres struct {
 	StatusInterval  time.Duration // longest time between two status updates
 	ConfirmInterval time.Duration // shortest time between two confirmations
 	PollInterval    time.Duration // how often slot, publication and tables are looked at
+	Streaming       bool          // large transactions are read with protocol 2
 	Snapshot        string        // SnapshotNone or SnapshotInitial
 	SnapshotOrder   string        // column or expression; empty: the table tells
 	MarkColumn      string        // with SourcePoll: has the time when a row was published; empty: there is none

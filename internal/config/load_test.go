@@ -55,7 +55,7 @@ func TestDefaults(t *testing.T) {
 		Postgres: Postgres{
 			Slot: "walpost", Publication: "walpost",
 			Tables:         []Table{{Schema: "public", Name: "outbox_events"}},
-			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second,
+			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second, Streaming: true,
 			Snapshot: SnapshotNone, Shares: 1,
 		},
 		Kafka: Kafka{

@@ -78,6 +78,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Postgres.PollInterval },
 		},
 		{
+			Name: "postgres.streaming", Flag: "streaming", Group: groupPostgres, Default: "true",
+			Help: "have PostgreSQL stream large transactions instead of spilling them to disk",
+			at:   func(c *Config) any { return &c.Postgres.Streaming },
+		},
+		{
 			Name: "postgres.snapshot", Flag: "snapshot", Group: groupPostgres, Default: SnapshotNone, Global: true,
 			Enum: []string{SnapshotNone, SnapshotInitial},
 			Help: "whether to publish, once, the rows that predate the slot",

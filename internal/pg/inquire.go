@@ -45,7 +45,8 @@ var sources = []source{
 		null::timestamptz as last_failed_time, null::timestamptz as stats_reset`),
 	view("pg_stat_bgwriter", "null::timestamptz as stats_reset"),
 	view("pg_stat_database", "null::oid as datid, null::timestamptz as stats_reset where false"),
-	view("pg_stat_replication_slots", "null::text as slot_name, null::bigint as total_txns, null::bigint as spill_bytes, null::timestamptz as stats_reset where false"),
+	view("pg_stat_replication_slots", "null::text as slot_name, null::bigint as total_txns, null::bigint as spill_bytes, "+
+		"null::bigint as stream_bytes, null::timestamptz as stats_reset where false"),
 	view("pg_stat_replication", "null::int as pid, null::text as sync_state where false"),
 	view("pg_stat_activity", `null::int as pid, null::oid as datid, null::name as datname, null::oid as usesysid, null::name as usename,
 		null::text as application_name, null::inet as client_addr, null::text as backend_type, null::xid as backend_xid, null::text as state, null::text as wait_event,

@@ -59,6 +59,7 @@ func (c *chores) turn(ctx context.Context) {
 	if c.publication.hasPassed(0, c.checkpointer.durable()) {
 		c.restartSession(errPassed)
 	}
+	c.resumeStreaming()
 	defer func() { _ = c.checkpointer.syncWaiting(ctx) }() // it fails only when ctx ends
 	if c.checkpointer.disabled() || c.status.history().SystemID == "" {
 		return

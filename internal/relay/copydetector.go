@@ -151,7 +151,7 @@ func (c *copyCheck) off() (why string, inVain bool) {
 // sessionEnded lets the relay of another server begin: after a failover that is the right one. A migration is no such
 // reason. The relay of a copy could begin in that moment, and this one would be taken for the copy.
 func (c *copyCheck) sessionEnded(err error) {
-	if !errors.Is(err, slot.ErrAltered) {
+	if !errors.Is(err, slot.ErrAltered) && !changesProtocol(err) {
 		c.leave()
 	}
 }

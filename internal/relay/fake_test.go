@@ -389,6 +389,7 @@ func (noMetrics) EventIgnored(string, int)               {}
 func (noMetrics) EventsAcked(string, int, time.Duration) {}
 func (noMetrics) TransactionEvents(int)                  {}
 func (noMetrics) StreamConnect(string)                   {}
+func (noMetrics) StreamingFallback(string)               {}
 func (noMetrics) StreamDisconnect(string)                {}
 func (noMetrics) DecodeError(string)                     {}
 

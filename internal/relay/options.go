@@ -97,6 +97,7 @@ type Metrics interface {
 	TransactionEvents(n int)
 	StreamConnect(result string)
 	StreamDisconnect(reason string)
+	StreamingFallback(reason string)
 	DecodeError(reason string)
 }
 

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
@@ -75,6 +76,7 @@ type parts struct {
 	inVain       inVain
 	maintenance  maintenance
 	kafkaOnly    kafkaOnlyCount
+	streaming    streaming.Policy
 }
 
 // assemble creates the parts of a relay, and its first term.

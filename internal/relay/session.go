@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -135,6 +136,10 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 			stopPump(errStreamLost)
 			lost = nil
 		case err := <-ended:
+			if streaming.IsFallback(err) {
+				r.closeForFallback(delivery, stream, err)
+				return err
+			}
 			stream.Abort()
 			reason := classify(err).reason.String()
 			if delivery.Err() != nil && !IsFenced(err) {
@@ -194,7 +199,11 @@ func (r *Relay) closeSession(intake context.Context, t *term, stream Stream, pum
 // in its place. The pump's result stays in pumpEnded.
 func closeStream(ctx context.Context, stream Stream, pumpEnded chan error) error {
 	if len(pumpEnded) > 0 {
-		return nil // the stream may be broken, or another relay's
+		result := <-pumpEnded
+		pumpEnded <- result
+		if !streaming.IsFallback(result) {
+			return nil // the stream may be broken, or another relay's
+		}
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- stream.Close(ctx) }()

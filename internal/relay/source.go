@@ -31,6 +31,8 @@ type Source struct {
 
 	// Messages says that events are logical messages, so no table has them.
 	Messages bool
+	// Streaming lets sessions on a slot ask for large transactions to be streamed; see package streaming.
+	Streaming bool
 	// Reserve is how far the source may be confirmed beyond the checkpoint. After a crash, the relay cannot
 	// tell whether it or an operator moved the source that far. Default 2 MB.
 	Reserve pglogrepl.LSN

@@ -145,6 +145,9 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 	switch {
 	case errors.Is(cause, errPassed):
 		return 0, nil
+	case changesProtocol(cause):
+		r.noteProtocolChange(cause)
+		return 0, nil
 	case errors.Is(cause, errAnotherKafka), errors.Is(cause, errRegained):
 		return 0, r.reclaim(intake, delivery, cause)
 	case startOver != nil:

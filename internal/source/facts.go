@@ -70,8 +70,9 @@ func Followers(ctx context.Context, conn *pgx.Conn, info *slot.Info) (names []st
 
 // senderSQL returns no row for a role that may not see the session's state.
 const senderSQL = `
-select lower(coalesce(a.wait_event, '')), coalesce((select s.spill_bytes from pg_stat_replication_slots s where s.slot_name = $2), 0)
-  from pg_stat_activity a where a.pid = $1 and a.state is not null`
+select lower(coalesce(a.wait_event, '')), coalesce(s.spill_bytes, 0), coalesce(s.stream_bytes, 0)
+  from pg_stat_activity a left join pg_stat_replication_slots s on s.slot_name = $2
+ where a.pid = $1 and a.state is not null`
 
 // sampleSender watches the WAL sender of a slot with a backlog for a moment.
 func sampleSender(ctx context.Context, conn *pgx.Conn, info *slot.Info) (s health.Sender) {
@@ -79,10 +80,11 @@ func sampleSender(ctx context.Context, conn *pgx.Conn, info *slot.Info) (s healt
 		return s
 	}
 	const samples, interval = 7, 40 * time.Millisecond
+	var streamedBefore int64
 	for before := int64(0); s.Samples < samples && retry.Wait(ctx, interval) == nil; s.Samples++ {
 		var wait string
-		var spilled int64
-		if pg.InquireRow(ctx, conn, senderSQL, *info.ActivePID, info.Name).Scan(&wait, &spilled) != nil {
+		var spilled, streamed int64
+		if pg.InquireRow(ctx, conn, senderSQL, *info.ActivePID, info.Name).Scan(&wait, &spilled, &streamed) != nil {
 			break
 		}
 		switch wait {
@@ -93,6 +95,8 @@ func sampleSender(ctx context.Context, conn *pgx.Conn, info *slot.Info) (s healt
 		}
 		s.Spills = s.Spills || strings.HasPrefix(wait, "reorderbuffer") || s.Samples > 0 && spilled > before
 		before = spilled
+		s.Streams = s.Streams || s.Samples > 0 && streamed > streamedBefore
+		streamedBefore = streamed
 	}
 	return s
 }

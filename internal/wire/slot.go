@@ -17,6 +17,7 @@ import (
 func (w *wiring) useSlot(opt *relay.Options) {
 	slotFree := make(chan struct{})
 	onFree := sync.OnceFunc(func() { close(slotFree) })
+	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
 	opt.Source.NewMonitor = w.monitor
 	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 		return w.open(ctx, begin, expected, onFree)

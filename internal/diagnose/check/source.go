@@ -112,6 +112,9 @@ func (d *database) checkPublication(ctx context.Context, o *health.CheckObject) 
 	}
 	if o.CheckOutcome = outcome(err); err == nil {
 		o.Seen = fmt.Sprintf("publication %q publishes %s and covers the outbox", o.Name, published.Operations())
+		if d.cfg.Postgres.Streaming && health.IsWide(published) {
+			o.Warnings = append(o.Warnings, health.WidePublication(published))
+		}
 	}
 }
 

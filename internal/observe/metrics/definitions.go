@@ -56,6 +56,7 @@ func definitions() []definition {
 		{name: "decode_errors_total", kind: counter, labels: []string{"reason"}, help: "Replication messages that could not be decoded."},
 		{name: "stream_connects_total", kind: counter, labels: []string{"result"}, help: "Attempts to start a replication session."},
 		{name: "stream_disconnects_total", kind: counter, labels: []string{"reason"}, help: "Replication sessions that ended."},
+		{name: "streaming_fallbacks_total", kind: counter, labels: []string{"reason"}, help: "Reconnects to read a large transaction again without streaming."},
 		{name: "cursor_leases_expired_total", kind: counter, help: "With source poll: expired leases that this instance took over because their owner was killed, frozen or disconnected. Absent until the first one."},
 		{name: "commit_to_ack_seconds", kind: histogram, buckets: latencyBuckets(), help: "Time from an event's commit to its acknowledgement by Kafka."},
 		{name: "produce_seconds", kind: histogram, buckets: latencyBuckets(), help: "Time from a produce request to its response."},

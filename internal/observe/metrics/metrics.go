@@ -204,6 +204,9 @@ func (m *Metrics) StreamConnect(result string) { m.count("stream_connects_total"
 // StreamDisconnect counts sessions that ended.
 func (m *Metrics) StreamDisconnect(reason string) { m.count("stream_disconnects_total", reason) }
 
+// StreamingFallback counts fallbacks to protocol 1.
+func (m *Metrics) StreamingFallback(reason string) { m.count("streaming_fallbacks_total", reason) }
+
 // LeaseExpired counts leases that were taken over when they had run out.
 func (m *Metrics) LeaseExpired() { m.counters["cursor_leases_expired_total"].WithLabelValues().Inc() }
 

@@ -54,6 +54,7 @@ func busy(opt metrics.Options) *metrics.Metrics {
 	m.TransactionEvents(2)
 	m.StreamConnect("ok")
 	m.StreamDisconnect("postgres_unreachable")
+	m.StreamingFallback("subtransaction")
 	m.DecodeError("pgoutput")
 	m.LeaseExpired()
 	m.ProduceDone(time.Millisecond)

@@ -90,6 +90,11 @@ func TestRightCause(t *testing.T) {
 
 		{"bulk update", OK, "decoding 3.0 GB", "spills", lags(60, busy, nil)},
 		{"large transaction", Lagging, "spills to disk", "brokers", lags(600, Sender{Samples: 7, Spills: true}, nil)},
+		{"streamed transaction", Lagging, "is streamed", "spills", lags(600, Sender{Samples: 7, Streams: true}, nil)},
+		{"publication of all tables", Lagging, "narrowing-a-publication", "work_mem", func(f *Facts) {
+			lags(600, Sender{Samples: 7, Spills: true}, nil)(f)
+			f.Published = &slot.Published{Publication: slot.Publication{Name: "dbz", AllTables: true}}
+		}},
 		{"idle WAL sender", OK, "catching up", "decoding", lags(60, Sender{Samples: 7, Idle: 7}, nil)},
 		{"slow relay", OK, "walpost reads", "decoding", lags(60, blocked, nil)},
 		{"slow Kafka", OK, "Kafka acknowledges slowly", "walpost reads", lags(60, blocked, full)},

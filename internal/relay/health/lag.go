@@ -14,6 +14,7 @@ type Sender struct {
 	Blocked int  // it waited for the relay to read
 	Idle    int  // it waited for new WAL
 	Spills  bool // it wrote a large transaction to disk, or read one back
+	Streams bool // it streamed a large transaction
 }
 
 // Backlog is the amount of unconfirmed WAL from which decoding can explain a lag.
@@ -47,6 +48,7 @@ func (f *Facts) bottleneck() *Finding {
 			"check the load of the brokers and the network to them")
 	case 2*f.Sender.Blocked > f.Sender.Samples:
 		found = finding(LagRelay, "PostgreSQL is waiting for the relay to read the stream, and Kafka keeps up", "check the relay's CPU limit and the network to PostgreSQL")
+		f.adviseNarrowing(&found)
 	case f.Sender.Samples == 0 && r.InFlight > 0:
 		found = finding(LagReading, "Kafka keeps up with the events that the relay reads", "if the lag grows, check the CPU use of PostgreSQL and of the relay")
 	default:
@@ -67,7 +69,10 @@ func (f *Facts) decoding() *Finding {
 	if found.Cause = "PostgreSQL is decoding " + size + " of WAL"; s.Spills {
 		found.Cause += ", with a large transaction that spills to disk"
 		found.advise("wait for decoding to catch up; smaller transactions or a higher logical_decoding_work_mem avoid the spill")
+	} else if s.Streams {
+		found.Cause += ", with a large transaction that is streamed"
 	}
+	f.adviseNarrowing(&found)
 	return &found
 }
 

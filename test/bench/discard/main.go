@@ -116,6 +116,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		SlotName: opt.slot,
 		Instance: "discard",
 		Source: relay.Source{
+			Streaming: true,
 			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,

@@ -1,0 +1,39 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/slot"
+)
+
+const narrowHint = "switch to a publication that names only the outbox tables: see docs/large-transactions.md#narrowing-a-publication"
+
+// IsWide reports whether a publication covers the outbox as one of all tables, or of a whole schema. The relay does not
+// stream large transactions then, because it would have to hold their rows. p may be nil.
+func IsWide(p *slot.Published) bool {
+	return p != nil && (p.AllTables || slices.ContainsFunc(p.Tables, func(t slot.PublishedTable) bool { return t.Membership == 0 }))
+}
+
+// WidePublication is the warning about a publication for which IsWide is true.
+func WidePublication(p *slot.Published) error {
+	scope := "a whole schema"
+	if p.AllTables {
+		scope = "all tables"
+	}
+	return problem.New(fmt.Sprintf("publication %q covers %s, so large transactions cannot be streamed: they spill to disk and delay events", p.Name, scope), narrowHint)
+}
+
+// adviseNarrowing extends a finding about lag if the publication is wide. A few samples can miss the spill, so none is required.
+func (f *Facts) adviseNarrowing(lag *Finding) {
+	if !IsWide(f.Published) {
+		return
+	}
+	lag.Text += "; " + WidePublication(f.Published).Error()
+	if f.Sender.Spills {
+		lag.advise("wait for decoding to catch up, then " + narrowHint)
+	} else {
+		lag.advise(lag.Hint + ". If bulk writes cause the lag, " + narrowHint)
+	}
+}
