@@ -233,6 +233,7 @@ var mayImport = map[string][]string{
 
 	"internal/wire": {
 		"internal/source/readers",
+		"decoder", "internal/pg/stored", "internal/record/rowchange",
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
 		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay",

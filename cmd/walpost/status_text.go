@@ -170,8 +170,8 @@ func storeRows(t *cli.Table, f *health.Facts) {
 	if len(f.Deleting) > 0 {
 		t.Row("outbox", "not kept", command.LostSlotText(f.Deleting))
 	}
-	if c := f.TopicChange; c != nil {
-		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, health.Stamp(c.At)))
+	if from, to := wire.Templates(f.TopicChange); from != to {
+		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", from, to, health.Stamp(f.TopicChange.At)))
 		t.Row("", "", wire.TopicHint)
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {

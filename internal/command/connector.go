@@ -91,7 +91,7 @@ func (a *App) RelayTranslation(t *debezium.Translator, cfg *config.Config, conn 
 		Translator: t, Tables: a.NamedTables(cfg), Selector: t.Selector(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
 		SnapshotMode: spec.SnapshotMode, SnapshotSelects: spec.SnapshotSelects, Failover: spec.SlotFailover, ConfirmNone: spec.FlushManual, DropsSlot: spec.SlotDropOnStop,
 		IDColumn: t.IDColumn, EventID: t.EventID, NoID: spec.DropsID(), Timed: spec.Router.FieldEventTimestamp == "",
-		Delivered: t.Delivered(), Named: t.Named, HeartbeatQuery: spec.HeartbeatQuery, AskTopics: true, Routing: spec.Routing(),
+		Delivered: t.Delivered(), Named: t.Named, HeartbeatQuery: spec.HeartbeatQuery, AskTopics: true, Routing: spec.Routing(), Probe: t.Probe,
 	}
 	translation.Again = func(ctx context.Context) (route.Translator, error) {
 		return debezium.Start(ctx, a.StartOptions(cfg, conn, log))

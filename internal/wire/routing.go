@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,9 +17,10 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/slot"
 )
 
-// routing is what decides an event's topic and partition, by name. Names and values are stored.
+// routing has the probes, settings and partition counts that show where events go. Names and values are stored.
 type routing map[string]string
 
 const routingTimeout = 5 * time.Second
@@ -30,13 +32,19 @@ func (r routing) changesFrom(before routing) (changes []string) {
 		old, known := before[name]
 		// A renamed column has one name per line.
 		if known && !slices.ContainsFunc(strings.Split(old, "\n"), func(v string) bool { return slices.Contains(strings.Split(r[name], "\n"), v) }) {
-			changes = append(changes, fmt.Sprintf("%s from %q to %q", name, old, r[name]))
+			changes = append(changes, fmt.Sprintf("%s from %s to %s", name, firstValue(old), firstValue(r[name])))
 		}
 	}
 	return changes
 }
 
-// configuredRouting leaves out the columns that are recognized by their usual names.
+// firstValue returns the first line of a stored value. It adds no quotes, because those can be part of a key.
+func firstValue(value string) string {
+	first, _, _ := strings.Cut(value, "\n")
+	return cmp.Or(first, "none")
+}
+
+// configuredRouting returns the settings, which are all that earlier releases store and compare.
 func (w *wiring) configuredRouting() routing {
 	cfg := w.opt.Config
 	r := routing{"kafka.partitioner": cfg.Kafka.Partitioner}
@@ -60,9 +68,10 @@ func (w *wiring) configuredRouting() routing {
 // a standby. It begins after the relay's start, and sends no statement while an active relay's routing is unchanged.
 func (w *wiring) watchRouting(ctx context.Context) {
 	var (
-		recorded         routing // nil: not read since this instance became active
-		holder           int32   // the active relay's WAL sender
-		waited, failures uint    // seconds; a statement is sent at each power of two
+		recorded         routing      // nil: not read since this instance became active
+		probed           []slot.Table // the tables at the last record
+		holder           int32        // the active relay's WAL sender
+		waited, failures uint         // seconds; a statement is sent at each power of two
 	)
 	for retry.Wait(ctx, time.Second) == nil {
 		var err error
@@ -79,7 +88,11 @@ func (w *wiring) watchRouting(ctx context.Context) {
 		default:
 			w.otherRouting.Store(nil)
 			if waited, failures = 0, failures+1; bits.OnesCount(failures) == 1 {
-				if recorded, err = w.recordRouting(ctx, s.Instance, recorded); err == nil {
+				if tables := w.translation.Current(); !slices.Equal(tables, probed) {
+					probed = tables
+					recorded = nil
+				}
+				if recorded, err = w.recordRouting(ctx, s.Instance, recorded, probed); err == nil {
 					failures = 0
 				}
 			}
@@ -90,19 +103,25 @@ func (w *wiring) watchRouting(ctx context.Context) {
 	}
 }
 
-// recordRouting writes what recorded lacks, and returns the result.
-func (w *wiring) recordRouting(ctx context.Context, instance string, recorded routing) (_ routing, err error) {
+// recordRouting writes what recorded lacks, and returns the result. It probes the tables only if recorded is nil.
+func (w *wiring) recordRouting(ctx context.Context, instance string, recorded routing, tables []slot.Table) (_ routing, err error) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
+	current := routing{}
+	var changes []string
 	if recorded == nil {
 		if recorded, err = w.store.Routing(ctx); err != nil {
 			return nil, err
 		}
+		if current, changes, err = w.probeRouting(ctx, recorded, tables); err != nil {
+			return nil, err
+		}
 	}
-	current := w.configuredRouting()
+	counts := routing{}
 	for topic, count := range w.kafka.PartitionCounts() {
-		current["partition count of "+topic] = strconv.Itoa(count)
+		counts[countOf+topic] = strconv.Itoa(count)
 	}
+	maps.Copy(current, counts)
 	maps.DeleteFunc(current, func(name, value string) bool {
 		old, known := recorded[name]
 		return known && old == value
@@ -110,7 +129,7 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 	if len(current) == 0 {
 		return recorded, nil
 	}
-	if err := w.store.LogRouting(ctx, instance, current, current.changesFrom(recorded)); err != nil {
+	if err := w.store.LogRouting(ctx, instance, current, append(changes, counts.changesFrom(recorded)...)); err != nil {
 		return nil, err
 	}
 	w.surveyor.request() // the routing has changed, or there is a new topic
@@ -127,8 +146,12 @@ func (w *wiring) compareRouting(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	_, changes, err := w.probeRouting(ctx, active, w.translation.Current())
+	if err != nil {
+		return err
+	}
 	var differs *problem.Error
-	if changes := w.configuredRouting().changesFrom(active); len(changes) > 0 {
+	if len(changes) > 0 {
 		differs = &problem.Error{
 			Text:     "a takeover by standby instance " + health.InstanceID(w.name) + " would change " + health.FirstNames(changes),
 			HintText: `correct that instance's configuration; if the change is intended, announce it with "walpost maintenance start --reason WHY"`,

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
 )
 
@@ -46,10 +47,19 @@ func (w *wiring) noteTopic(ctx context.Context) error {
 	}
 	change, err := w.store.NoteTopic(ctx, w.opt.Config.Routing())
 	w.topicNoted = err == nil
-	if change != nil {
-		w.opt.Log.Warn("the topic template has changed", zap.String("from", change.From), zap.String("to", change.To), zap.String("hint", TopicHint))
+	if from, to := Templates(change); from != to {
+		w.opt.Log.Warn("the topic template has changed", zap.String("from", from), zap.String("to", to), zap.String("hint", TopicHint))
 	}
 	return nil
+}
+
+// Templates returns the templates before and after a change, which may be nil. They are equal if only topics.map has changed.
+func Templates(change *checkpoint.TopicChange) (from, to string) {
+	if change != nil {
+		from, _ = stored.ParseRouting(change.From)
+		to, _ = stored.ParseRouting(change.To)
+	}
+	return from, to
 }
 
 func misnamed(topics []string) error {

@@ -24,7 +24,7 @@ func TestRoutingChange(t *testing.T) {
 	o.shows(r, situation{health.RoutingDiffers, "routes events differently", health.SlotInUse})
 	o.shows(active, situation{health.RoutingDiffers, "routes events differently", health.Code{}})
 	active.stop()
-	o.shows(r, situation{health.RoutingChanged, "topic from", health.Code{}})
+	o.shows(r, situation{health.RoutingChanged, o.topic("order"), health.Code{}})
 	o.must("maintenance", "acknowledge", "--reason", "one topic")
 	o.shows(r, healthy)
 
@@ -40,7 +40,7 @@ func TestRoutingChange(t *testing.T) {
 	o.must("maintenance", "stop", "--admin-listen", r.Admin())
 	o.shows(r, healthy)
 	growWhileStopped(21)
-	o.shows(r, situation{health.RoutingChanged, `from "20" to "21"`, health.Code{}})
+	o.shows(r, situation{health.RoutingChanged, "from 20 to 21", health.Code{}})
 }
 
 // acknowledgeRouting waits until the relay has recorded its nth change of routing, and acknowledges it.

@@ -138,3 +138,11 @@ func (p *Plan) Columns() route.Columns {
 	}
 	return route.Columns{ID: name(p.id), AggregateType: name(p.route), AggregateID: name(p.key)}
 }
+
+// PartitionColumn names the column that gives a record's partition, or is empty.
+func (p *Plan) PartitionColumn() string {
+	if p.partition < 0 || p.router.opt.Server {
+		return ""
+	}
+	return p.fields[p.partition].column.Name
+}

@@ -55,6 +55,8 @@ type Translation struct {
 	AskTopics      bool // let a broker make missing topics, if it is set to
 	// Routing has a connector's settings that decide an event's topic and key, by name.
 	Routing map[string]string
+	// Probe routes an invented row through a connector. It is nil for walpost's own configuration, which has Probes.
+	Probe func(rel *decoder.Relation, routedBy string) []route.Probe
 	// Again makes another Translator like this one.
 	Again func(context.Context) (route.Translator, error)
 }

@@ -1,0 +1,152 @@
+package wire
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/slot"
+)
+
+// Prefixes of the stored names in a routing.
+const (
+	topicOf     = "the topic of "            // a table
+	keyOf       = "the key of "              // a table
+	partitionOf = "the partition column of " // a table
+	topicFor    = "the topic for "           // an entry of topics.map, as <placeholder>:value
+	countOf     = "partition count of "      // a topic
+)
+
+// probeRouting returns this instance's settings and probes, and how its records differ from those of before.
+func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot.Table) (routing, []string, error) {
+	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	defs, err := slot.FindTables(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, tables) // no row is read
+	if err != nil {
+		return nil, nil, err
+	}
+	written, err := checkpoint.WrittenTopics(ctx, conn, w.opt.Config.Postgres.Slot)
+	if err != nil {
+		return nil, nil, err
+	}
+	var relations []*decoder.Relation
+	for _, t := range tables {
+		if def := defs[t]; def != nil {
+			def.Columns = slices.Concat(def.Columns, def.Generated)
+			relations = append(relations, rowchange.RelationOf(def))
+		}
+	}
+	current, changes := w.compareProbes(before, relations, written)
+	return current, changes, nil
+}
+
+// compareProbes is probeRouting for known tables and written topics. It compares settings if before has none of the
+// tables' probes, as after an earlier release.
+func (w *wiring) compareProbes(before routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
+	settings := w.configuredRouting()
+	current = w.probeTables(tables)
+	probed := slices.ContainsFunc(slices.Collect(maps.Keys(current)), func(name string) bool { return before[name] != "" })
+	before = maps.Clone(before)
+	w.probeMap(before, current, tables, written)
+	if changes = current.changesFrom(before); len(changes) > 1 {
+		changes = []string{fmt.Sprintf("%s (one of %d differences)", changes[len(changes)-1], len(changes))} // topics sort last
+	}
+	if changes = append(changes, settings.unprobed().changesFrom(before)...); !probed {
+		changes = settings.changesFrom(before)
+	}
+	maps.Copy(current, settings)
+	return current, changes
+}
+
+// probeTables routes an invented row of each table.
+func (w *wiring) probeTables(tables []*decoder.Relation) routing {
+	cfg := w.opt.Config
+	r := routing{}
+	add := func(name, value string) { r[name] = strings.TrimPrefix(r[name]+"\n"+cmp.Or(value, "none"), "\n") }
+	if w.opt.Translation == nil && cfg.Messages() {
+		add(topicOf+"logical messages", cfg.Topic)
+	}
+	for _, rel := range tables {
+		var probes []route.Probe
+		if connector := w.opt.Translation; connector != nil {
+			probes = connector.Probe(rel, "")
+		} else {
+			probes = rows.Probes(cfg, rel)
+		}
+		table := slot.Table{Schema: rel.Namespace, Name: rel.Name}.String()
+		for _, p := range probes {
+			add(topicOf+table, p.Topic)
+			add(keyOf+table, p.Key)
+			add(partitionOf+table, p.Partition)
+		}
+	}
+	return r
+}
+
+// probeMap adds to current the topic of each value that topics.map has or once had. For a new entry it adds the
+// former topic to before, if that was written to.
+func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, written []string) {
+	var keys []string
+	for name := range before {
+		if key, ok := strings.CutPrefix(name, topicFor); ok {
+			keys = append(keys, key)
+		}
+	}
+	if connector := w.opt.Translation; connector != nil {
+		for _, key := range keys {
+			if value, ok := strings.CutPrefix(key, "<aggregate_type>:"); ok && len(tables) > 0 {
+				for _, p := range connector.Probe(tables[0], value) {
+					current[topicFor+key] = p.Topic
+				}
+			}
+		}
+		return
+	}
+	router, err := route.New(rows.RouteOptions(w.opt.Config))
+	if err != nil {
+		return // the relay would not have started
+	}
+	for _, key := range append(keys, router.MappedValues()...) {
+		topic, former := router.ProbeValue(key)
+		current[topicFor+key] = topic
+		wasUsed := func(name string) bool { // the new entry's own topic may have records by now
+			return fitsTemplate(former, name) && (before[countOf+name] != "" || !fitsTemplate(topic, name))
+		}
+		if before[topicFor+key] == "" && slices.ContainsFunc(written, wasUsed) {
+			before[topicFor+key] = former
+		}
+	}
+}
+
+var placeholders = lazyregexp.New(`<[^>]*>`)
+
+// fitsTemplate reports whether a template can give a topic.
+func fitsTemplate(template, topic string) bool {
+	fits, _ := path.Match(placeholders.ReplaceAllString(template, "*"), topic) // a malformed pattern is no topic name either
+	return fits
+}
+
+// unprobed returns the settings whose effect no probe shows. A connector's regular expressions may match only real values.
+func (r routing) unprobed() routing {
+	names := []string{"kafka.partitioner", "route.topic.regex", "routing transforms"}
+	if !slices.Contains([]string{"", "(.*)", "(?<routedByValue>.*)"}, r["route.topic.regex"]) {
+		names = append(names, "route.topic.replacement")
+	}
+	kept := maps.Clone(r)
+	maps.DeleteFunc(kept, func(name, _ string) bool { return !slices.Contains(names, name) })
+	return kept
+}

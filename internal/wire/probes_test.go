@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/config"
+)
+
+// probed is a configuration with its table.
+type probed struct {
+	topic, key, partitioner string
+	entries                 map[string]string
+	extra                   decoder.Column
+}
+
+func (p probed) compare(before routing, written ...string) (routing, []string) {
+	cfg := &config.Config{Topic: "shop.<aggregate_type>"}
+	if p.topic != "" {
+		cfg.Topic = p.topic
+	}
+	cfg.Topics.Map = p.entries
+	cfg.Kafka.Partitioner = p.partitioner
+	cfg.Postgres.Tables = []config.Table{{Schema: "public", Name: "outbox", Columns: config.Columns{AggregateID: p.key}}}
+	rel := &decoder.Relation{Namespace: "public", Name: "outbox", Columns: []decoder.Column{p.extra}}
+	for name := range strings.FieldsSeq("event_id aggregate_type aggregate_id event_type payload") {
+		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: 25})
+	}
+	return (&wiring{opt: Options{Config: cfg}}).compareProbes(before, []*decoder.Relation{rel}, written)
+}
+
+func TestProbes(t *testing.T) {
+	t.Parallel()
+	text := func(name string) decoder.Column { return decoder.Column{Name: name, TypeOID: 25} }
+	entry := func(value, topic string) probed { return probed{entries: map[string]string{value: topic}} }
+	const two = "shop.<aggregate_type>.<event_type>"
+	for name, c := range map[string]struct {
+		before, after probed
+		want          string // empty: no change
+	}{
+		"another key":        {probed{}, probed{key: "buyer", extra: text("buyer")}, "<aggregate_id> to <buyer>"},
+		"the key, spelled":   {probed{}, probed{key: "aggregate_id"}, ""},
+		"the key's type":     {probed{key: "a", extra: decoder.Column{Name: "a", TypeOID: 2950}}, probed{key: "a", extra: text("a")}, ""},
+		"a renamed key":      {probed{key: "b\na", extra: text("a")}, probed{key: "b", extra: text("b")}, ""},
+		"the partitioner":    {probed{partitioner: "murmur2"}, probed{partitioner: "crc32"}, "crc32"},
+		"a filter":           {probed{}, probed{topic: "shop.<aggregate_type|snake>"}, "shop.probe_aggregate_type_value"},
+		"a harmless filter":  {probed{}, probed{topic: "shop.<aggregate_type|safe>"}, ""},
+		"the same schema":    {probed{topic: "shop.public"}, probed{topic: "shop.<schema>"}, ""},
+		"another header":     {probed{topic: "shop.<header:a>"}, probed{topic: "shop.<header:b>"}, "<header:b>"},
+		"an unused entry":    {probed{}, entry("glaze", "glazes"), ""},
+		"a used entry":       {probed{}, entry("kiln", "kilns"), "shop.kiln to kilns"},
+		"a redundant entry":  {probed{}, entry("kiln", "shop.kiln"), ""},
+		"a changed entry":    {entry("pot", "pots"), entry("pot", "jars"), "pots to jars"},
+		"a removed entry":    {entry("pot", "pots"), probed{}, "pots to shop.pot"},
+		"a respelled entry":  {entry("pot", "pots"), entry("<aggregate_type>:pot", "pots"), ""},
+		"two placeholders":   {probed{topic: two}, probed{topic: two, entries: map[string]string{"Fired": "fired"}}, "shop.<aggregate_type>.Fired to fired"},
+		"only its new topic": {probed{topic: two}, probed{topic: two, entries: map[string]string{"Fired": "shop.kiln.Fired"}}, ""},
+	} {
+		recorded, _ := c.before.compare(routing{})
+		current, changes := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired")
+		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
+			t.Errorf("%s: got %q, want %q", name, changes, c.want)
+		}
+		maps.Copy(recorded, current)
+		if _, again := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired"); len(again) > 0 {
+			t.Errorf("%s, after a restart: %q", name, again)
+		}
+	}
+}
+
+func TestRecordWithoutProbes(t *testing.T) {
+	t.Parallel()
+	mapped := probed{entries: map[string]string{"kiln": "kilns"}}
+	recorded, _ := mapped.compare(routing{})
+	earlier := routing{"topic": recorded["topic"]}
+	if _, changes := mapped.compare(earlier, "shop.kiln"); len(changes) > 0 {
+		t.Errorf("the same settings: %q", changes)
+	}
+	if _, changes := (probed{}).compare(earlier); len(changes) != 1 {
+		t.Errorf("other settings: %q", changes)
+	}
+}
