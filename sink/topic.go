@@ -492,9 +492,13 @@ func (k *Kafka) holdMissingPartition(l *lane) {
 func (k *Kafka) holdTopic(t *topic, err error) {
 	v := client.Classify(err)
 	detail := client.ErrorText(err)
+	cause := k.contact.withAddresses(v)
+	unreachable := t.uncreatable && (client.IsDialFailure(v.Reason) || v.Reason == client.ReasonConnection)
 	if missing := client.ClassifyCode(kafka.UnknownTopicOrPartition); v.Reason == missing.Reason || t.uncreatable {
-		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s)", shell.Quote(t.name))
+		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s %s)", shell.Quote(t.name), k.client.ToolFlags())
 		switch {
+		case unreachable:
+			by = cause.Hint
 		case !t.uncreatable:
 			detail = "the topic does not exist"
 			by += ", or set topics.create"
@@ -529,6 +533,9 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	}
 	t.hold.Class, t.hold.Reason = Class(v.Class), v.Reason
 	t.hold.Attempts++
+	if unreachable { // the quarantine goes by the hold's reason, and the operator by the error's
+		v = cause
+	}
 	t.hold.Err = failure(t.name, -1, v, detail)
 }
 

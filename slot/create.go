@@ -211,6 +211,10 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = ErrDenied
 		e.setHint("alter role " + pg.QuoteIdent(conn.Config().User) + ` replication (on a managed service, grant the provider's replication role), or have an administrator run the output of "walpost init --print"`)
+		if lacking := pg.CheckDefaultRole(ctx, conn); lacking != nil {
+			e.Text += ": " + lacking.Text
+			e.setHint(lacking.HintText)
+		}
 	case pgerrcode.DuplicateObject:
 		e.Kind = ErrInUse
 		e.setHint("another session created the slot at the same time; run the command again")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -33,6 +34,8 @@ func exitCodeOf(err error) int {
 	switch state := pg.SQLState(err); {
 	case pgerrcode.IsInvalidAuthorizationSpecification(state), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege:
 		return cli.Usage // a wrong role, password, pg_hba.conf entry or database
+	case errors.Is(err, checkpoint.ErrNoStore) && state != pgerrcode.ReadOnlySQLTransaction: // a standby may be promoted
+		return cli.Usage
 	}
 	return cli.Failure
 }

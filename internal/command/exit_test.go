@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
@@ -28,6 +29,7 @@ func TestExitCodes(t *testing.T) {
 		"a missing database":     {state(pgerrcode.InvalidCatalogName), cli.Usage},
 		"a missing privilege":    {state(pgerrcode.InsufficientPrivilege), cli.Usage},
 		"a server that stops":    {state(pgerrcode.AdminShutdown), cli.Failure},
+		"no tables of walpost":   {problem.WithHint(checkpoint.ErrNoStore, "run init"), cli.Usage},
 		"a lost slot":            {fmt.Errorf("check: %w", lost), cli.Decision},
 		"a slot in use":          {&slot.Error{Kind: slot.ErrInUse}, cli.Failure},
 		"a missing table":        {&slot.Error{Kind: slot.ErrTable}, cli.Usage},

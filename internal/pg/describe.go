@@ -104,6 +104,8 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
 			hintSQL = "alter role " + user + " replication"
 			hint = hintSQL + "; on a managed service grant the provider's replication role instead"
+		case pe.Routine == "CheckSlotPermissions", pe.Routine == "check_permissions":
+			hint = `give REPLICATION to the role that "select current_user" shows with this --dsn; it can be the login's default role`
 		case strings.Contains(pe.Message, "row-level security"):
 			hint = "the role in --dsn must see all rows: alter role ... bypassrls, or run the relay as the table's owner"
 		case cfg == nil: // it could connect
@@ -124,6 +126,10 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 		}
 	case pgerrcode.LockNotAvailable:
 		hint = cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'")
+	case pgerrcode.DiskFull:
+		hint = `free or add disk space on the server, but delete nothing in pg_wal; see "The disk is full" in docs/troubleshooting.md`
+	case pgerrcode.OutOfMemory:
+		hint = cmp.Or(pe.Hint, "check the server's memory, and its log for the allocation that failed")
 	case pgerrcode.CannotConnectNow:
 		hint = "wait until the server has started, or until it accepts connections again"
 	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown:
@@ -168,7 +174,14 @@ func describeNetwork(err error) (what, hint string) {
 		if strings.Contains(err.Error(), "server refused TLS connection") { // pgx has no type for it
 			return "the server refused TLS", "enable TLS on the server (ssl=on), or set sslmode=disable on a trusted network"
 		}
-		if what := tlsFault(err); what != "" {
+		switch what := tlsFault(err); {
+		case strings.Contains(what, expiredAlert):
+			return what, "renew the client certificate in sslcert; a running relay rereads it"
+		case IsExpired(err):
+			return what, "renew the server's certificate and reload PostgreSQL, or renew the CA in sslrootcert; if both are valid, correct this machine's clock"
+		case strings.Contains(what, "remote error") && strings.Contains(what, "certificate"):
+			return what, "set sslcert and sslkey to a client certificate from a CA in the server's ssl_ca_file"
+		case what != "":
 			return what, "set sslrootcert (or PGSSLROOTCERT) to the CA certificate, and use a host name that matches the server's certificate"
 		}
 	}
@@ -222,6 +235,18 @@ func refusedLogin(err error) (what, hint string, ok bool) {
 		}
 	}
 	return "", "", false
+}
+
+// expiredAlert is how a server refuses an expired client certificate. crypto/tls exports no type for it.
+const expiredAlert = "tls: expired certificate"
+
+// IsTLS reports whether a connection failed in the TLS handshake.
+func IsTLS(err error) bool { return SQLState(err) == "" && !isNetwork(err) && tlsFault(err) != "" }
+
+// IsExpired reports whether a TLS handshake failed because either side's certificate is outside its validity period.
+func IsExpired(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return IsTLS(err) && (ok && invalid.Reason == x509.Expired || strings.Contains(tlsFault(err), expiredAlert))
 }
 
 // tlsFault describes a failed TLS handshake in err's chain, or returns "".

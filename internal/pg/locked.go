@@ -19,18 +19,26 @@ func IsLocked(err error) bool { return SQLState(err) == pgerrcode.LockNotAvailab
 // or wait for one. It also finds those that have held a table of walpost, or rows of it, for more than a second.
 // A role without the right to see it gets no query, and no age. Of the query it takes the first words: the others may be a
 // secret, or data of the application.
+// A session that waits is replaced by those at the head of its queue, and named in the last column.
 const lockedSQL = `
-select l.relation::regclass::text, coalesce(l.pid, 0)::text, coalesce(a.usename::text, ''), coalesce(a.application_name, ''),
+with recursive queue (relation, is_index, waiter, pid) as (
+  select l.relation, c.relkind in ('i', 'I'), coalesce(l.pid, 0), coalesce(l.pid, 0)
+    from (select relation, pid, bool_or(mode = 'AccessExclusiveLock') as alone from pg_locks
+           where (granted or mode = 'AccessExclusiveLock') and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock')
+             and database = (select oid from pg_database where datname = current_database()) group by 1, 2) l
+    join pg_class c on c.oid = l.relation left join pg_stat_activity a on a.pid = l.pid
+   where c.relkind in ('r', 'p', 'i', 'I') and c.relpersistence <> 't'
+     and (l.alone or c.relkind = 'r' and c.relnamespace = to_regnamespace('walpost')
+                     and a.wait_event_type is distinct from 'Lock' and coalesce(a.xact_start < now() - interval '1 second', true))
+  union
+  select q.relation, q.is_index, q.waiter, blocker from queue q, unnest(pg_blocking_pids(q.pid)) blocker)
+select q.relation::regclass::text, q.pid::text, coalesce(a.usename::text, ''), coalesce(a.application_name, ''),
        coalesce(extract(epoch from now() - a.xact_start)::bigint::text, ''),
-       lower(coalesce(substring(a.query from '^\s*([[:alpha:]]{1,20}(?:\s+[[:alpha:]]{1,20})?)'), ''))
-  from (select relation, pid, bool_or(mode = 'AccessExclusiveLock') as alone from pg_locks
-         where (granted or mode = 'AccessExclusiveLock') and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock')
-           and database = (select oid from pg_database where datname = current_database()) group by 1, 2) l
-  join pg_class c on c.oid = l.relation left join pg_stat_activity a on a.pid = l.pid
- where c.relkind in ('r', 'p', 'i', 'I') and c.relpersistence <> 't'
-   and (l.alone or c.relkind = 'r' and c.relnamespace = to_regnamespace('walpost')
-                   and a.wait_event_type is distinct from 'Lock' and coalesce(a.xact_start < now() - interval '1 second', true))
- order by c.relkind in ('i', 'I'), a.xact_start limit 3`
+       lower(coalesce(substring(a.query from '^\s*([[:alpha:]]{1,20}(?:\s+[[:alpha:]]{1,20})?)'), '')), coalesce(q.waiter::text, '')
+  from (select relation, is_index, pid, min(nullif(waiter, pid)) as waiter from queue group by 1, 2, 3) q
+  left join pg_stat_activity a on a.pid = q.pid
+ where cardinality(pg_blocking_pids(q.pid)) = 0
+ order by q.is_index, a.xact_start limit 3`
 
 // locks is a tracer that has the server's error say who has locked what. By then the statement
 // does not wait any more, so pg_blocking_pids would be empty. It also watches commits that take long: see OnWait.
@@ -73,7 +81,7 @@ const endPrepared = "find the transaction in pg_prepared_xacts and check the app
 
 // locked asks on a connection of its own: the other one may be in a transaction that failed.
 func locked(ctx context.Context, cfg *pgconn.Config) (who, hint string) {
-	rows := askAside(ctx, cfg, 6, lockedSQL)
+	rows := askAside(ctx, cfg, 7, lockedSQL)
 	if len(rows) == 0 {
 		return "", ""
 	}
@@ -95,6 +103,9 @@ func locked(ctx context.Context, cfg *pgconn.Config) (who, hint string) {
 		text := fmt.Sprintf("%s is locked by PID %s (%s)", table, pid, strings.Join(of, ", "))
 		if query != "" {
 			text += ": " + query
+		}
+		if waiter := string(row[6]); waiter != "" {
+			text += " (PID " + waiter + " waits for it, and blocks other sessions meanwhile)"
 		}
 		list, ends = append(list, text), append(ends, "select pg_terminate_backend("+pid+")")
 	}

@@ -3,6 +3,8 @@ package pg
 import (
 	"context"
 	"net"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -31,6 +33,11 @@ func Renewed(cfg *pgx.ConnConfig, read func() string) *pgx.ConnConfig {
 		return conn, nil
 	}
 	return cfg
+}
+
+// Target names the servers and the database of a configuration, which Renewed does not change.
+func Target(cfg *pgx.ConnConfig) string {
+	return strings.Join(slices.Sorted(slices.Values(servers(&cfg.Config))), ",") + "/" + cfg.Database
 }
 
 func renew(cfg *pgconn.Config) {

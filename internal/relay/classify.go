@@ -115,11 +115,11 @@ func classify(err error) kind {
 	case pg.SQLState(err) == pgerrcode.TooManyConnections:
 		return kind{reconnect, Holding, health.TooManyConnections, false}
 	case slot.IsPassing(err) && pgerrcode.IsInsufficientResources(pg.SQLState(err)):
-		return kind{reconnect, Holding, health.PostgresRefuses, false}
+		return kind{reconnect, Holding, health.RefusalCode(err), false}
 	case slot.IsPassing(err):
 		return kind{reconnect, Holding, health.PostgresUnreachable, false}
 	case health.FromPostgres(err):
-		return kind{hold, Holding, health.PostgresRefuses, false}
+		return kind{hold, Holding, health.RefusalCode(err), false}
 	default:
 		return kind{hold, Holding, health.Unexpected, false}
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -98,6 +99,7 @@ func (r *Relay) Snapshot() Snapshot {
 	s.findPoison(term, t)
 	s.judge(now, t, events, term.starting())
 	s.waitsForStandby(heldBack, commitWaits)
+	s.blameDSN()
 	if (s.Ready || s.Reason == health.Gap.String() || s.Reason == health.GapUnproven.String()) && r.opt.Source.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.Source.CommitsElsewhere(); err != nil {
 			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason.String()
@@ -128,6 +130,18 @@ func (s *Snapshot) report(code health.Code, err error) {
 		f.Origin = health.RelayOnly
 		s.Findings = append(s.Findings, f)
 	}
+}
+
+// blameDSN makes a new address in the DSN file the reason, if the relay cannot stream from the former one.
+func (s *Snapshot) blameDSN() {
+	i := slices.IndexFunc(s.Findings, func(f health.Finding) bool { return f.Code == health.DSNChanged })
+	if i < 0 || s.SlotStreaming || s.State != Holding || health.ParseCode(s.Reason).Kind().Part != health.Postgres {
+		return
+	}
+	s.Reason = health.DSNChanged.String()
+	s.Detail = s.Findings[i].Text + ": " + s.Detail
+	s.Hint = s.Findings[i].Hint
+	s.Findings = slices.Delete(s.Findings, i, i+1)
 }
 
 // waitsForStandby names a standby that stops delivery.

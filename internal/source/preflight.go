@@ -70,6 +70,9 @@ func (s slotSource) CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.Con
 		f.Capacity.Err = slot.CheckCapacity(ctx, conn)
 	}
 	f.Replication = checkReplication(ctx, pg.ReplicationConfig(at, application), info)
+	if lacking := pg.CheckDefaultRole(ctx, conn); lacking != nil {
+		f.Replication.Warnings = append(f.Replication.Warnings, lacking)
+	}
 	return info.SystemID, info
 }
 

@@ -149,7 +149,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		},
 		Cleanup:        w.cleanup.Overdue,
 		RoutingDiffers: w.routingDiffers,
-		Findings:       w.surveyor.findings,
+		Findings:       w.findings,
 		NewSink:        w.sink,
 		Initial:        w.snapshots.Initial,
 		Backfill:       w.snapshots.Backfill(),
@@ -238,7 +238,7 @@ func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
 func (w *wiring) run(intake, hard context.Context) error {
 	defer w.spare.Close()
 	cfg := w.opt.Config
-	beside := append([]func(context.Context){w.servers.Watch}, w.sourceJobs...)
+	beside := append([]func(context.Context){w.servers.Watch, w.watchDSN}, w.sourceJobs...)
 	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
 		beside = append(beside, func(ctx context.Context) {
 			debezium.RunHeartbeatQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
@@ -305,6 +305,7 @@ type wiring struct {
 	stage               atomic.Int32                   // a guard.Stage
 	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
 	otherRouting        atomic.Pointer[problem.Error]  // see compareRouting
+	otherDSN            atomic.Pointer[health.Finding] // see watchDSN
 	migration           atomic.Int32                   // see migrate
 	predecessorsChecked bool
 	onlyReader          bool // at the start, no other slot or cursor had read the tables

@@ -47,7 +47,7 @@ type Gatherer struct {
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
 func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
-	at, err := connection.Postgres(g.Config)
+	at, err := g.postgres()
 	if err != nil {
 		return nil, err
 	}
@@ -91,6 +91,15 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 	return f
 }
 
+// postgres returns connection settings that follow rotated credentials, because a relay gathers for as long as it runs.
+func (g *Gatherer) postgres() (*pgx.ConnConfig, error) {
+	at, err := connection.Postgres(g.Config)
+	if err != nil {
+		return nil, err
+	}
+	return pg.Renewed(at, g.Config.Reread("postgres.dsn")), nil
+}
+
 func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
 
 func (g *Gatherer) newFacts() *health.Facts {
@@ -103,7 +112,7 @@ func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.
 
 // withConn runs f on a connection of its own, which is pg.Expiring.
 func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
-	at, err := connection.Postgres(g.Config)
+	at, err := g.postgres()
 	if err != nil {
 		return err
 	}

@@ -117,6 +117,9 @@ func Classify(err error) Verdict {
 				"check the broker's advertised.listeners and the controller's log"}
 	case errors.As(err, &certificate):
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true, Hint: certificate.Hint()}
+	case isExpired(err):
+		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
+			Hint: "renew the broker's certificate, or the CA in kafka.tls.ca_file; if both are valid, correct this machine's clock"}
 	case isTLS(err):
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
 			Hint: "check kafka.tls: the CA, the server name and the listener's port. " +
@@ -191,4 +194,9 @@ func isTLS(err error) bool {
 		errors.As(err, &record) || errors.As(err, &alert) ||
 		errors.As(err, &op) && op.Op == "remote error" ||
 		strings.Contains(err.Error(), "expecting TLS") // kafka-go has no type for this
+}
+
+func isExpired(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired
 }

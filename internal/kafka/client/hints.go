@@ -11,6 +11,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
+
+	"github.com/walpost/walpost/internal/base/shell"
 )
 
 // Parts of hints.
@@ -27,8 +29,17 @@ const (
 )
 
 // NoLeaderAdvice ends a hint for a partition without a leader whose replicas are unknown. Otherwise use LeaderHint.
-const NoLeaderAdvice = "kafka-topics.sh --describe --unavailable-partitions lists the brokers of a partition without a leader; " +
+const NoLeaderAdvice = `"walpost check" prints the command that lists the brokers of a partition without a leader; ` +
 	"if the leader is running, " + missingListener + ifDataLost
+
+// ToolFlags returns the flags with which Kafka's command-line tools reach this cluster.
+func (c *Client) ToolFlags() string {
+	flags := "--bootstrap-server " + shell.Quote(strings.Join(c.opt.Brokers, ","))
+	if c.opt.Security.TLS != nil || c.opt.Security.Mechanism != "" {
+		flags += " --command-config admin.properties"
+	}
+	return flags
+}
 
 // ifLasting gives v a hint to do nothing unless the failure lasts.
 func (v Verdict) ifLasting(remedy string) Verdict {

@@ -229,8 +229,12 @@ func (v *Verdict) Hint(i *slot.Info) string {
 		if !i.Active {
 			return `start "walpost run": little is left to publish, but PostgreSQL releases WAL only while the slot is consumed`
 		}
-		return "the relay is up to date and sees no old transaction, so PostgreSQL should release the WAL at an upcoming checkpoint. " +
-			"Otherwise, check pg_stat_activity for an old transaction as a superuser"
+		if p := i.Unaged; p != nil {
+			return fmt.Sprintf("the oldest open transaction, of PID %d (%s), may retain the WAL; this role needs pg_read_all_stats to see its age. "+
+				"If that PID persists, finish its transaction, or %s", p.PID, p.Application, p.End())
+		}
+		return "the relay is up to date, and its role sees no old transaction. " +
+			"Unless the next checkpoint releases the WAL, check pg_stat_activity on the primary as a superuser"
 	case OtherSlot:
 		return fmt.Sprintf("start the consumer of slot %q; if it is retired, see docs/operator-commands.md#drain-and-drop", i.OtherSlot)
 	case Archiver:

@@ -90,6 +90,18 @@ var (
 	PostgresRefuses = define("postgres_refuses", Kind{Postgres, Stops, Page, false, byDBA, "PostgreSQL returns an error",
 		"PostgreSQL returned a persistent error, such as unreadable WAL or a failed write to walpost's tables.",
 		"Follow the hint, and check the server log."})
+	DiskFull = define("disk_full", Kind{Postgres, Stops, Page, false, byDBA, "PostgreSQL's disk is full",
+		"PostgreSQL cannot write because its [disk is full](../troubleshooting.md#the-disk-is-full).",
+		"Free or add disk space. The relay keeps retrying."})
+	CertificateExpired = define("certificate_expired", Kind{Postgres, Stops, Page, false, byDBA, "a certificate for PostgreSQL has expired or is not valid yet",
+		"The server's certificate, its CA or the client certificate is outside its validity period.",
+		"Renew the certificate named in the hint. The relay keeps retrying."})
+	PostgresTLS = define("postgres_tls", Kind{Postgres, Stops, Page, false, byDBA, "the TLS handshake with PostgreSQL fails",
+		"The TLS handshake failed, for example because of an unknown CA or a wrong host name.",
+		"Correct `sslrootcert`, `sslcert` or the host in the DSN."})
+	DSNChanged = define("dsn_changed", Kind{Relay, Attention, Ticket, false, byOperator, "postgres.dsn_file has a new address, which needs a restart",
+		"`postgres.dsn_file` names other servers or another database than when the relay started. This pages once the former address fails.",
+		"Restart the relay."})
 	TooManyConnections = define("too_many_connections", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL has reached a connection limit",
 		"PostgreSQL has reached `max_connections`, `max_wal_senders`, or the limit of the role or database.",
 		"Raise the limit, or close connections. The relay keeps retrying."})
@@ -224,6 +236,9 @@ var (
 	StandbySlot = define("standby_slot", Kind{Postgres, Attention, Ticket, true, byDBA, "a standby server is not ready for a failover",
 		"A standby in the DSN lacks a usable copy of the slot, has a stale one that retains WAL, or refuses the login.",
 		"Apply the fix in the hint."})
+	StandbyRelay = define("standby_relay", Kind{Relay, Attention, Ticket, true, byOperator, "a standby relay cannot take over",
+		"Another instance is publishing, but this one has a fault that would prevent a takeover.",
+		"Run `walpost status` on the standby's host, and apply the fix in the hint."})
 	RoutingDiffers = define("routing_differs", Kind{Relay, Attention, Ticket, true, byOperator, "a standby relay routes events differently",
 		"A takeover by a standby relay would change the topic, key or partition of events.",
 		"Correct its configuration, or announce the change with `walpost maintenance start`."})

@@ -1,9 +1,14 @@
 package health
 
 import (
+	"cmp"
 	"errors"
 	"net"
+	"strings"
 
+	"github.com/jackc/pgerrcode"
+
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -14,11 +19,41 @@ func Hint(err error) string {
 	if h := problem.Hint(err); h != "" {
 		return h
 	}
+	if pg.SQLState(err) != "" {
+		return problem.HintOr(pg.Describe(err), "walpost retries automatically; if the error persists, check the PostgreSQL log")
+	}
 	if slot.IsPassing(err) || FromPostgres(err) {
 		return "walpost retries automatically; if the error persists, check the PostgreSQL log and the network"
 	}
 	return "walpost retries automatically; if the error persists, report it as a bug and include this log"
 }
+
+// RefusalCode returns the code for an error with which PostgreSQL or its TLS handshake has answered.
+func RefusalCode(err error) Code {
+	switch {
+	case pg.SQLState(err) == pgerrcode.DiskFull:
+		return DiskFull
+	case pg.IsExpired(err):
+		return CertificateExpired
+	case pg.IsTLS(err):
+		return PostgresTLS
+	}
+	return PostgresRefuses
+}
+
+var quotedState = lazyregexp.New(`SQLSTATE (\w{5})`)
+
+// refusalCause returns PostgreSQL's name for the error in a text, or "". Only the text of a relay's error reaches other processes.
+func refusalCause(text string) string {
+	m := quotedState.FindStringSubmatch(text)
+	if m == nil {
+		return ""
+	}
+	return "PostgreSQL reports " + cmp.Or(strings.ToLower(wordStart.ReplaceAllString(pgerrcode.Name(m[1]), "$1$3 $2$4")), m[0])
+}
+
+// wordStart matches the boundaries between the words of a name such as ReadOnlySQLTransaction.
+var wordStart = lazyregexp.New(`([a-z])([A-Z])|([A-Z])([A-Z][a-z])`)
 
 // FromPostgres reports whether an error comes from the server or the connection to it.
 func FromPostgres(err error) bool {

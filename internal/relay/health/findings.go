@@ -39,7 +39,7 @@ func (l list) has(codes ...Code) bool {
 // singleFault lists the codes that can only stand for one fault at a time, however a finding words it.
 var singleFault = []Code{
 	Clone, SlotMissing, SlotLost, PostgresUnreachable, TooManyConnections, SynchronousStandby, TableUnpublished, Publication,
-	TwoPrimaries, OnlyPrinted, AnotherProgram, ForeignHistory, SlotUnfit,
+	TwoPrimaries, OnlyPrinted, AnotherProgram, ForeignHistory, SlotUnfit, DiskFull, CertificateExpired, PostgresTLS,
 }
 
 // sameFault reports whether a relay's finding is one that the caller has found too.
@@ -96,6 +96,9 @@ func (f *Facts) findings() list {
 // reported is what the local instance says and, if another one has the slot, what that one has announced.
 func (f *Facts) reported() []Finding {
 	found := f.Relay.Findings()
+	if f.Unreachable == nil && f.otherIsActive() && len(found) > 0 && found[0].Impact == Stops {
+		found[0] = standbyFault(found[0], deref(f.Relay.Detail))
+	}
 	if f.Stall != nil && !f.besideActive() {
 		found = slices.Insert(found, 0, *f.Stall)
 	}
@@ -107,6 +110,21 @@ func (f *Facts) reported() []Finding {
 			found = append(found, a)
 		}
 	}
+	return found
+}
+
+// otherIsActive reports whether the slot or lease belongs to a relay other than the instance that answered.
+func (f *Facts) otherIsActive() bool {
+	active := f.ActiveInstance()
+	return f.Relay != nil && !f.Relay.Streaming && active != "" && active != f.Relay.Instance
+}
+
+// standbyFault restates the fault of an instance that has nothing to publish.
+func standbyFault(fault Finding, detail string) Finding {
+	found := finding(StandbyRelay, "this standby instance cannot take over: "+OrUnknown(detail), fault.Hint)
+	found.Cause += " (" + fault.Cause + ")"
+	found.Since = fault.Since
+	found.Role = fault.Role
 	return found
 }
 

@@ -139,7 +139,7 @@ func (l *Instance) Unready() *Finding {
 		f = finding(reason, notPublishing(OrUnknown(detail)), deref(l.Hint))
 	}
 	switch {
-	case l.State == string(Stopped):
+	case l.State == string(Stopped), f.Code == DSNChanged:
 		f.rate(Stops)
 	case f.Code == TopicMissing && hold.Topic != "":
 		f.Cause = quarantineCause(sink.TopicMissing, hold.Topic)

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -93,7 +94,7 @@ func (c Code) Kind() Kind {
 
 // Recurs reports whether a new session starts well despite this fault, and fails when it reaches the same position.
 func (c Code) Recurs() bool {
-	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses}, c)
+	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses, DiskFull}, c)
 }
 
 // finding fills in what the code implies.
@@ -102,6 +103,9 @@ func finding(code Code, text, hint string) Finding {
 	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
 	if f.advise(hint); hint == "" || code == MappingMismatch { // its hint ends with a last resort that can lose events
 		f.Next = strings.ReplaceAll(k.Next, "`", `"`)
+	}
+	if code == PostgresRefuses {
+		f.Cause = cmp.Or(refusalCause(text), f.Cause)
 	}
 	f.rate(k.Impact)
 	return f

@@ -29,7 +29,7 @@ func (f *Facts) Unknown(subject string) bool {
 
 // postgresFinding names the cause of a failed connection or query. It says "unreachable" only if nothing answered.
 func postgresFinding(err error) Finding {
-	code, cause := PostgresRefuses, ""
+	code, cause := RefusalCode(err), ""
 	switch state := pg.SQLState(err); {
 	case pg.IsLocked(err):
 		code = TableLocked

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -235,7 +236,10 @@ func worst(holds []sink.Hold, now time.Time) *sink.Hold {
 }
 
 func holdReason(h *sink.Hold, waited bool) Code {
+	cause, _ := errors.AsType[*sink.DeliveryError](h.Err)
 	switch {
+	case h.Reason == sink.TopicMissing && cause != nil && cause.Class == sink.Passing && !sink.Answered(cause.Reason): // no broker could be asked to create it
+		return KafkaUnreachable
 	case ofOnePartition(h, waited):
 		return PartitionUnavailable
 	case h.Class == sink.Poison:

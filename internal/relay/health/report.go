@@ -105,7 +105,7 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 		first := found[0]
 		v = Verdict{Code: first.Code, Severity: first.Severity, Cause: first.Cause}
 		switch {
-		case f.Unreachable != nil && (f.Relay == nil || f.Relay.IsStandby()):
+		case f.Unreachable != nil && f.mayBeStandby():
 			v.Headline, v.Severity = "Publishing status unknown", Fail
 		case first.Impact == Stops:
 			v.Headline = "Not publishing" + f.since(first.Since)
@@ -129,6 +129,12 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 	}
 	v.Text = v.Headline + ": " + v.Cause
 	return v
+}
+
+// mayBeStandby reports whether another instance may be publishing, as far as the local one last knew.
+func (f *Facts) mayBeStandby() bool {
+	r := f.Relay
+	return r == nil || r.IsStandby() || f.otherIsActive() || !r.Streaming && r.Published == 0 && f.ActiveInstance() == ""
 }
 
 func (f *Facts) since(t time.Time) string {

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -172,6 +173,8 @@ func (SlotSource) walLimit(f *Facts) string {
 		return "none is set, so an outage can fill the disk"
 	case v.Limit == "":
 		return "0 % used"
+	case v.Stage == guard.Calm && v.Fault == guard.NoFault && i.Active && !slices.ContainsFunc(f.reported(), func(r Finding) bool { return r.Impact >= Delays }):
+		return fmt.Sprintf("%.0f %% used", 100*v.Share) // retained WAL rises and falls with checkpoints, so its growth predicts nothing
 	}
 	text := fmt.Sprintf("%.0f %% used, ", 100*v.Share)
 	if v.Left < 0 {
