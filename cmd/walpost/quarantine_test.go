@@ -95,7 +95,7 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
 	list := command.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
-	}}, nil))
+	}}, nil, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
 		t.Errorf("%v\nhint: %s", list, problem.Hint(list[0]))
 	}

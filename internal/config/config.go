@@ -165,6 +165,7 @@ type SASL struct {
 type Topics struct {
 	Map               map[string]string // topic templates, by the value of a placeholder
 	Allow             []string          // names, or patterns with *, ? and [a-z]; empty allows all
+	Lossy             []string          // like Allow: those whose compaction or short retention is intended
 	Create            bool
 	CreateLimit       int // by one process
 	Partitions        int

@@ -118,7 +118,7 @@ func TestEverythingSet(t *testing.T) {
 		Records: Records{Headers: map[string]string{"ce_source": "/shop"}, TimeFormat: "rfc3339", CloudEvents: true, TraceColumn: "ctx"},
 		Topics: Topics{
 			Map:   map[string]string{"Billing::Invoice": "shop.invoices"},
-			Allow: []string{"shop.orders", "shop.*"}, Create: true, CreateLimit: 50, Partitions: 12, ReplicationFactor: 3,
+			Allow: []string{"shop.orders", "shop.*"}, Lossy: []string{"shop.prices"}, Create: true, CreateLimit: 50, Partitions: 12, ReplicationFactor: 3,
 			Configs: map[string]string{
 				"min.insync.replicas": "2", "cleanup.policy": "compact,delete", "unclean.leader.election.enable": "false",
 			},

@@ -225,6 +225,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Topics.Allow },
 		},
 		{
+			Name: "topics.lossy", Flag: "topics-lossy", Group: groupTopics,
+			Help: "topics whose compaction or retention of under an hour is intended, as names or patterns; status and the alerts report any other",
+			at:   func(c *Config) any { return &c.Topics.Lossy },
+		},
+		{
 			Name: "topics.create", Flag: "topics-create", Group: groupTopics, Default: "false",
 			Help: "create missing topics instead of waiting for them",
 			at:   func(c *Config) any { return &c.Topics.Create },

@@ -234,6 +234,11 @@ func (l *loader) checkTopics() {
 		l.failAt("topic", quote(l.cfg.Topic)+" begins with a placeholder: anyone who can write events could publish to any topic",
 			"give it a prefix, such as shop.<aggregate_type>, or list the topics in topics.allow")
 	}
+	for _, pattern := range t.Lossy {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
+			l.failAt("topics.lossy", quote(pattern)+" is not a pattern", "write a topic's name, or a pattern with *, ? and [a-z]")
+		}
+	}
 	for _, pattern := range t.Allow {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
 			l.failAt("topics.allow", quote(pattern)+" is not a pattern", "write a topic's name, or a pattern with *, ? and [a-z]")

@@ -3,6 +3,7 @@ package pg
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"net/url"
 	"strings"
 
@@ -63,4 +64,20 @@ func present(cfg *pgx.ConnConfig, pair *tls.Certificate) {
 			f.TLSConfig.Certificates = []tls.Certificate{*pair}
 		}
 	}
+}
+
+// Certificates returns the server's chain and the client's certificate of a connection. Both are nil without TLS.
+func Certificates(conn *pgx.Conn) (server, client []*x509.Certificate) {
+	secure, ok := conn.PgConn().Conn().(*tls.Conn)
+	if !ok {
+		return nil, nil
+	}
+	state := secure.ConnectionState()
+	if server = state.PeerCertificates; len(state.VerifiedChains) > 0 {
+		server = state.VerifiedChains[0]
+	}
+	if own := conn.Config().TLSConfig; own != nil && len(own.Certificates) > 0 && own.Certificates[0].Leaf != nil {
+		client = []*x509.Certificate{own.Certificates[0].Leaf}
+	}
+	return server, client
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -118,9 +120,15 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 		}
 	}
 	counts := routing{}
+	var unchecked []string
 	for topic, count := range w.kafka.PartitionCounts() {
 		counts[countOf+topic] = strconv.Itoa(count)
+		if _, checked := recorded[stored.KeptEventsPrefix+topic]; !checked {
+			recorded[stored.KeptEventsPrefix+topic] = "" // only in memory, so that the next session checks again
+			unchecked = append(unchecked, topic)
+		}
 	}
+	w.noteKeptEvents(ctx, unchecked, current)
 	maps.Copy(current, counts)
 	maps.DeleteFunc(current, func(name, value string) bool {
 		old, known := recorded[name]
@@ -135,6 +143,18 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 	w.surveyor.request() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)
 	return recorded, nil
+}
+
+// noteKeptEvents adds the topics that keep their events to r, so that a later switch to compaction is recognized as one.
+func (w *wiring) noteKeptEvents(ctx context.Context, topics []string, r routing) {
+	ctx, cancel := context.WithTimeout(ctx, routingTimeout/2)
+	defer cancel()
+	settings, _ := client.Of(w.kafka).TopicSettings(ctx, topics) // without them, a switch is a ticket and not a page
+	for topic, s := range settings {
+		if !s.Compacts() && !s.ExpiresSoon() {
+			r[stored.KeptEventsPrefix+topic] = "true"
+		}
+	}
 }
 
 // compareRouting warns if a takeover by this standby would change the routing. The standby stays ready, or a

@@ -18,8 +18,10 @@ import (
 const (
 	// surveyInterval is the time between surveys that find nothing.
 	surveyInterval = time.Hour
-	// resurveyInterval is the time until a survey that found a fault, or got no answer, is repeated.
+	// resurveyInterval is the time until a survey whose finding pages, or that got no answer, is repeated.
 	resurveyInterval = 30 * time.Second
+	// ticketInterval is the time until a survey with milder findings is repeated.
+	ticketInterval = 5 * time.Minute
 	// surveyDelay is the time from a start, or from a request, to the survey.
 	surveyDelay = 10 * time.Second
 )
@@ -63,9 +65,13 @@ func (s *surveyor) run(ctx context.Context, log *zap.Logger, snapshot func() rel
 		began := time.Now()
 		found, complete := survey(ctx)
 		surveying.Unlock()
-		if due = time.Now().Add(surveyInterval); !complete || len(found) > 0 {
-			due = time.Now().Add(max(resurveyInterval, 20*time.Since(began))) // slow queries run less often
+		interval := surveyInterval
+		if !complete || slices.ContainsFunc(found, func(f health.Finding) bool { return f.Alert() == health.Page }) {
+			interval = resurveyInterval
+		} else if len(found) > 0 {
+			interval = ticketInterval
 		}
+		due = time.Now().Add(max(interval, 20*time.Since(began))) // slow queries run less often
 		if !complete {
 			continue
 		}

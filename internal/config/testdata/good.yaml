@@ -47,6 +47,7 @@ topic: shop.<aggregate_type>
 topics:
   allow: [shop.orders, "shop.*"]
   create: true
+  lossy: [shop.prices]
   create_limit: 50
   partitions: 12
   replication_factor: 3

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -126,15 +125,9 @@ func (d *database) describeSession(ctx context.Context) error {
 	socket := d.conn.PgConn().Conn()
 	f.Address = socket.RemoteAddr().String()
 	if secure, ok := socket.(*tls.Conn); ok {
-		state := secure.ConnectionState()
-		f.TLSVersion, f.ServerChain = tls.VersionName(state.Version), state.PeerCertificates
-		if len(state.VerifiedChains) > 0 {
-			f.ServerChain = state.VerifiedChains[0]
-		}
+		f.TLSVersion = tls.VersionName(secure.ConnectionState().Version)
 	}
-	if f.TLSVersion != "" && at.TLSConfig != nil && len(at.TLSConfig.Certificates) > 0 && at.TLSConfig.Certificates[0].Leaf != nil {
-		f.ClientChain = []*x509.Certificate{at.TLSConfig.Certificates[0].Leaf}
-	}
+	f.ServerChain, f.ClientChain = pg.Certificates(d.conn)
 	return d.conn.QueryRow(ctx, sessionSQL).Scan(&f.Role, &f.Database, &f.Version, &f.WALLevel, &f.Standby)
 }
 

@@ -2,6 +2,7 @@ package page
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -52,7 +54,7 @@ func (v *view) verdict() g.Node {
 		f := v.Findings[0]
 		next := v.hint(f.Next)
 		if f.NextIsCommand {
-			next = h.Code(next)
+			next = command(cli.Cut(logging.Scrub(v.complete(f.Next))))
 		}
 		answers = append(answers, term("Next", next, aside(g.Text("as "+f.Role))))
 	}
@@ -191,7 +193,33 @@ func (v *view) footer() g.Node {
 // scrubbed shows text that others wrote, without secrets and of bounded length.
 func scrubbed(s string) g.Node { return g.Text(cli.Cut(logging.Scrub(s))) }
 
-func (v *view) hint(s string) g.Node { return scrubbed(v.complete(s)) }
+// inlineCommand matches the forms in which a hint has a command: in quotes, in parentheses, or as a call in SQL.
+var inlineCommand = lazyregexp.New(`"(?:walpost|kafka-\S+) (?:'[^']*'|[^"])+"|kafka-[a-z-]+\.sh [^)]+|select pg_\w+\([^)]*\)`)
+
+// hint shows a hint with its commands as code.
+func (v *view) hint(s string) g.Node {
+	s = cli.Cut(logging.Scrub(v.complete(s)))
+	var nodes g.Group
+	end := 0
+	for _, at := range inlineCommand.FindAllStringIndex(s, -1) {
+		nodes = append(nodes, g.Text(s[end:at[0]]), command(strings.Trim(s[at[0]:at[1]], `"`)))
+		end = at[1]
+	}
+	return append(nodes, g.Text(s[end:]))
+}
+
+// command shows a command line that wraps between its words, and not at their hyphens.
+func command(line string) g.Node {
+	var words g.Group
+	for i, word := range strings.Split(line, " ") {
+		node := g.Text(word)
+		if strings.Contains(word, "-") {
+			node = h.Span(node)
+		}
+		words = append(words, g.If(i > 0, g.Text(" ")), node)
+	}
+	return h.Code(words)
+}
 
 func utc(t time.Time) string { return t.UTC().Format(time.DateTime) }
 

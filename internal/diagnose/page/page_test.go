@@ -57,3 +57,18 @@ func TestHistory(t *testing.T) {
 		t.Errorf("now %s, peak %s, from %s", c.Now, c.Peak, c.Window)
 	}
 }
+
+func TestCommandsAreCode(t *testing.T) {
+	t.Parallel()
+	v := &view{complete: func(hint string) string { return hint }}
+	for hint, want := range map[string]string{
+		`run "walpost peek --in-topic '<"'", then`: `run <code>walpost peek <span>--in-topic</span> &#39;&lt;&#34;&#39;</code>, then`,
+		`it (kafka-topics.sh --create), or`:        `it (<code><span>kafka-topics.sh</span> <span>--create</span></code>), or`,
+		`slot "walpost": select pg_reload_conf()`:  `slot &#34;walpost&#34;: <code>select pg_reload_conf()</code>`,
+	} {
+		var b bytes.Buffer
+		if must.OK(t, v.hint(hint).Render(&b)); b.String() != want {
+			t.Errorf("got %s, want %s", &b, want)
+		}
+	}
+}

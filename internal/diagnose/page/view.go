@@ -69,7 +69,14 @@ func (p *Page) newView(f *health.Facts) *view {
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		v.Quarantine = new(*q)
-		v.Quarantine.Reasons = q.Reasons[:min(len(q.Reasons), mostRows)]
+		v.Quarantine.Reasons = nil
+		groups := health.GroupQuarantine(q.Reasons)
+		for _, group := range groups[:min(len(groups), mostRows)] {
+			if group.Topics != nil {
+				group.Topic += fmt.Sprintf(" and %d more topics", len(group.Topics)-1)
+			}
+			v.Quarantine.Reasons = append(v.Quarantine.Reasons, group.QuarantineReason)
+		}
 	}
 	for _, g := range f.Gaps {
 		v.Gaps = append(v.Gaps, gap{g.ID, spaced(g.Reason), f.GapExtent(g)})

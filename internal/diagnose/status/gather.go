@@ -42,7 +42,7 @@ type Gatherer struct {
 	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
 	Instance func(context.Context) *admin.Status
 
-	uncounted bool // the rows of gaps are not counted
+	surveying bool // nobody waits for the result, and the rows of gaps are not counted
 }
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
@@ -78,6 +78,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 		f.Stall = readStall(ctx, conn, f.Name, id)
 	}
 	f.Announced = readOthers(ctx, conn, f)
+	g.checkExpiry(ctx, conn, f)
 	return f, nil
 }
 
@@ -179,7 +180,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
 		gaps = []checkpoint.Gap{{PublishedBefore: left.PublishedBefore}}
 	}
-	if !g.uncounted {
+	if !g.surveying {
 		g.expose(ctx, conn, f, gaps)
 	}
 	return left, nil

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"slices"
@@ -65,6 +66,29 @@ func (c *Client) Inspect(ctx context.Context, wanted func() kafkafacts.Wanted, a
 		}
 	}
 	return cluster
+}
+
+// BrokerCertificates returns the certificate chains of all brokers that complete a TLS handshake.
+func (c *Client) BrokerCertificates(ctx context.Context) ([]*x509.Certificate, error) {
+	if c.opt.Security.TLS == nil {
+		return nil, nil
+	}
+	cluster, err := c.Metadata(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	addrs := Addresses(cluster.Brokers)
+	chains := make([][]*x509.Certificate, len(addrs))
+	var visits sync.WaitGroup
+	for i, addr := range addrs {
+		visits.Go(func() {
+			if b := (&inspected{Broker: kafkafacts.Broker{Address: addr}, client: c}); b.dial(ctx) == nil {
+				chains[i] = b.Chain
+			}
+		})
+	}
+	visits.Wait()
+	return slices.Concat(chains...), nil
 }
 
 // inspected is a broker with a connection of its own.

@@ -164,7 +164,7 @@ func (b *inspected) addConfigs(ctx context.Context, autoCreate bool, cluster *ka
 	for _, t := range cluster.Topics {
 		if t.Partitions > 0 {
 			request.Resources = append(request.Resources, describeconfigs.RequestResource{
-				ResourceType: int8(kafka.ResourceTypeTopic), ResourceName: t.Name, ConfigNames: []string{"min.insync.replicas", "cleanup.policy"},
+				ResourceType: int8(kafka.ResourceTypeTopic), ResourceName: t.Name, ConfigNames: []string{"min.insync.replicas", "cleanup.policy", "retention.ms"},
 			})
 		}
 	}

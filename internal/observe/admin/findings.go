@@ -32,6 +32,9 @@ func (s *Status) addFindings(from *relay.Snapshot, complete func(string) string)
 		At: from.At, Name: from.SlotName, Source: health.SlotSource{}, Relay: live, Slot: from.Slot,
 		Gaps: from.Gaps, Quarantine: from.Quarantine, KafkaOnly: from.KafkaOnly, DeletedTopics: from.Sink.Deleted,
 	}
+	if from.SlotErr != nil {
+		known.Notes = append(known.Notes, health.FindingOf(health.SlotUnchecked, from.SlotErr))
+	}
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
 	for _, f := range health.Running(known) {

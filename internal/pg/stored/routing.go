@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// KeptEventsPrefix precedes, in the operator log's routing, a topic that had neither compaction nor a short retention.
+const KeptEventsPrefix = "events are kept in "
+
 const mapMarker = " with topics.map #"
 
 // Routing is how a relay's topics are stored: the template, followed by a digest of topics.map if there is one.

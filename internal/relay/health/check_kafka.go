@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/kafka/placement"
 )
@@ -57,7 +58,7 @@ func CheckKafka(f CheckKafkaFacts) CheckReport {
 	if item := c.item("kafka_client_certificate", ""); f.CertificateErr != nil {
 		item.problem(Fail, f.CertificateErr)
 	} else if f.ClientCertificate != nil {
-		item.certificate([]*x509.Certificate{f.ClientCertificate}, f.Now, "renew the certificate in kafka.tls.cert_file; a running relay rereads it")
+		item.certificate([]*x509.Certificate{f.ClientCertificate}, f.Now, RenewKafkaClient)
 	}
 	for _, b := range f.Brokers {
 		c.broker(b)
@@ -107,7 +108,7 @@ func (c *kafkaCheck) broker(b kafkafacts.Broker) {
 			item.problem(Fail, b.Err)
 		}
 	}
-	c.item("broker_certificate", b.Address).by(kafkaAdministrator).certificate(b.Chain, c.Now, "renew it on the broker; if it is the CA, add its successor to kafka.tls.ca_file")
+	c.item("broker_certificate", b.Address).by(kafkaAdministrator).certificate(b.Chain, c.Now, RenewBroker)
 }
 
 // tool starts a command line of one of Kafka's tools.
@@ -268,6 +269,7 @@ func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure S
 	alter := c.tool("kafka-configs") + " --alter --entity-type topics --entity-name " + name + " --add-config "
 	seen := fmt.Sprintf("%s, replication factor %d", Plural(t.Partitions, "partition"), t.Replicas)
 	minInSync, _ := strconv.Atoi(t.Configs["min.insync.replicas"])
+	retention, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64)
 	if minInSync > 0 {
 		seen += fmt.Sprintf(", min.insync.replicas %d", minInSync)
 	}
@@ -284,6 +286,8 @@ func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure S
 		item.add(Warn, seen+": one replica can acknowledge an event alone", alter+"min.insync.replicas=2")
 	case strings.Contains(t.Configs["cleanup.policy"], "compact"):
 		item.add(Warn, seen+": compaction keeps only the last event of each aggregate", alter+"cleanup.policy=delete")
+	case err == nil && (client.TopicSettings{Policy: t.Configs["cleanup.policy"], RetentionMillis: retention}).ExpiresSoon():
+		item.add(Warn, seen+": events are deleted in less than an hour", alter+weekOfRetention)
 	default:
 		item.pass("%s", seen)
 	}

@@ -111,8 +111,8 @@ func CheckPostgres(f CheckPostgresFacts) CheckReport {
 	} else {
 		item.pass("connected to database %q at %s as role %q, with %s", f.Database, f.Address, f.Role, f.TLSVersion)
 	}
-	w.item("server_certificate", "").by(checkAdministrator).certificate(f.ServerChain, f.Now, "renew it on the server; if it is the CA, add its successor to sslrootcert")
-	w.item("client_certificate", "").certificate(f.ClientChain, f.Now, "renew the certificate in sslcert")
+	w.item("server_certificate", "").by(checkAdministrator).certificate(f.ServerChain, f.Now, RenewServer)
+	w.item("client_certificate", "").certificate(f.ClientChain, f.Now, RenewClient)
 	f.checkServer(w)
 	f.checkOutbox(w)
 	f.checkObject(w.item("walpost_tables", ""), f.OwnTables)

@@ -203,6 +203,12 @@ var (
 	TopicDeleted = define("topic_deleted", Kind{Kafka, Loses, Page, false, byKafka, "a topic with records was deleted",
 		"A topic that had records no longer exists, or walpost's principal has lost its ACL. Cleanup keeps all rows meanwhile.",
 		"Recreate the topic and run `walpost recover`, or run `walpost cleanup --forget-topic` if it was deleted on purpose."})
+	TopicCompacted = define("topic_compacted", Kind{Kafka, Loses, Page, false, byKafka, "a topic was switched to compaction",
+		"A topic that kept all events has been switched to compaction, so Kafka deletes all but the last event of each aggregate.",
+		"Set `cleanup.policy=delete` and run `walpost replay`, or list the topic in `topics.lossy`."})
+	TopicRetention = define("topic_retention", Kind{Kafka, Loses, Page, false, byKafka, "a topic's retention was cut to less than an hour",
+		"A topic's retention has been cut to less than an hour, so a lagging consumer loses events.",
+		"Raise `retention.ms` and run `walpost replay`, or list the topic in `topics.lossy`."})
 	KafkaOnly = define("kafka_only", Kind{Postgres, Loses, Ticket, false, byRelay, "the database lacks events that Kafka has",
 		"A failover or restore lost transactions whose events were already published.",
 		"List them with `walpost kafka-only`, reconcile their effects, and close them with `--close`."})
@@ -265,6 +271,21 @@ var (
 		"Replace `kafka.tls.cert_file`; the relay rereads it."})
 
 	// Notes.
+	TopicLossy = define("topic_lossy", Kind{Kafka, Attention, Ticket, false, byKafka, "a topic is compacted or has a short retention",
+		"A topic has been compacted, or has had a retention of less than an hour, since a relay first checked it.",
+		"Correct the topic, or list it in `topics.lossy`."})
+	CertificateExpiring = define("certificate_expiring", Kind{Relay, Attention, Ticket, false, byOperator, "a certificate expires soon",
+		"A server, CA or client certificate for PostgreSQL or Kafka expires within 14 days.",
+		"Renew it. The relay rereads its own files."})
+	WALGrowing = define("wal_growing", Kind{Postgres, Attention, Ticket, false, byDBA, "retained WAL is growing",
+		"[Retained WAL](../operator-commands.md#retained-wal) has reached half of its limit, or would reach the limit within a day.",
+		"Run `walpost status`: it names what retains the WAL. Set `max_slot_wal_keep_size` if there is no limit."})
+	ProtectionOff = define("protection_off", Kind{Relay, Attention, Ticket, false, byOperator, "a protection is off",
+		"Events are flowing, but a crash may cause duplicates, or the relay of a database clone may take over.",
+		"Run `walpost status`: it shows the missing privilege, ACL or setting."})
+	SlotUnchecked = define("slot_unchecked", Kind{Postgres, Attention, Ticket, true, byDBA, "the relay cannot query the slot",
+		"The relay's periodic query of the slot fails, so the alerts on retained WAL cannot fire.",
+		"Run `walpost status`: it shows the PostgreSQL error."})
 	StandbyUnseen = define("standby_unseen", Kind{Postgres, Attention, NoAlert, true, byDBA, "a failover may lose the slot",
 		"The primary has standbys that the DSN does not list, so the slot cannot be checked there.",
 		"List every server in the DSN."})

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
@@ -76,10 +77,12 @@ type Facts struct {
 
 	// Found are the findings of checks that need no other fact.
 	Found []Finding
-	// Notes are like Found, but are not faults.
+	// Notes are like Found, but do not affect the exit code.
 	Notes []Finding
 	// Serving names the reader of the tables if the configured slot or cursor has never existed.
 	Serving *Finding
+	// Topics has the settings of the topics with published or quarantined events; nil: Kafka could not be asked.
+	Topics map[string]client.TopicSettings
 
 	Operations []Operation // the newest first
 	Skipped    []error     // checks that could not be made

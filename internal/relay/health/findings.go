@@ -166,7 +166,7 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 	if f.Source.relayExplainsQuarantine(f) {
 		l.merge(reported) // no other hint for these events helps
 	} else {
-		l.add(QuarantineFindings(f.Quarantine, f.Gaps)...)
+		l.add(QuarantineFindings(f.Quarantine, f.Gaps, f.Topics)...)
 	}
 	for _, e := range f.Stranded {
 		l.addSlotErr(Stranded, e)

@@ -97,12 +97,12 @@ func (f *Facts) otherKafka() *Finding {
 
 // DeletedTopics reports topics that had records. They have no gap until they exist again: nothing could fill it.
 func DeletedTopics(topics []string) (list []Finding) {
-	const shown = 5
-	for _, topic := range topics[:min(len(topics), shown)] {
-		list = append(list, finding(TopicDeleted, "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: its events may be missing in Kafka", retention.DeletedTopicHint("")))
+	if len(topics) > mostTopics {
+		text := fmt.Sprintf("%d topics had records and were deleted, or walpost's principal no longer has ACLs for them: %s", len(topics), FirstNames(topics))
+		return []Finding{finding(TopicDeleted, text, retention.DeletedTopicHint(""))}
 	}
-	if more := len(topics) - shown; more > 0 {
-		list = append(list, finding(TopicDeleted, "the same applies to "+Plural(int64(more), "more topic"), "missing_topics in the relay's /status.json lists them all"))
+	for _, topic := range topics {
+		list = append(list, finding(TopicDeleted, "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: its events may be missing in Kafka", retention.DeletedTopicHint("")))
 	}
 	return list
 }

@@ -3,10 +3,12 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
@@ -14,42 +16,110 @@ import (
 // NotMappable is the quarantine reason of a row that makes no event.
 const NotMappable = "not_mappable"
 
-// mostReasons bounds what status says of a quarantine with very many topics.
-const mostReasons = 50
+// mostTopics is how many topics with the same fault get a finding each. More share one.
+const mostTopics = 3
 
 // GapFirst is for events in quarantine while a gap is open.
 const GapFirst = "first close the gap, unless the quarantine is full: the gap may contain older events of the same aggregates, which would otherwise arrive out of order"
 
-// QuarantineFindings are one for each reason in each topic, with the way out of it.
-func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) (list []Finding) {
+// QuarantineGroup is the quarantined events with one reason in one topic, or in many.
+type QuarantineGroup struct {
+	checkpoint.QuarantineReason          // of the first topic, but with the count and age of all
+	Topics                      []string // nil for a single topic
+}
+
+// GroupQuarantine merges the topics of each reason that has more than mostTopics. The largest group comes first.
+func GroupQuarantine(reasons []checkpoint.QuarantineReason) (groups []QuarantineGroup) {
+	topics := map[string][]string{}
+	for _, r := range reasons {
+		if r.Topic != "" {
+			topics[r.Reason] = append(topics[r.Reason], r.Topic)
+		}
+	}
+	for _, r := range reasons {
+		i := slices.IndexFunc(groups, func(g QuarantineGroup) bool { return g.Reason == r.Reason && g.Topics != nil })
+		switch {
+		case r.Topic == "" || len(topics[r.Reason]) <= mostTopics:
+			groups = append(groups, QuarantineGroup{QuarantineReason: r})
+		case i < 0:
+			groups = append(groups, QuarantineGroup{r, topics[r.Reason]})
+		default:
+			if groups[i].Events += r.Events; r.Oldest.Before(groups[i].Oldest) {
+				groups[i].Oldest = r.Oldest
+			}
+		}
+	}
+	slices.SortStableFunc(groups, func(a, b QuarantineGroup) int { return cmp.Compare(b.Events, a.Events) })
+	return groups
+}
+
+// QuarantineFindings returns a finding for each group. settings has the topics' present settings, as far as they are known.
+func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, settings map[string]client.TopicSettings) (list []Finding) {
 	if q == nil {
 		return nil
 	}
 	more := q.Events - q.Behind
-	for i, r := range q.Reasons {
-		if i == mostReasons {
-			return append(list, finding(Quarantined, fmt.Sprintf("%d more events are quarantined for other reasons or topics", more),
-				`"walpost quarantine list" shows them. If an application writes unintended topics, set topics.allow and see "Replacing and discarding" in docs/quarantine.md`))
-		}
+	for _, group := range GroupQuarantine(q.Reasons) {
+		r := group.QuarantineReason
 		more -= r.Events
 		where := ""
 		if r.Topic != "" {
 			where = " for topic " + r.Topic
 		}
 		why, hint := ExplainReason(r)
+		cause := cmp.Or(quarantineCause(r.Reason, r.Topic), r.Reason)
+		fits := fitsNow(r, settings[r.Topic])
+		if fits {
+			cause = "topic " + r.Topic + " was too small for them, and awaits a retry"
+			why = "they were larger than the topic allowed (" + r.Reason + ")"
+			hint = `the topic's limit has been raised: run "` + retryCommand(r) + `"`
+		}
+		if group.Topics != nil {
+			where = fmt.Sprintf(" for %d topics (%s)", len(group.Topics), FirstNames(group.Topics))
+			cause = fmt.Sprintf("%d topics refuse them (%s)", len(group.Topics), r.Reason)
+			hint = "for topic " + r.Topic + ": " + hint
+			if r.Reason == sink.TopicMissing {
+				cause = fmt.Sprintf("%d topics are missing", len(group.Topics))
+				hint = unintendedTopics + ". Otherwise the events are published once their topics exist"
+			}
+			hint = `"walpost quarantine list --code ` + shell.Quote(r.Reason) + `" shows them; ` + hint
+		}
 		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
 			hint = GapFirst + ". Then: " + hint
 		}
 		f := finding(Quarantined, fmt.Sprintf("%s%s quarantined since %s: %s", Plural(r.Events, "event"), where, r.Oldest.UTC().Format(time.RFC3339), why),
 			hint+". Next retry: "+NextTry(r.Reason, r.RetryAt, r.WholeTopic))
 		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
-		f.Cause = Plural(r.Events, "event") + " quarantined: " + cmp.Or(quarantineCause(r.Reason, r.Topic), r.Reason)
-		if len(gaps) == 0 || r.WholeTopic {
+		f.Cause = Plural(r.Events, "event") + " quarantined: " + cause
+		if fits && len(gaps) == 0 && group.Topics == nil {
+			f.run(retryCommand(r))
+		} else if len(gaps) == 0 || r.WholeTopic {
 			f.Role = quarantineRole(r.Reason)
 		}
 		list = append(list, f)
 	}
+	if q.Unlisted && more > 0 {
+		list = append(list, finding(Quarantined, fmt.Sprintf("%d more events are quarantined for other reasons or topics", more),
+			`"walpost quarantine list" shows them; `+unintendedTopics))
+	}
 	return list
+}
+
+const unintendedTopics = `if the topic names are unintended, correct the application, set topics.allow and see "Replacing and discarding" in docs/quarantine.md`
+
+// fitsNow reports whether a topic's limit has reached the value that Remedy would advise.
+func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {
+	limit := map[string]int64{sink.MessageTooLarge: topic.MaxMessageBytes, sink.RecordListTooLarge: topic.SegmentBytes}[r.Reason]
+	return limit >= roomFor(r.Largest) && stored.QuarantineDetail(r.Detail).NotTried() == ""
+}
+
+// retryCommand publishes the events of one reason and topic.
+func retryCommand(r checkpoint.QuarantineReason) string {
+	retry := "walpost quarantine retry --code " + shell.Quote(r.Reason)
+	if r.Topic == "" {
+		return retry + " --without-topic"
+	}
+	return retry + " --in-topic " + shell.Quote(r.Topic)
 }
 
 // ExplainReason says why events are in quarantine now, and what to do.
@@ -117,15 +187,11 @@ const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
 // Remedy says what to do about a reason. docs/quarantine.md has the same.
 func Remedy(r checkpoint.QuarantineReason) string {
 	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
-	retry := "walpost quarantine retry --code " + code
-	if r.Topic != "" {
-		retry += " --in-topic " + topic
-	} else {
-		retry += " --without-topic"
-	}
-	then := `, then run "` + retry + `"`
+	then := `, then run "` + retryCommand(r) + `"`
 	const other = `; or change the event with "walpost quarantine replace"`
-	set := func(setting string) string { return "set " + setting + " on topic " + topic + then }
+	set := func(setting string) string {
+		return "set " + setting + " on topic " + topic + " unless it is higher" + then
+	}
 	detail := stored.QuarantineDetail(r.Detail)
 	switch r.Reason {
 	case sink.Unavailable:

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/guard"
 )
 
 // Report answers the questions of an incident. Findings is never nil, and begins with the one that the verdict names.
@@ -18,7 +19,7 @@ type Report struct {
 	WAL      string // how long until the WAL limit?
 	Parts    []PartState
 	Findings []Finding
-	// Notes explain a lag, or say what could not be checked. They are not faults, and do not affect the exit code.
+	// Notes explain a lag, warn early, or say what could not be checked. They do not affect the exit code.
 	Notes []Finding
 }
 
@@ -76,6 +77,9 @@ func (f *Facts) notes(found list) (notes []Finding) {
 	}
 	if unseen := UnseenStandbys(f.Name, f.Followers, len(f.Standbys)); unseen != nil {
 		notes = append(notes, *unseen)
+	}
+	if f.WAL.Stage == guard.Notice {
+		notes = append(notes, finding(WALGrowing, WALText(f.Slot, &f.WAL), f.WAL.Hint(f.Slot)))
 	}
 	return append(notes, f.Notes...)
 }
@@ -188,6 +192,9 @@ func (f *Facts) missing() string {
 	}
 	if n := len(f.DeletedTopics); n > 0 {
 		parts = append(parts, "the records of "+Plural(int64(n), "deleted topic"))
+	}
+	if list(f.Found).has(TopicCompacted, TopicRetention) {
+		parts = append(parts, "possibly events that Kafka's compaction or retention has deleted")
 	}
 	if f.Older {
 		parts = append(parts, "possibly rows from before the first start")

@@ -1,13 +1,18 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 )
 
 // Running returns the findings of a running relay: the list that /status.json, /readyz and the gauge show. f has only
 // what that relay keeps in memory.
 func Running(f *Facts) []Finding {
-	l := f.current()
+	l := append(f.current(), f.Notes...)
+	p := f.Relay.Protection
+	if why := cmp.Or(p.Checkpoint, p.Fence, p.Tail, p.Copy); why != nil {
+		l.add(finding(ProtectionOff, *why, ""))
+	}
 	for _, found := range f.Relay.Reported {
 		if found.Origin == Surveyed {
 			l.add(found)
@@ -38,10 +43,17 @@ func (f *Facts) current() (l list) {
 // Survey returns the findings of "walpost status" that the relay does not know from its own state, which is in known.
 // Stalls are left out: the relay reports their beginning and end at once.
 func Survey(f *Facts, known []Code) (found []Finding) {
-	for _, x := range f.findings() {
-		if x.Impact < Delays && !slices.Contains(known, x.Code) {
+	for _, x := range append(f.findings(), f.notes(nil)...) {
+		if x.Impact < Delays && x.Alert() != NoAlert && !slices.Contains(known, x.Code) {
 			x.Origin = Surveyed
 			found = append(found, x)
+		}
+	}
+	if f.Topics == nil && f.Relay != nil { // what Kafka last showed still stands
+		for _, x := range f.Relay.Reported {
+			if slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy}, x.Code) {
+				found = append(found, x)
+			}
 		}
 	}
 	return found

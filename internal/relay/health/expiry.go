@@ -1,0 +1,64 @@
+package health
+
+import (
+	"crypto/x509"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/client"
+)
+
+// Hints for certificates near their end.
+const (
+	RenewServer      = "renew it on the server; if it is the CA, add its successor to sslrootcert"
+	RenewClient      = "renew the certificate in sslcert"
+	RenewBroker      = "renew it on the broker; if it is the CA, add its successor to kafka.tls.ca_file"
+	RenewKafkaClient = "renew the certificate in kafka.tls.cert_file; a running relay rereads it"
+)
+
+// weekOfRetention is Kafka's default.
+const weekOfRetention = "retention.ms=604800000"
+
+// NoteExpiry adds a note if "walpost check" would warn of one of the certificates.
+func (f *Facts) NoteExpiry(part Part, renew string, certificates ...*x509.Certificate) {
+	var w checkWriter
+	if w.item("", "").certificate(certificates, f.At, renew); w.Count(Warn) > 0 {
+		note := finding(CertificateExpiring, w.Lines[0].Text, renew)
+		note.Part = part
+		note.Cause = note.Text
+		f.Notes = append(f.Notes, note)
+	}
+}
+
+// AddLossyTopics reports the Topics that discard events, unless that is intended. A topic that once kept its events is
+// a finding. One that never did is probably meant to be so, and is a note. toolFlags completes the command in the hint.
+func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, toolFlags string) {
+	for _, rule := range []struct {
+		code      Code
+		applies   func(client.TopicSettings) bool
+		text, fix string
+	}{
+		{TopicCompacted, client.TopicSettings.Compacts, "compaction keeps only the last event of each aggregate", "cleanup.policy=delete"},
+		{TopicRetention, client.TopicSettings.ExpiresSoon, "retention.ms deletes events in less than an hour", weekOfRetention},
+	} {
+		switched := map[bool][]string{}
+		for _, topic := range slices.Sorted(maps.Keys(f.Topics)) {
+			if rule.applies(f.Topics[topic]) && !intended(topic) && !strings.HasPrefix(topic, "__") { // Debezium's heartbeats are no events
+				switched[keptEvents(topic)] = append(switched[keptEvents(topic)], topic)
+			}
+		}
+		report := func(code Code, topics []string) Finding {
+			alter := "kafka-configs.sh " + toolFlags + " --alter --entity-type topics --entity-name " + shell.Quote(topics[0]) + " --add-config " + rule.fix
+			return finding(code, rule.text+" in "+Plural(len(topics), "topic")+": "+FirstNames(topics),
+				`run "`+alter+`", and republish deleted events with "walpost replay"; if the setting is intended, list the topic in topics.lossy`)
+		}
+		if topics := switched[true]; topics != nil {
+			f.Found = append(f.Found, report(rule.code, topics))
+		}
+		if topics := switched[false]; topics != nil {
+			f.Notes = append(f.Notes, report(TopicLossy, topics))
+		}
+	}
+}
