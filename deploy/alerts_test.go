@@ -4,10 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -56,5 +58,31 @@ func TestAlertsNames(t *testing.T) {
 	}
 	if len(names) == 0 || len(alerts) == 0 {
 		t.Errorf("%d metrics and %d alerts found", len(names), len(alerts))
+	}
+}
+
+// TestAlertsFollowCodes compares the alerts' links and severities with the table of findings.
+func TestAlertsFollowCodes(t *testing.T) {
+	t.Parallel()
+	rules := read(t, "alerts.yaml")
+	covered := map[string]bool{}
+	for _, alert := range strings.Split(rules, "- alert: ")[1:] {
+		m := regexp.MustCompile(`(?s)\{severity: (\w+)\}.*runbook_url: .*/codes\.md#(\w*)`).FindStringSubmatch(alert)
+		if m == nil || m[2] != "" && !slices.Contains(health.Codes(), health.ParseCode(m[2])) {
+			t.Fatalf("no link to a code in %s", alert)
+		}
+		covered[m[2]] = covered[m[2]] || health.ParseCode(m[2]).Kind().Alert == health.Alert(m[1])
+	}
+	for _, m := range regexp.MustCompile(`code!~"(.*?)"`).FindAllStringSubmatch(rules, -1) {
+		for code := range strings.SplitSeq(m[1], "|") {
+			if !covered[code] {
+				t.Errorf("%s is excluded from the general alerts, and has none with its severity", code)
+			}
+		}
+	}
+	for _, labels := range regexp.MustCompile(`\b(by|on) \(.*?\)`).FindAllString(rules, -1) {
+		if !strings.Contains(labels, "cluster, namespace, job, slot") {
+			t.Errorf("%s merges installations", labels)
+		}
 	}
 }

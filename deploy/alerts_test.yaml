@@ -43,6 +43,7 @@ tests:
       - {series: 'walpost_wal_guard_stage{job="w", slot="s", instance="a"}', values: 3x9}
     alert_rule_test:
       - {eval_time: 5m, alertname: WalpostWALNearLimit, exp_alerts: [{exp_labels: {job: w, slot: s, severity: page}, exp_annotations: {
+          runbook_url: "https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#wal_near_limit",
           summary: "The WAL retained for slot s is near its limit. At the limit, the slot is lost or the disk fills up.",
           description: "Run `walpost status`: it shows the time left, what retains the WAL, and the fix.\nIf you need more time and the disk has space, raise max_slot_wal_keep_size and reload PostgreSQL.\n"}}]}
       - {eval_time: 30m, alertname: WalpostWALNearLimit, exp_alerts: []}
@@ -181,7 +182,6 @@ tests:
       - {series: 'walpost_quarantine_events{job="w", slot="s", instance="b", state="refused"}', values: 1x600}
       - {series: 'walpost_quarantine_events{job="w", slot="s", instance="b", state="held"}', values: 2x600}
       - {series: 'walpost_kafka_only_events{job="w", slot="s", instance="a"}', values: 7x600}
-      - {series: 'walpost_deleted_topics{job="w", slot="s", instance="a"}', values: 1x600}
       - {series: 'walpost_standby_slot_problems{job="w", slot="s", instance="a"}', values: 1x600}
       - {series: 'walpost_protection_off{job="w", slot="s", instance="a", protection="fence"}', values: 1x600}
       - {series: 'walpost_protection_off{job="w", slot="s", instance="a", protection="copy"}', values: 0x600}
@@ -194,6 +194,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: w, slot: s, severity: ticket}
             exp_annotations:
+              runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#quarantined
               summary: 3 events of slot s are quarantined. Their aggregates are blocked; others are not affected.
               description: "Run `walpost status`: it shows the reason and the command that publishes the events.\n"
     promql_expr_test:
@@ -201,7 +202,6 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="WalpostQuarantine"}', value: 1}
-          - {labels: '{alertname="WalpostTopicDeleted"}', value: 1}
           - {labels: '{alertname="WalpostKafkaOnly"}', value: 1}
           - {labels: '{alertname="WalpostStandbySlot"}', value: 1}
           - {labels: '{alertname="WalpostProtectionOff"}', value: 1}
@@ -209,3 +209,74 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname="WalpostCleanupStopped"})
         eval_time: 7h
         exp_samples: [{labels: '{alertname="WalpostCleanupStopped"}', value: 1}]
+
+  - name: the severity follows from the findings
+    interval: 1m
+    input_series:
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="routed"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="routed"}', values: 1x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="routed"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="routed", code="routing_changed", severity="page"}', values: 1x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="unproven"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="unproven"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="unproven"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="unproven", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="late"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="late"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="late"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="late", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_oldest_unpublished_age_seconds{cluster="eu", namespace="prod", slot="late"}', values: 600x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="both"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="both"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="both"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="both", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="both", code="gap", severity="page"}', values: 1x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="deleted"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="deleted"}', values: 1x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="deleted"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="deleted", code="topic_deleted", severity="page"}', values: 1x30}
+      - {series: 'walpost_deleted_topics{cluster="eu", namespace="prod", slot="deleted"}', values: 1x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="announced"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="announced"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="announced"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="announced", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="announced", code="kafka_unreachable", severity="page"}', values: 1x30}
+      - {series: 'walpost_maintenance{cluster="eu", namespace="prod", slot="announced"}', values: 1x30}
+      - {series: 'walpost_gaps{cluster="eu", namespace="prod", slot="announced"}', values: 1x30}
+      - {series: 'walpost_gaps_unproven{cluster="eu", namespace="prod", slot="announced"}', values: 1x30}
+      - {series: 'walpost_build_info{cluster="eu", namespace="prod", slot="pair"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="pair"}', values: 1x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="pair"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="eu", namespace="prod", slot="pair", instance="b"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{cluster="eu", namespace="prod", slot="pair", instance="b"}', values: 0x30}
+      - {series: 'walpost_state{cluster="eu", namespace="prod", slot="pair", instance="b", state="holding"}', values: 1x30}
+      - {series: 'walpost_finding{cluster="eu", namespace="prod", slot="pair", instance="b", code="postgres_unreachable", severity="page"}', values: 1x30}
+      # Healthy relays elsewhere hide nothing.
+      - {series: 'walpost_ready{cluster="eu", namespace="staging", slot="both"}', values: 1x30}
+      - {series: 'walpost_ready{cluster="us", namespace="prod", slot="both"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, slot, severity) (ALERTS{alertstate="firing", cluster="eu", namespace="prod"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="WalpostEventsAtRisk", slot="routed", severity="page"}', value: 1}
+          - {labels: '{alertname="WalpostNeedsAttention", slot="unproven", severity="ticket"}', value: 1}
+          - {labels: '{alertname="WalpostNeedsAttention", slot="late", severity="ticket"}', value: 1}
+          - {labels: '{alertname="WalpostEventsLate", slot="late", severity="page"}', value: 1}
+          - {labels: '{alertname="WalpostNeedsAttention", slot="both", severity="ticket"}', value: 1}
+          - {labels: '{alertname="WalpostNotReady", slot="both", severity="page"}', value: 1}
+          - {labels: '{alertname="WalpostTopicDeleted", slot="deleted", severity="page"}', value: 1}
+          - {labels: '{alertname="WalpostStandbyRelay", slot="pair", severity="ticket"}', value: 1}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: WalpostNotReady
+        exp_alerts:
+          - exp_labels: {cluster: eu, namespace: prod, slot: both, severity: page}
+            exp_annotations:
+              summary: No relay of slot both has been ready for 5 minutes. Events are not being published, or some may be missing in Kafka.
+              runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#gap
+              description: |
+                Run `walpost status`: it shows the cause and the fix, and works without a relay.
+                PostgreSQL retains WAL for unpublished events, so check the WAL limit in its output.
+                To retire the relay permanently, see "Drain and drop" in docs/operator-commands.md, and
+                silence this alert for 3 days. If Patroni's configuration has the slot under `slots`, remove it
+                there too; otherwise Patroni recreates the slot, which then retains WAL indefinitely.

@@ -1,31 +1,49 @@
 # Alerts of walpost, for Prometheus ("rule_files"), or as the spec of a PrometheusRule.
-# severity=page wakes somebody. severity=ticket waits until the morning.
+# severity=page means that events are late, misrouted or may be lost. Any other fault has severity=ticket.
 #
-# All relays of one database are one (job, slot): a second instance reports the same slot. If
-# you run relays for several databases, give each database a job of its own, or its slot another name.
+# All relays of one database share cluster, namespace, job and slot; the first two may be absent.
+# The relays of another database must differ in one of these labels.
 # "promtool test rules alerts_test.yaml" runs the tests.
 groups:
   - name: walpost
     rules:
-      # The first excludes the next two, so that one cause pages once.
+      # Present while a relay is ready, or streams and is unready only for a reason that needs no page.
+      - record: walpost:flowing
+        expr: |
+          group by (cluster, namespace, job, slot) (
+            walpost_ready == 1
+              or (walpost_slot_streaming == 1
+                and ignoring (code, severity) walpost_finding{severity="ticket"}
+                unless ignoring (code, severity) walpost_finding{severity="page"}))
+
+      # The gaps, apart from those that are backfilled and only lack a proof.
+      - record: walpost:open_gaps
+        expr: max by (cluster, namespace, job, slot) ((walpost_gaps - walpost_gaps_unproven) or walpost_gaps)
+
+      # This alert excludes the next three, so that one cause pages once.
       - alert: WalpostNotReady
         # It also notices a relay that is gone or ends again and again, and so has no metrics. Announced
         # work silences it, unless there is a gap: that does not pass with the work. While no relay runs,
         # the end that was announced counts, as the last relay has told it.
         expr: |
-          group by (job, slot) (max_over_time(walpost_build_info[3d]))
-            unless on (job, slot) max by (job, slot) (max_over_time(walpost_ready[5m])) == 1
-            unless on (job, slot) (
-              max by (job, slot) (max_over_time(walpost_maintenance[5m])) == 1
-                unless on (job, slot) max by (job, slot) (walpost_gaps) > 0)
-            unless on (job, slot) (
-              last_over_time((max by (job, slot) (walpost_maintenance_end_timestamp_seconds))[4h:1m]) > time()
-                unless on (job, slot) walpost_maintenance
-                unless on (job, slot) last_over_time((max by (job, slot) (walpost_gaps))[4h:1m]) > 0)
+          group by (cluster, namespace, job, slot) (max_over_time(walpost_build_info[3d]))
+            unless on (cluster, namespace, job, slot) max_over_time(walpost:flowing[5m])
+            unless on (cluster, namespace, job, slot) (
+              max by (cluster, namespace, job, slot) (max_over_time(walpost_maintenance[5m])) == 1
+                unless on (cluster, namespace, job, slot) walpost:open_gaps > 0)
+            unless on (cluster, namespace, job, slot) (
+              last_over_time((max by (cluster, namespace, job, slot) (walpost_maintenance_end_timestamp_seconds))[4h:1m]) > time()
+                unless on (cluster, namespace, job, slot) walpost_maintenance
+                unless on (cluster, namespace, job, slot) last_over_time(walpost:open_gaps[4h]) > 0)
         for: 2m
         labels: {severity: page}
         annotations:
           summary: No relay of slot {{ $labels.slot }} has been ready for 5 minutes. Events are not being published, or some may be missing in Kafka.
+          runbook_url: >-
+            https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#
+            {{- $findings := "walpost_finding{severity='page',cluster=%q,namespace=%q,job=%q,slot=%q}" }}
+            {{- with printf $findings $labels.cluster $labels.namespace $labels.job $labels.slot | query }}
+            {{- . | sortByLabel "code" | first | label "code" }}{{ else }}no_relay{{ end }}
           description: |
             Run `walpost status`: it shows the cause and the fix, and works without a relay.
             PostgreSQL retains WAL for unpublished events, so check the WAL limit in its output.
@@ -35,13 +53,14 @@ groups:
 
       - alert: WalpostEventsLate
         expr: |
-          min by (job, slot) (walpost_oldest_unpublished_age_seconds) > 300
-            and on (job, slot) max by (job, slot) (max_over_time(walpost_ready[5m])) == 1
-            unless on (job, slot) max by (job, slot) (max_over_time(walpost_maintenance[5m])) == 1
+          min by (cluster, namespace, job, slot) (walpost_oldest_unpublished_age_seconds) > 300
+            and on (cluster, namespace, job, slot) max_over_time(walpost:flowing[5m])
+            unless on (cluster, namespace, job, slot) max by (cluster, namespace, job, slot) (max_over_time(walpost_maintenance[5m])) == 1
         for: 2m
         labels: {severity: page}
         annotations:
           summary: Events of slot {{ $labels.slot }} reach Kafka {{ $value | humanizeDuration }} after their commit.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#lagging
           description: |
             The relay is running but lagging. Run `walpost status`: it shows the lag and its cause.
             After an outage the relay catches up automatically. `walpost peek` shows what each event waits for.
@@ -50,102 +69,152 @@ groups:
         # The relay is ready while it sets events aside, also when those are all that come. One refused event
         # in a quiet database does not page: the quarantine has to grow for longer than the range.
         expr: |
-          sum by (job, slot) (max by (job, slot, state) (delta(walpost_quarantine_events[5m]))) > 0
-            unless on (job, slot) sum by (job, slot) (increase(walpost_events_published_total[5m])) > 0
-            and on (job, slot) max by (job, slot) (max_over_time(walpost_ready[5m])) == 1
-            unless on (job, slot) max by (job, slot) (max_over_time(walpost_maintenance[5m])) == 1
+          sum by (cluster, namespace, job, slot) (max by (cluster, namespace, job, slot, state) (delta(walpost_quarantine_events[5m]))) > 0
+            unless on (cluster, namespace, job, slot) sum by (cluster, namespace, job, slot) (increase(walpost_events_published_total[5m])) > 0
+            and on (cluster, namespace, job, slot) max_over_time(walpost:flowing[5m])
+            unless on (cluster, namespace, job, slot) max by (cluster, namespace, job, slot) (max_over_time(walpost_maintenance[5m])) == 1
         for: 6m
         labels: {severity: page}
         annotations:
           summary: All new events of slot {{ $labels.slot }} are being quarantined, and none reaches Kafka.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#quarantined
           description: |
             Run `walpost status`: it shows the reason and the command that publishes the events. Nothing is lost.
 
+      - alert: WalpostEventsAtRisk
+        # Every finding of a ready relay that pages and has no alert of its own.
+        expr: |
+          group by (cluster, namespace, job, slot, code) (
+            walpost_finding{severity="page", code!~"lagging|wal_near_limit|topic_deleted"}
+              and ignoring (code, severity) walpost_ready == 1)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: Events of slot {{ $labels.slot }} are misrouted or may be lost ({{ $labels.code }}).
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#{{ $labels.code }}
+          description: |
+            Run `walpost status`: it shows the cause and the fix.
+
+      - alert: WalpostNeedsAttention
+        # Every other fault that has no alert of its own.
+        expr: |
+          group by (cluster, namespace, job, slot, code) (
+            walpost_finding{severity="ticket", code!~"quarantined|standby_slot|kafka_only|protection_off|slot_unchecked|wal_growing"})
+            unless on (cluster, namespace, job, slot) walpost_maintenance == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: The relay of slot {{ $labels.slot }} needs attention ({{ $labels.code }}).
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#{{ $labels.code }}
+          description: |
+            Run `walpost status`: it shows the cause and the fix.
+
+      - alert: WalpostStandbyRelay
+        expr: |
+          group by (cluster, namespace, job, slot, instance) (walpost_state{state="holding"} == 1 and ignoring (state) walpost_slot_streaming == 0)
+            and on (cluster, namespace, job, slot) walpost:flowing
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: Events of slot {{ $labels.slot }} are flowing, but the standby relay {{ $labels.instance }} cannot take over.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#standby_relay
+          description: |
+            Run `walpost status` on that instance: it shows the cause and the fix.
+
       - alert: WalpostWALNearLimit
-        expr: max by (job, slot) (walpost_wal_guard_stage) >= 2
+        expr: max by (cluster, namespace, job, slot) (walpost_wal_guard_stage) >= 2
         for: 1m
         labels: {severity: page}
         annotations:
           summary: The WAL retained for slot {{ $labels.slot }} is near its limit. At the limit, the slot is lost or the disk fills up.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#wal_near_limit
           description: |
             Run `walpost status`: it shows the time left, what retains the WAL, and the fix.
             If you need more time and the disk has space, raise max_slot_wal_keep_size and reload PostgreSQL.
 
       - alert: WalpostWALHeldBack
         expr: |
-          max by (job, slot) (walpost_wal_guard_stage) == 1
-            or (max by (job, slot) (walpost_slot_retained_wal_bytes) > 10e9
-              unless on (job, slot) walpost_slot_wal_limit_bytes
-              unless on (job, slot) walpost_wal_budget_bytes)
+          max by (cluster, namespace, job, slot) (walpost_wal_guard_stage) == 1
+            or (max by (cluster, namespace, job, slot) (walpost_slot_retained_wal_bytes) > 10e9
+              unless on (cluster, namespace, job, slot) walpost_slot_wal_limit_bytes
+              unless on (cluster, namespace, job, slot) walpost_wal_budget_bytes)
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: PostgreSQL retains a growing amount of WAL for slot {{ $labels.slot }}.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#wal_growing
           description: |
             Run `walpost status`: it shows what retains the WAL, which may be an old transaction.
             Set max_slot_wal_keep_size in PostgreSQL; without it, retained WAL can fill the disk.
 
       - alert: WalpostStandbySlot
-        expr: max by (job, slot) (walpost_standby_slot_problems) > 0
+        expr: max by (cluster, namespace, job, slot) (walpost_standby_slot_problems) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: A failover would lose slot {{ $labels.slot }}, or a standby refuses the login or has a stale slot of that name that retains WAL.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#standby_slot
           description: |
             Run `walpost status`: it shows the standby and the fix.
 
       - alert: WalpostQuarantine
-        expr: sum by (job, slot) (max by (job, slot, state) (walpost_quarantine_events)) > 0
+        expr: sum by (cluster, namespace, job, slot) (max by (cluster, namespace, job, slot, state) (walpost_quarantine_events)) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} events of slot {{ $labels.slot }} are quarantined. Their aggregates are blocked; others are not affected."
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#quarantined
           description: |
             Run `walpost status`: it shows the reason and the command that publishes the events.
 
       - alert: WalpostTopicDeleted
-        expr: max by (job, slot) (walpost_deleted_topics) > 0
+        expr: max by (cluster, namespace, job, slot) (walpost_deleted_topics) > 0
         for: 5m
-        labels: {severity: ticket}
+        labels: {severity: page}
         annotations:
           summary: A topic of slot {{ $labels.slot }} was deleted. Its events are no longer in Kafka, and cleanup keeps all rows.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#topic_deleted
           description: |
             Run `walpost status`: it shows the topic and how to publish its events again.
             If the topic was deleted on purpose, see `walpost cleanup --help` for `--forget-topic`, and restart the relay after using it.
 
       - alert: WalpostKafkaOnly
-        expr: max by (job, slot) (walpost_kafka_only_events) > 0
+        expr: max by (cluster, namespace, job, slot) (walpost_kafka_only_events) > 0
         labels: {severity: ticket}
         annotations:
           summary: The database has lost {{ $value }} events that Kafka has, in a failover or a restore.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#kafka_only
           description: |
             Consumers have seen these events, or will. Run `walpost kafka-only` to list them.
             After reconciling their effects, run `walpost kafka-only --close REASON`.
 
       - alert: WalpostProtectionOff
-        expr: max by (job, slot, protection) (walpost_protection_off) == 1
+        expr: max by (cluster, namespace, job, slot, protection) (walpost_protection_off) == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: The relay of slot {{ $labels.slot }} is running without the protection "{{ $labels.protection }}".
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#protection_off
           description: |
             Events are being published, but a crash may cause duplicates, or the relay of a database clone may take over.
             Run `walpost status`: it shows the missing privilege, ACL or setting.
 
       - alert: WalpostCleanupStopped
-        expr: time() - max by (job, slot) (max_over_time(walpost_cleanup_last_success_timestamp_seconds[3d])) > 6 * 3600
+        expr: time() - max by (cluster, namespace, job, slot) (max_over_time(walpost_cleanup_last_success_timestamp_seconds[3d])) > 6 * 3600
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: Published rows of slot {{ $labels.slot }} have not been deleted for {{ $value | humanizeDuration }}. The outbox table is growing.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#cleanup_failed
           description: |
             Run `walpost cleanup --plan`: it shows which rows would be deleted and why the rest are kept.
 
       - alert: WalpostCannotLook
-        expr: max by (job, slot) (walpost_postgres_poll_success) == 0
+        expr: max by (cluster, namespace, job, slot) (walpost_postgres_poll_success) == 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: The relay of slot {{ $labels.slot }} cannot query the slot, so the alerts on retained WAL cannot fire.
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#slot_unchecked
           description: |
             Run `walpost status`: it shows the PostgreSQL error.
