@@ -183,7 +183,7 @@ func (newerInKafkaError) Error() string {
 // Hint returns the operator's next step.
 func (newerInKafkaError) Hint() string {
 	return `review them with "walpost quarantine list --code newer_in_kafka". If an event was never discarded, "walpost quarantine retry ID" publishes it after the newer ones; ` +
-		`for the others, see "A restore lost a quarantine decision" in docs/troubleshooting.md`
+		`for the others, see "A restore lost a quarantine decision" in docs/reference/rare-incidents.md`
 }
 
 // Overtaken is an open event that Kafka lacks although it has a record of the same key.

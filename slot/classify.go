@@ -222,7 +222,7 @@ func WithoutTable(err error) error {
 	case e.Kind == ErrNotFound:
 		e.setHint(`for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it; ` + lost)
 	case isSkipping(err):
-		e.setHint(`run "walpost init" to create the publication. If the error persists, see "Messages were written without a publication" in docs/troubleshooting.md`)
+		e.setHint(`run "walpost init" to create the publication. If the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`)
 	}
 	return err
 }
