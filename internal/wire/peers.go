@@ -63,7 +63,8 @@ func (w *wiring) findPeers(ctx context.Context, cluster string, first bool) (lis
 		}
 		decided := peer.Snapshot != checkpoint.SnapshotUndecided && peer.Snapshot != checkpoint.SnapshotBegun
 		if first && decided && g.Own.Snapshot == checkpoint.SnapshotUndecided && slices.Contains(g.Own.Beside, peer.Name) {
-			_ = w.store.NoteSnapshot(ctx, checkpoint.SnapshotNone) // the older rows are the peer's; if this fails, status asks about them
+			w.opt.Log.Info("the older rows need no snapshot: another slot or cursor has published them", zap.String("other", peer.Name))
+			_ = w.store.NoteSnapshot(ctx, checkpoint.SnapshotNone) // if this fails, status asks about them
 		}
 	}
 	return list, nil

@@ -97,6 +97,10 @@ func TestMistypedSlot(t *testing.T) {
 	r.stop()
 	o.inOrder("order", written)
 	o.inOrder("invoice", 10)
+
+	typo.slot = testkit.Unique("unused") // no relay backfills its gap
+	typo.wantExit(0, "may be missing", "init")
+	typo.must("slot", "drop", "--reason", "mistyped")
 	if n := query[int](o, "select count(*) from walpost.gap where closed_at is null"); n != 0 {
 		t.Errorf("%d open gaps", n)
 	}

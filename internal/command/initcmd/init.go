@@ -77,6 +77,10 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 		return nil, nil, a.NameServer(proposeMapping(ctx, a, cfg, err), pg.Address(conn), nil)
 	}
 	recordStart(ctx, a, cfg, others, result)
+	if opt.Switches && result.Older > 0 {
+		a.Note("the older rows need no snapshot, unless the new relay publishes to another Kafka cluster")
+		result.Older = 0
+	}
 	granted, err := setup.Grant(ctx, conn, opt)
 	if err != nil {
 		return nil, nil, a.NameServer(err, pg.Address(conn), nil)

@@ -95,7 +95,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 		return fmt.Sprintf("cursor %q is dropped", name), checkpoint.SkipWAL(ctx, r.Conn, name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error {
 			tag, err := r.Conn.Exec(ctx, "delete from walpost.poll_cursor where source = $1 and epoch = $2", name, cursor.Epoch)
 			if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-				return &problem.Error{Code: cli.Failure, Err: err, HintText: `run this as the role that ran "walpost init"`}
+				return &problem.Error{Code: cli.Failure, Err: err, HintText: "run this as the owner of walpost's tables"}
 			}
 			if err == nil && tag.RowsAffected() == 0 {
 				return cursorInUse(name)

@@ -31,7 +31,7 @@ func (s *successor) hint() string {
 	steps := `"walpost drain"`
 	switch {
 	case s.proven && !s.caughtUp:
-		return fmt.Sprintf("%s replaced this one: run this again when its relay has published them", s)
+		return fmt.Sprintf("%s also has these events: run this again when its relay has published them", s)
 	case s.OpenGaps:
 		return fmt.Sprintf(`%s has open gaps: close them as "walpost status %s" shows, and run this again`, s, s.flags)
 	case !s.proven:
@@ -152,7 +152,7 @@ func (r *slotRun) closeInheritedGaps(ctx context.Context) error {
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.info.Name)
 	for _, g := range gaps {
-		uncovered := slices.ContainsFunc(g.Tables, func(entry string) bool {
+		uncovered := slices.ContainsFunc(g.Entries, func(entry string) bool {
 			t, _ := stored.ParseTable(entry)
 			return !slices.Contains(r.next.Tables, t.OID)
 		})

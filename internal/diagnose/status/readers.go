@@ -33,6 +33,9 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
 		case !r.Active && !r.Quarantined: // quarantined events are reported as stranded
 			f.Found = append(f.Found, health.Advice(health.AbandonedReader, fmt.Sprintf("%s has published the same tables, and has no relay", r),
 				`it retains WAL or outbox rows until you run "`+drop+`"`, drop))
+			if r.Polls() {
+				f.Found[len(f.Found)-1].NeedOwner()
+			}
 		}
 	}
 	return err

@@ -8,3 +8,6 @@ func Advice(code Code, text, hint, command string) Finding {
 	}
 	return f
 }
+
+// NeedOwner assigns the next step to the owner of the tables.
+func (f *Finding) NeedOwner() { f.Role = byOwner }
