@@ -243,7 +243,13 @@ func TestI9AnotherSlotName(t *testing.T) {
 			}
 			o.insertMany("order", 21, 10, 3)
 			r := o.start()
-			o.heals(r, "slot_missing")
+			o.awaitClosed(o.usualDoubt())
+			r.awaitReady()
+			if dropped {
+				o.heals(r, "slot_missing")
+			} else {
+				o.wantExit(3, `"abandoned_reader"`, "status", "--output", "json")
+			}
 			o.awaitCount("order", 30)
 			checkNumbers(t, o.read("order"), 30)
 			if o.usualDoubt() != "" { // a gap that was given up does not vouch for the old slot's events

@@ -100,7 +100,11 @@ func TestMistypedSlot(t *testing.T) {
 
 	typo.slot = testkit.Unique("unused") // no relay backfills its gap
 	typo.wantExit(0, "may be missing", "init")
+	typo.wantExit(4, "give up", "slot", "drop", "--reason", "mistyped")
+	r = o.start()
+	r.awaitReady()
 	typo.must("slot", "drop", "--reason", "mistyped")
+	r.stop()
 	if n := query[int](o, "select count(*) from walpost.gap where closed_at is null"); n != 0 {
 		t.Errorf("%d open gaps", n)
 	}

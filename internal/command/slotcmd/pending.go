@@ -141,7 +141,11 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 	if err := r.lookBehind(ctx, left); err != nil {
 		return err
 	}
-	return r.count(ctx, left)
+	if err := r.count(ctx, left); err != nil || r.counted || left == nil {
+		return err
+	}
+	r.counted, err = r.successorHasAll(ctx, left)
+	return err
 }
 
 // lookBehind finds out whether the slot was advanced or made anew since the last relay. Where only a comparison with Kafka can

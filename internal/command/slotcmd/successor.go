@@ -24,13 +24,14 @@ type successor struct {
 	from     readers.Start // zero: all events
 	reached  pglogrepl.LSN // it has published the commits from there up to this position
 	caughtUp bool          // that includes everything committed before this command
+	lags     bool          // it was awaited, and has not caught up
 }
 
 // hint says how to publish the events that remain.
 func (s *successor) hint() string {
 	steps := `"walpost drain"`
 	switch {
-	case s.proven && !s.caughtUp:
+	case s.lags:
 		return fmt.Sprintf("%s also has these events: run this again when its relay has published them", s)
 	case s.OpenGaps:
 		return fmt.Sprintf(`%s has open gaps: close them as "walpost status %s" shows, and run this again`, s, s.flags)
@@ -67,6 +68,7 @@ func (r *slotRun) awaitSuccessor(ctx context.Context) (err error) {
 		wait = 0
 	}
 	r.next.reached, r.next.caughtUp, err = r.awaitReader(ctx, r.next.Name, wait)
+	r.next.lags = !r.next.caughtUp
 	return err
 }
 
@@ -145,6 +147,32 @@ func (r *slotRun) publishedBySuccessor(ctx context.Context, tables []slot.Table,
 	return published, nil
 }
 
+// successorHasAll reports whether the successor has published all pending events, for a slot whose WAL cannot be counted.
+func (r *slotRun) successorHasAll(ctx context.Context, left *checkpoint.Checkpoint) (bool, error) {
+	tables, err := r.Tables(ctx)
+	if err != nil || r.Connector != nil && r.Connector.Router.MessageTopics {
+		return false, nil // the refusal says why the events cannot be counted
+	}
+	if err := r.findSuccessor(ctx, tables); err != nil || r.next == nil || !r.next.proven || r.next.from.StartLSN > r.from || !r.next.reads(left.Tables) {
+		return false, err
+	}
+	if r.next.Polls() {
+		if deleted, err := checkpoint.DeletedSinceCheckpoint(ctx, r.Conn, r.info.Name); err != nil || deleted != "" {
+			return false, err
+		}
+	}
+	err = r.awaitSuccessor(ctx)
+	return r.next.caughtUp, err
+}
+
+// reads reports whether there are tables, in their stored form, and the successor reads them all.
+func (s *successor) reads(entries []string) bool {
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry string) bool {
+		t, _ := stored.ParseTable(entry)
+		return !slices.Contains(s.Tables, t.OID)
+	})
+}
+
 // closeInheritedGaps closes the gap before a dropped slot's start, if an older slot has published all its events.
 func (r *slotRun) closeInheritedGaps(ctx context.Context) error {
 	if r.next == nil || !r.next.proven || r.next.from.StartLSN > 0 {
@@ -152,11 +180,7 @@ func (r *slotRun) closeInheritedGaps(ctx context.Context) error {
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.info.Name)
 	for _, g := range gaps {
-		uncovered := slices.ContainsFunc(g.Entries, func(entry string) bool {
-			t, _ := stored.ParseTable(entry)
-			return !slices.Contains(r.next.Tables, t.OID)
-		})
-		if err == nil && g.Reason == checkpoint.SlotMissing && !uncovered {
+		if err == nil && g.Reason == checkpoint.SlotMissing && r.next.reads(g.Entries) {
 			_, err = checkpoint.CloseGap(ctx, r.Conn, r.info.Name, g.ID, "left to "+r.next.String())
 		}
 	}

@@ -32,7 +32,7 @@ type Reader struct {
 	Routing      string // see stored.Routing; empty if unknown, as with a connector's file
 	Topics       []string
 	Publication  string   // the fingerprint, which "slot drop" clears
-	Tables       []uint32 // those in the fingerprint
+	Tables       []uint32 // those in the fingerprint, and former ones that were dropped
 	Snapshot     checkpoint.Snapshot
 	OpenGaps     bool
 	Quarantined  bool
@@ -113,7 +113,9 @@ select c.slot as name, s.slot_name is not null or (c.slot = any (@cursors::text[
   from walpost.checkpoint c
   left join pg_replication_slots s on s.slot_name = c.slot and s.database = current_database()
   left join lateral (select * from walpost.operator_log where slot = c.slot and run = 'start' order by id desc limit 1) l on true,
-       lateral (select array(select t.oid::bigint from ` + stored.MarkTablesSQL("c.publication") + ` t) as tables) marked
+       lateral (select array(select t.oid::bigint from ` + stored.MarkTablesSQL("c.publication") + ` t
+                             union select t.oid::bigint from ` + stored.TablesSQL("c.tables") + ` t
+                                    where t.oid > 0 and not exists (select from pg_class k where k.oid = t.oid)) as tables) marked
  where c.slot = @name or c.slot = any (@cursors::text[]) or marked.tables && @oids::bigint[]
     or c.publication = '' and exists (select from ` + stored.TablesSQL("c.tables") + ` t where t.oid::bigint = any (@oids::bigint[]))
  order by c.saved_at desc nulls last, c.slot`
