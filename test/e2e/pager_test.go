@@ -55,7 +55,8 @@ func TestDSNFileHasNewAddress(t *testing.T) {
 	r.awaitFinding(health.DSNChanged, health.Page)
 	verdict := func(want health.Code) {
 		t.Helper()
-		if out, _, _ := o.run("status", "--admin-listen", r.Admin(), "-o", "json"); !regexp.MustCompile(`"verdict":\s*\{\s*"code":\s*"` + want.String()).MatchString(out) {
+		out, _, _ := o.run("status", "--admin-listen", r.Admin(), "-o", "json")
+		if !regexp.MustCompile(`"verdict":\s*\{\s*"code":\s*"` + want.String()).MatchString(out) {
 			t.Errorf("want %s: %s", want, out)
 		}
 	}

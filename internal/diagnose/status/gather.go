@@ -47,7 +47,7 @@ type Gatherer struct {
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
 func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
-	at, err := g.postgres()
+	at, err := g.postgres(g.Instance != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +79,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	}
 	f.Announced = readOthers(ctx, conn, f)
 	g.checkExpiry(ctx, conn, f)
+	f.RecallLossyTopics()
 	return f, nil
 }
 
@@ -92,11 +93,11 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 	return f
 }
 
-// postgres returns connection settings that follow rotated credentials, because a relay gathers for as long as it runs.
-func (g *Gatherer) postgres() (*pgx.ConnConfig, error) {
+// postgres returns the connection settings. Those of a relay follow rotated credentials.
+func (g *Gatherer) postgres(inRelay bool) (*pgx.ConnConfig, error) {
 	at, err := connection.Postgres(g.Config)
-	if err != nil {
-		return nil, err
+	if err != nil || !inRelay {
+		return at, err
 	}
 	return pg.Renewed(at, g.Config.Reread("postgres.dsn")), nil
 }
@@ -113,7 +114,7 @@ func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.
 
 // withConn runs f on a connection of its own, which is pg.Expiring.
 func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
-	at, err := g.postgres()
+	at, err := g.postgres(true)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,8 @@ func (c *Client) TopicSettings(ctx context.Context, topics []string) (map[string
 	for chunk := range slices.Chunk(topics, TopicsPerRequest) {
 		request := &kafka.DescribeConfigsRequest{}
 		for _, name := range chunk {
-			request.Resources = append(request.Resources, kafka.DescribeConfigRequestResource{ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: keys})
+			topic := kafka.DescribeConfigRequestResource{ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: keys}
+			request.Resources = append(request.Resources, topic)
 		}
 		response, err := c.API.DescribeConfigs(ctx, request)
 		if err != nil {

@@ -62,3 +62,18 @@ func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, too
 		}
 	}
 }
+
+// RecallLossyTopics repeats what the relay's last survey found about topics, if Kafka could not be asked for their settings.
+func (f *Facts) RecallLossyTopics() {
+	if f.Topics != nil || f.Relay == nil {
+		return
+	}
+	for _, x := range f.Relay.Reported {
+		switch x.Code {
+		case TopicCompacted, TopicRetention:
+			f.Found = append(f.Found, x)
+		case TopicLossy:
+			f.Notes = append(f.Notes, x)
+		}
+	}
+}

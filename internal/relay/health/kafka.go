@@ -102,7 +102,8 @@ func DeletedTopics(topics []string) (list []Finding) {
 		return []Finding{finding(TopicDeleted, text, retention.DeletedTopicHint(""))}
 	}
 	for _, topic := range topics {
-		list = append(list, finding(TopicDeleted, "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: its events may be missing in Kafka", retention.DeletedTopicHint("")))
+		list = append(list, finding(TopicDeleted, "topic "+topic+" had records and was deleted, or walpost's principal no longer has an ACL for it: "+
+			"its events may be missing in Kafka", retention.DeletedTopicHint("")))
 	}
 	return list
 }

@@ -115,10 +115,12 @@ func TestSurveyKeepsTopicFindingsWithoutKafka(t *testing.T) {
 	t.Parallel()
 	f := healthyFacts()
 	f.Relay.Reported = []Finding{Received(TopicCompacted, Surveyed, "", "")}
-	if !list(Survey(f, nil)).has(TopicCompacted) {
-		t.Error("the finding ended although Kafka did not answer")
-	}
-	if f.Topics = (map[string]client.TopicSettings{}); len(Survey(f, nil)) > 0 {
+	f.Topics = map[string]client.TopicSettings{}
+	if f.RecallLossyTopics(); len(Survey(f, nil)) > 0 {
 		t.Error("the finding outlived its cause")
+	}
+	f.Topics = nil
+	if f.RecallLossyTopics(); !list(Survey(f, nil)).has(TopicCompacted) {
+		t.Error("the finding ended although Kafka did not answer")
 	}
 }

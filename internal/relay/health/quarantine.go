@@ -105,7 +105,8 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 	return list
 }
 
-const unintendedTopics = `if the topic names are unintended, correct the application, set topics.allow and see "Replacing and discarding" in docs/quarantine.md`
+const unintendedTopics = `if the topic names are unintended, correct the application, set topics.allow ` +
+	`and see "Replacing and discarding" in docs/quarantine.md`
 
 // fitsNow reports whether a topic's limit has reached the value that Remedy would advise.
 func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {

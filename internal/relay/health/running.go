@@ -49,13 +49,6 @@ func Survey(f *Facts, known []Code) (found []Finding) {
 			found = append(found, x)
 		}
 	}
-	if f.Topics == nil && f.Relay != nil { // what Kafka last showed still stands
-		for _, x := range f.Relay.Reported {
-			if slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy}, x.Code) {
-				found = append(found, x)
-			}
-		}
-	}
 	return found
 }
 
