@@ -18,6 +18,9 @@ func WithExitCode(err error) error {
 	if err == nil || problem.Code(err) != 0 {
 		return err
 	}
+	if pg.IsMissingOwnTable(err) {
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: problem.HintOr(err, `"walpost init" creates the tables, and upgrades old ones`)}
+	}
 	return &problem.Error{Code: exitCodeOf(err), Err: err}
 }
 

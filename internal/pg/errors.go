@@ -66,6 +66,11 @@ func IsMissingTable(err error) bool {
 	return state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName
 }
 
+// IsMissingOwnTable reports whether a statement failed because the schema walpost, or a table in it, does not exist.
+func IsMissingOwnTable(err error) bool {
+	return IsMissingTable(err) && says(err, "walpost.", `"walpost"`)
+}
+
 // passingStates are errors that pass by themselves. IsPassing adds class 08.
 var passingStates = map[string]bool{
 	pgerrcode.SerializationFailure:  true,
