@@ -70,6 +70,7 @@ func TestConnectorKeyChange(t *testing.T) {
 	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	o.must("init")
 	jsonKey := func(schemas string) map[string]string {
 		return with("key.converter", "org.apache.kafka.connect.json.JsonConverter", "key.converter.schemas.enable", schemas)
 	}
@@ -88,4 +89,23 @@ func TestConnectorKeyChange(t *testing.T) {
 	if len(changes) != 2 || !strings.HasSuffix(changes[1], `"<aggregateid>" to <aggregateid>`) {
 		t.Errorf("%q", changes)
 	}
+}
+
+func TestRestoredSizeLimit(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	o.must("init")
+	r := o.runDebezium(o.connectorFiles(with()))
+	r.awaitReady()
+	o.debeziumRows(1, 1, 1)
+	r.awaitPublished(1)
+	alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "3000")
+	o.exec(`insert into out (aggregatetype, aggregateid, type, payload) select 'order', 'a', 'Created', json_agg(md5(n::text)) from generate_series(1, 500) n`)
+	o.awaitQuarantined("refused", 1)
+	alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "1000000")
+	testkit.Await(t, "status to advise only a retry", func() bool {
+		stdout, _, _ := o.run("status", "--admin-listen", r.Admin())
+		return strings.Contains(stdout, "Next: walpost quarantine retry")
+	})
 }
