@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/source/readers"
 )
 
 // The slot passes no event unless the operator has said what becomes of it. The hint names a way that works.
@@ -25,7 +26,7 @@ func TestI9RefusesToPassEvents(t *testing.T) {
 		"the slot was moved":     {run: slotRun{counted: true, passed: &checkpoint.Gap{From: 1, To: 2}}, hint: "add --leave-gap"},
 		"no publication":         {run: slotRun{events: 1, noPublication: true}, hint: `"walpost init"`},
 		"another tool's slot":    {run: slotRun{events: 1, noPublication: true, foreign: true}, hint: "pass the slot's publication"},
-		"another slot took over": {run: slotRun{events: 1, successor: "new"}, hint: `slot "new" replaced this one`},
+		"another slot took over": {run: slotRun{events: 1, next: &successor{Reader: &readers.Reader{Name: "new"}, lags: true}}, hint: `slot "new" also has`},
 	} {
 		c.run.flags = &c.flags
 		err := c.run.refuse(c.run.givenUp(t.Context()))
