@@ -66,3 +66,27 @@ func TestI9UnprovenGapOfAPublication(t *testing.T) {
 		}
 	}
 }
+
+// TestI9DeletionByOthersBesideCleanup: cleanup does not void the declaration, and its rows from before a crash hide no deletion.
+func TestI9DeletionByOthersBesideCleanup(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	s := newStore(t, dsn, "orders")
+	claim(t, s, "first")
+	testkit.Exec(t, dsn, "create table outbox as select generate_series(1, 9) n",
+		"update walpost.checkpoint set tables = array['outbox'::regclass::oid || ' public.outbox']",
+		`insert into walpost.cleaned (source_table, slice, events, id_sum, id_xor, counted, last_at, oldest, newest)
+		 values ('public.outbox', '2001-01-01', 100, 0, 0, 100, '2001-01-01', now(), now()), ('public.outbox', now(), 1, 0, 0, 1, now(), now(), now())`)
+	for i, byOthers := range []bool{false, true} {
+		testkit.Exec(t, dsn, "delete from outbox where n = (select min(n) from outbox)")
+		testkit.Await(t, "the server to count the deletion", func() bool {
+			d, err := s.Deleted(t.Context(), nil)
+			must.OK(t, err)
+			counted := d.Rows+d.Cleaned == int64(i+1)
+			if counted && d.ByOthers != byOthers {
+				t.Errorf("deletion %d: %+v", i+1, d)
+			}
+			return counted
+		})
+	}
+}

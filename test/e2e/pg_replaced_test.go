@@ -121,10 +121,10 @@ func TestAnotherClusterIsAskedAbout(t *testing.T) {
 	}
 	r = via.start()
 	r.awaitReason("gap")
-	if _, stderr, code := there.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "--give-up") {
+	if _, stderr, code := there.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "--confirm") {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
-	there.must("recover", "--give-up", "moved on purpose")
+	there.must("recover", "--confirm", "moved on purpose")
 	r.awaitReady()
 	r.stop()
 	if ids := there.missing("order"); len(ids) > 0 {
