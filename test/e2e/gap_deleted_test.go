@@ -176,10 +176,15 @@ func TestI9DeletedWhileAway(t *testing.T) {
 				return query[bool](o, `select problem <> '' or closed_at is not null from walpost.gap`)
 			})
 			problem := query[string](o, `select problem from walpost.gap`)
-			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, "--confirm") {
+			want := struct{ reason, flag string }{"gap_unproven", "--confirm"}
+			if promoted && now.Major() >= 15 { // the copy of a cleanly stopped server still shows the deletions
+				want.reason = "gap"
+				want.flag = "--give-up"
+			}
+			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, want.flag) {
 				t.Errorf("promoted %t, %s: %q", promoted, tc.name, problem)
 			}
-			r.awaitReason("gap_unproven")
+			r.awaitReason(want.reason)
 			r.stop()
 		}
 	}
