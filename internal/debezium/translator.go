@@ -366,13 +366,14 @@ func (t *Translator) columns(ctx context.Context, rel *decoder.Relation, table i
 	return columns, err
 }
 
-// look asks the catalog for the columns of a relation, as long as it takes.
+// look asks the catalog for the columns of a relation, as long as it takes. It does not retry a lock timeout: the
+// migration that blocks it may be waiting for the caller's own snapshot, a deadlock that PostgreSQL cannot detect.
 func (t *Translator) look(ctx context.Context, rel *decoder.Relation) ([]column.Info, error) {
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		columns, err := t.read(ctx, rel.OID)
 		switch {
-		case err == nil, errors.Is(err, catalog.ErrNotFound):
+		case err == nil, errors.Is(err, catalog.ErrNotFound), pg.IsLocked(err):
 			return columns, err
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -33,7 +34,9 @@ func (p *pump) planUnfit(ctx context.Context, rel *decoder.Relation, table int, 
 		return nil, err
 	}
 	plan := &unfitPlan{cause: *cause, table: uint32(table), conformer: rowchange.NewConformer(rel, layout)}
-	if plan.fitting, err = p.opt.Translator.Compile(ctx, plan.conformer.Relation, table); err != nil {
+	if plan.fitting, err = p.opt.Translator.Compile(ctx, plan.conformer.Relation, table); pg.IsLocked(err) {
+		return nil, err
+	} else if err != nil {
 		return nil, cause
 	}
 	plan.cause.Unfit = true

@@ -25,8 +25,8 @@ func Compile(ctx context.Context, translator route.Translator, rel *decoder.Rela
 		return translator.Compile(ctx, rel, table)
 	}
 	for table := range translator.Tables() { // a partition, or renamed since
-		if plan, err := translator.Compile(ctx, rel, table); err == nil {
-			return plan, nil
+		if plan, err := translator.Compile(ctx, rel, table); err == nil || pg.IsLocked(err) {
+			return plan, err
 		}
 	}
 	return nil, fmt.Errorf("table %s.%s is not configured", rel.Namespace, rel.Name)
