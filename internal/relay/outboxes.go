@@ -3,6 +3,7 @@ package relay
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -20,6 +21,8 @@ type outboxes struct {
 	index map[uint32]int    // of the Translator
 	gone  map[uint32]string // tables whose name is not configured any more
 	list  atomic.Pointer[[]string]
+
+	noting sync.Mutex // admits one writer of list: the pump or the monitor
 }
 
 func newOutboxes() *outboxes {
@@ -60,6 +63,8 @@ func (o *outboxes) recall(entries []string, lookup func(schema, name string) (in
 
 // note makes a new list, because a checkpoint may be written with the old one.
 func (o *outboxes) note(table stored.Table) {
+	o.noting.Lock()
+	defer o.noting.Unlock()
 	entry, before := table.String(), o.entries()
 	if slices.Contains(before, entry) {
 		return
@@ -70,6 +75,19 @@ func (o *outboxes) note(table stored.Table) {
 	})
 	now = append(now, entry)
 	o.list.Store(&now)
+}
+
+// followRenames notes the new names of known tables, so that a table which later takes such a name counts as a
+// replacement. A table keeps its former name if another one has taken that. Safe for concurrent use.
+func (o *outboxes) followRenames(now *slot.Published) {
+	byOID := publishedByOID(now)
+	for _, entry := range o.entries() {
+		was, _ := stored.ParseTable(entry)
+		hasName := func(t slot.PublishedTable) bool { return t.String() == was.Name }
+		if t := byOID[was.OID]; t != nil && !hasName(*t) && !slices.ContainsFunc(now.Tables, hasName) {
+			o.note(stored.Table{OID: t.OID, Name: t.String()})
+		}
+	}
 }
 
 // entries are what a checkpoint keeps. Safe for concurrent use.

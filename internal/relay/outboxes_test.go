@@ -52,3 +52,19 @@ func TestReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestI2RenamedTableCanBeReplaced(t *testing.T) {
+	t.Parallel()
+	table := func(oid uint32, name string) slot.PublishedTable {
+		return slot.PublishedTable{OID: oid, Table: slot.Table{Schema: "public", Name: name}}
+	}
+	o := newOutboxes()
+	o.add(1, 0, table(1, "a").Table)
+	o.add(2, 1, table(2, "b").Table)
+	o.followRenames(&slot.Published{Tables: []slot.PublishedTable{table(1, "a2"), table(2, "b_old"), table(3, "b")}})
+	for _, successor := range []slot.PublishedTable{table(4, "a2"), table(3, "b")} {
+		if !replacement(o.entries(), successor) {
+			t.Errorf("%s replaces none of %v", successor.Table, o.entries())
+		}
+	}
+}

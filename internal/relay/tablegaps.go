@@ -73,6 +73,7 @@ func (p *publication) checkSelected(change slot.PublicationChange) bool {
 		broken:         p.confirmer.publicationError() != nil,
 	}
 	p.noteTables(c)
+	p.tables.followRenames(change.Now)
 	return c.isolates()
 }
 
