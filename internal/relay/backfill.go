@@ -331,7 +331,16 @@ func (s scheduling) Passed(g checkpoint.Gap) bool {
 	stream, _ := s.confirmer.current()
 	t := s.current()
 	waits := s.opt.WaitOnLoss && g.HoldsTopics()
-	return stream != nil && !t.starting() && !waits && !s.awaitsVerdict(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))
+	return stream != nil && !t.starting() && !waits && !s.awaitsVerdict(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g) || s.othersOvertake(g))
+}
+
+// othersOvertake reports whether the stream is inside a gap of several tables whose backfill waits for the last events
+// of a replaced one. Newer events of the other tables are published meanwhile.
+func (s scheduling) othersOvertake(g checkpoint.Gap) bool {
+	t := s.current()
+	now := s.publication.current()
+	inside := !backfill.Limited(g) && pglogrepl.LSN(t.taken.Load()) > g.From
+	return inside && followsReplaced(g, s.tables.entries(), now, t.nextTable.Load()) && len(now.Tables) > 1
 }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {

@@ -43,6 +43,11 @@ func (s *Scheduler) noteLate(passed func(checkpoint.Gap) bool) {
 	}
 }
 
+// isOvertaken reports whether the stream is publishing newer events than a gap's, and no backfill is about to stop it.
+func (s *Scheduler) isOvertaken(g checkpoint.Gap) bool {
+	return g.ID > 0 && s.opt.Relay.Passed(g) && !s.ComesFirst([]checkpoint.Gap{g})
+}
+
 // awaitsBackfill reports whether a gap's events are yet to be published from a table.
 func awaitsBackfill(g checkpoint.Gap) bool {
 	return !g.Messages && !g.OutOfReach() && !stored.GapProblem(g.Problem).Published()

@@ -120,9 +120,7 @@ func (s *Scheduler) Poll(ctx context.Context) bool {
 	if s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return g.ID > 0 && g.Refillable() }) {
 		s.Request(ctx)
 	}
-	s.noteLate(func(g checkpoint.Gap) bool {
-		return g.ID > 0 && s.opt.Relay.Passed(g) && !s.ComesFirst([]checkpoint.Gap{g})
-	})
+	s.noteLate(s.isOvertaken)
 	due := s.requested()
 	if len(due) == 0 {
 		return false
@@ -156,6 +154,8 @@ func (s *Scheduler) Check(ctx context.Context) error {
 	case err != nil:
 		s.opt.Log.Warn("cannot read or write gap records; newer events may be published before a gap is backfilled", zap.Error(err))
 		s.noteLate(func(checkpoint.Gap) bool { return true })
+	default:
+		s.noteLate(s.isOvertaken) // the backfill may have begun by the next Poll
 	}
 	return nil
 }
