@@ -39,3 +39,14 @@ func TestCheckShowsSQLOnItsOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestPublicationComesBeforeALostSlot(t *testing.T) {
+	t.Parallel()
+	for hadSlot, first := range map[bool]Code{true: Publication, false: SlotMissing} {
+		var found list
+		SlotSource{}.addFaults(&Facts{Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: slot.ErrPublication}, &found, nil)
+		if len(found) != 2 || found[0].Code != first {
+			t.Errorf("had a slot: %t: got %v", hadSlot, found)
+		}
+	}
+}

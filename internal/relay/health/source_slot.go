@@ -27,10 +27,15 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 	if f.Serving != nil {
 		l.add(*f.Serving)
 	}
-	if f.SlotErr != nil {
+	// "walpost recover" needs the publication, which the relay's role may be unable to create.
+	publicationFirst := f.HadSlot && f.Dropped == nil && sourceCode(f.SlotErr) == SlotMissing && sourceCode(f.PublicationErr) == Publication
+	if f.SlotErr != nil && !publicationFirst {
 		l.add(f.slotFault())
 	}
 	l.addErr(sourceCode(f.PublicationErr), f.PublicationErr)
+	if publicationFirst {
+		l.add(f.slotFault())
+	}
 	l.addErr(TableUnpublished, f.Unpublished)
 	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
 		if err := f.Published.ChangedSince(r.Publication); err != nil {
