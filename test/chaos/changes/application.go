@@ -59,7 +59,7 @@ func (r *round) holdTransaction(ctx context.Context, s step) error {
 		duration += r.mayWait()
 		fallthrough
 	case "elsewhere":
-		dsn = r.server.DSN("postgres")
+		dsn = r.server.DSN("template1")
 	}
 	db, err := pgx.Connect(ctx, dsn)
 	if err != nil {

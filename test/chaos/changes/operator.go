@@ -68,7 +68,8 @@ func (r *round) endIncident() {
 // the operator has no reason to act, and the judge finds what is wrong.
 func (r *round) operate(ctx context.Context, done func(context.Context) bool) error {
 	deadline := time.Now().Add(r.opt.Patience)
-	for ; ctx.Err() == nil; pause(ctx, checkInterval) {
+	tried := map[string]bool{}
+	for ; ctx.Err() == nil; pause(ctx, time.Second) {
 		await(ctx, 8*checkInterval, func() bool { return r.isStatusDue(ctx, done) })
 		finished := done(ctx)
 		observed := r.hasObservedFlow()
@@ -81,6 +82,10 @@ func (r *round) operate(ctx context.Context, done func(context.Context) bool) er
 			return fmt.Errorf("%w: %s: %s; next: %s", errStuck, first.Code, first.Text, first.Next)
 		case remedies[first.Code] != nil && (observed || r.isOutage(first)):
 			r.attend(ctx, first)
+			if !tried[first.Code] { // a new kind of step is progress
+				tried[first.Code] = true
+				deadline = time.Now().Add(r.opt.Patience)
+			}
 		}
 	}
 	return context.Cause(ctx)
@@ -203,7 +208,7 @@ func (r *round) runNext(ctx context.Context, f finding) error {
 	if statements := statementPattern.FindAllString(f.Next, -1); statements != nil {
 		err = r.exec(ctx, strings.Join(statements, "; "))
 	}
-	match := commandPattern.FindStringSubmatch(f.Next)
+	match := commandPattern.FindStringSubmatch(strings.ReplaceAll(f.Next, `as "walpost`, "as")) // such a command is only mentioned
 	if slices.ContainsFunc(r.tenants, func(t *tenant) bool { return t.closed && t.isNamedIn(f) }) && giveUpPattern.MatchString(f.Next) {
 		match = commandPattern.FindStringSubmatch(giveUpPattern.FindString(f.Next))
 	}

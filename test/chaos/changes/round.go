@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	database  = "shop"
+	database  = "postgres"
 	ownerRole = "app"
 	relayRole = "relay"
 )
@@ -114,12 +114,12 @@ func (r *round) playOnServers(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, topic.Delete(cleanup, r.opt.Brokers, r.topic)) }()
 
-	settings := map[string]string{"shared_buffers": "16MB", "max_connections": "50", "jit": "off"}
+	settings := map[string]string{"shared_buffers": "16MB", "max_connections": "50", "jit": "off", "wal_init_zero": "off"}
 	if r.server, err = pgserver.Start(ctx, pgserver.Options{Major: r.opt.Major, FsyncOff: true, Settings: settings}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.server.Close()) }()
-	if err := r.createDatabase(ctx); err != nil {
+	if err := r.createRoles(ctx); err != nil {
 		return err
 	}
 	if r.db, err = pgx.Connect(ctx, r.dsn(ownerRole)); err != nil {
@@ -136,16 +136,14 @@ func (r *round) playOnServers(ctx context.Context) (err error) {
 
 func (r *round) dsn(role string) string { return r.server.DSNAs(database, role, "") }
 
-func (r *round) createDatabase(ctx context.Context) error {
-	db, err := pgx.Connect(ctx, r.server.DSN("postgres"))
+func (r *round) createRoles(ctx context.Context) error {
+	db, err := pgx.Connect(ctx, r.server.DSN(database))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = db.Close(ctx) }()
-	if _, err := db.Exec(ctx, `create role relay login replication; create role app login replication in role pg_signal_backend`); err != nil {
-		return err
-	}
-	_, err = db.Exec(ctx, `create database shop owner app`)
+	_, err = db.Exec(ctx, `create role relay login replication; create role app login replication in role pg_signal_backend;
+		alter database postgres owner to app`)
 	return err
 }
 
@@ -157,12 +155,12 @@ func (r *round) play(ctx context.Context) error {
 	}
 	defer func() { _ = writer.Close(ctx) }()
 	stopWriting := r.repeat(ctx, 300*time.Millisecond, func() error { return r.writeEvents(ctx, writer) })
-	stopWatching := r.repeat(ctx, 500*time.Millisecond, func() error { return r.readTopic(ctx) })
+	stopWatching := r.repeat(ctx, time.Second, func() error { return r.readTopic(ctx) })
 	err = r.takeSteps(ctx)
 	stopWriting()
 	r.quiet = true
 	r.transactions.Wait()
-	if err == nil {
+	if err == nil && !await(ctx, 2*checkInterval, func() bool { return r.allAccountedFor(ctx) }) {
 		err = r.operate(ctx, r.allAccountedFor)
 	}
 	r.history.ended = time.Now()
@@ -178,16 +176,17 @@ func (r *round) takeSteps(ctx context.Context) error {
 		return errors.New("no event arrived before the first change")
 	}
 	r.interrupt(time.Time{})
-	for _, s := range r.plan.steps {
-		if err := r.takeStep(ctx, s); err != nil {
+	for i, s := range r.plan.steps {
+		if err := r.takeStep(ctx, s, i == 0 || r.plan.steps[i-1].attended); err != nil {
 			return fmt.Errorf("%s: %w", s, err)
 		}
 	}
 	return nil
 }
 
-func (r *round) takeStep(ctx context.Context, s step) error {
-	if s.isDeployment() || s.removesRows() && !r.awaitNotice(ctx, r.chooseTenant(s)) {
+// takeStep makes one change. healthy says that the previous one has left nothing to do.
+func (r *round) takeStep(ctx context.Context, s step, healthy bool) error {
+	if !healthy && (s.isDeployment() || s.removesRows() && !r.awaitNotice(ctx, r.chooseTenant(s))) {
 		if err := r.restoreFlow(ctx); err != nil {
 			return err
 		}

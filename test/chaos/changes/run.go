@@ -67,6 +67,9 @@ func Run(ctx context.Context, o Options) (err error) {
 			began := time.Now()
 			r := &round{opt: o, plan: drawPlan(o.Seed, number), dir: filepath.Join(dir, fmt.Sprint(number))}
 			v := r.run(ctx)
+			if ctx.Err() != nil { // an interrupted round has no verdict
+				return context.Cause(ctx)
+			}
 			total.add(r, v, time.Since(began))
 			if len(v.failures) > 0 || o.Keep {
 				return nil

@@ -63,6 +63,8 @@ var defects = map[string]struct {
 func (r *round) exec(ctx context.Context, sql string) error {
 	first, _, _ := strings.Cut(sql, "\n")
 	r.log.Printf("SQL: %s", first)
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Patience) // walpost must not block a migration for long
+	defer cancel()
 	_, err := r.db.Exec(ctx, sql)
 	return err
 }

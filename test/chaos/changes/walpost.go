@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	checkInterval   = time.Second      // postgres.poll_interval
+	checkInterval   = 2 * time.Second  // postgres.poll_interval
 	backfillPause   = 6 * time.Second  // how long the stream may wait for a backfill's snapshot
 	statisticsDelay = 11 * time.Second // how long a backfill may wait for PostgreSQL's count of deleted rows
 	cursorLease     = 10 * time.Second // how long a killed relay keeps its polling cursor
@@ -25,7 +25,7 @@ connector.class=io.debezium.connector.postgresql.PostgresConnector
 database.hostname=127.0.0.1
 database.port=%d
 database.user=%s
-database.dbname=shop
+database.dbname=postgres
 topic.prefix=shop
 plugin.name=pgoutput
 slot.name=%s
