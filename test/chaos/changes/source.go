@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"syscall"
 	"time"
 )
@@ -94,9 +95,18 @@ func (r *round) switchSource(ctx context.Context, s step) error {
 	return r.followManual(ctx, "slot", "drop", "--source", old, "--reason", "switched")
 }
 
+// tidyPattern matches the statement that init asks for before it gives a new slot a publication with a closed tenant's table.
+var tidyPattern = regexp.MustCompile(`alter publication \S+ drop table "closed_\w+"\."outbox"`)
+
 // followManual runs a command of a documented procedure, which must succeed.
 func (r *round) followManual(ctx context.Context, args ...string) error {
-	if _, err := r.walpost(ctx, args...); err != nil {
+	result, err := r.walpost(ctx, args...)
+	if sql := tidyPattern.FindString(result.Stderr); err != nil && sql != "" {
+		if err = r.exec(ctx, sql); err == nil {
+			return r.followManual(ctx, args...)
+		}
+	}
+	if err != nil {
 		return errors.Join(errStuck, err)
 	}
 	return nil
