@@ -104,7 +104,7 @@ var mayImport = map[string][]string{
 		"internal/pg", "internal/record/rows", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/relay/health", "internal/source",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/relay/health", "internal/source",
 		"internal/wire",
 	},
 
