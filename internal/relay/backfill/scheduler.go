@@ -149,7 +149,7 @@ func (s *Scheduler) Check(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case known && len(s.Due()) > 0:
+	case known && s.worthWaiting(patience):
 		return ErrDue
 	case err != nil:
 		s.opt.Log.Warn("cannot read or write gap records; newer events may be published before a gap is backfilled", zap.Error(err))
@@ -158,6 +158,13 @@ func (s *Scheduler) Check(ctx context.Context) error {
 		s.noteLate(s.isOvertaken) // the backfill may have begun by the next Poll
 	}
 	return nil
+}
+
+// worthWaiting reports whether the stream should stop for a due backfill. If the stream has passed the gaps of an
+// operator's request, waiting for open transactions would save no order.
+func (s *Scheduler) worthWaiting(ctx context.Context) bool {
+	due := s.Due()
+	return slices.ContainsFunc(due, func(g checkpoint.Gap) bool { return !g.Asked || !s.opt.Relay.Passed(g) }) || len(due) > 0 && s.olderEnded(ctx)
 }
 
 // checkOnce reports whether the gaps are written and read, even if the request has failed.
