@@ -464,7 +464,7 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return err
 	}
-	if len(others) > 0 {
+	if len(others) > 0 && !opt.Patterns { // a tenant that was renamed out of the pattern stays in the publication
 		names := make([]string, len(others))
 		for i, t := range others {
 			names[i] = t.String()
