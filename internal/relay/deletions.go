@@ -127,13 +127,18 @@ func (c *chores) countDeleted(ctx context.Context) {
 		d.forget()
 		return
 	}
-	if c.gaps.Unwritten() || published.Incomplete || !c.checkpointer.advancedKept(ctx) {
+	if c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) {
 		return // a gap begins with the earlier count
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	var err error
 	switch since := c.now().Sub(d.countedAt); {
+	case published.Incomplete: // a reported table's gap begins with the earlier count, but reading one still records a deletion by others
+		if since >= deletedInterval {
+			d.countedAt = c.now()
+			_, err = c.opt.Store.Deleted(ctx, published.OIDs())
+		}
 	case d.counted.At > 0 && c.current().tracker.Mark() >= d.counted.At && c.monitor.Latest().ChangesKnownTo >= d.counted.At:
 		if err = c.opt.Store.KeepDeleted(ctx, d.counted); err == nil {
 			d.counted.At = 0
