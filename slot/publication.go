@@ -97,6 +97,8 @@ type Published struct {
 	Unpublished []Unpublished `json:",omitempty"`
 	// Waiting are those of a Selector's Matches.
 	Waiting []WaitingTable `json:",omitempty"`
+	// Retired has, in a Mark, the Membership of the tables that were last dropped or renamed out of the selection.
+	Retired []uint32 `json:",omitempty"`
 	// Incomplete says that a Selector has found further tables, which are not published.
 	Incomplete bool `json:",omitempty"`
 	// CompleteBefore is, in the Mark of an Incomplete publication, the oldest running transaction of the last look

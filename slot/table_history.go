@@ -38,9 +38,9 @@ select made.attrelid from pg_attribute made, pg_depend entry, pg_publication_nam
    and published.pnpubid = $2::bigint::oid and published.pnnspid = entry.refobjid
    and (age(published.xmin) > age(made.xmin) or published.xmin = made.xmin and published.cmin::text::bigint < made.cmin::text::bigint)`
 
-const unwrittenSQL = `
+var unwrittenSQL = `
 select o.oid from unnest($1::oid[]) o (oid)
- where (select sum(pg_relation_size(relid) + pg_stat_get_tuples_inserted(relid)) = 0
+ where (select sum(pg_relation_size(relid) + pg_stat_get_tuples_inserted(relid)) = 0 and bool_and(` + pg.NeverTruncated("relid") + ` is not false)
           from (select o.oid union select relid from pg_partition_tree(o.oid::regclass)) t (relid))`
 
 // firstRowsSQL says whether the first row of each file is there, and was written by another transaction
@@ -95,11 +95,14 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	pg.Collect(&b, &histories, historySQL, oids, entries)
 	b.Add(unwrittenSQL, []any{oids}, []any{&oid}, func() error { tables[oid].Unwritten = true; return nil })
 	err := b.Inquire(ctx, conn)
-	// Without entries of their own, locked tables count as written: that costs nothing if they were always published.
-	if err != nil && (!pg.IsLocked(err) || len(histories) == 0 || !p.AllTables && len(inSchema) < len(oids)) {
+	// Locked tables count as written. That costs nothing if they were always published, and among several it is better than stopping all.
+	if err != nil && (!pg.IsLocked(err) || len(histories) == 0 || len(all) == 1 && !p.AllTables && len(inSchema) < len(oids)) {
 		return err
 	}
 	read := 0
+	if err != nil {
+		read = mostRead
+	}
 	for _, h := range histories {
 		switch t := tables[h.OID]; {
 		case t.Membership == 0:

@@ -46,6 +46,10 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	case err != nil:
 		p.log.Debug("cannot determine which columns the publication omitted", zap.Error(err))
 	}
+	if p.publication.takeRecreated(c.Relation.OID) && p.term.kafka != nil && !p.term.checkpointer.disabled() {
+		p.term.scanWhole.Store(true)
+		return errMaybeRestored
+	}
 	if len(p.term.gaps.Open()) == 0 {
 		return nil
 	}

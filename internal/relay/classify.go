@@ -50,7 +50,7 @@ func classify(err error) kind {
 	var kafka *kafkaError
 	var elsewhere *elsewhereError
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, errMaybeRestored):
 		return kind{reconnect, Starting, health.StreamEnded, false}
 	case IsFenced(err): // before all that looks at the cause: it has an answer of Kafka in it
 		return kind{yield, Stopped, health.TakenOver, false}

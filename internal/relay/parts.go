@@ -69,7 +69,8 @@ type parts struct {
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
-	judging      sync.Map // the ids of backfilled gaps that await their verdict
+	scanWhole    atomic.Bool // see restoredtable.go
+	judging      sync.Map    // the ids of backfilled gaps that await their verdict
 	census       quarantine.Census
 	recent       recent
 	topicIDs     topicIDs

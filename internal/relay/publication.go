@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
@@ -32,7 +33,8 @@ type publication struct {
 	checkpointer *checkpointer
 	tables       *outboxes
 
-	mended chan struct{} // a token when the publication is right again
+	recreated sync.Map      // the OIDs of tableCheck.recreated
+	mended    chan struct{} // a token when the publication is right again
 
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
@@ -43,6 +45,7 @@ type publication struct {
 	// completeBefore is slot.Published.CompleteBefore.
 	completeBefore string
 	waiting        []slot.WaitingTable // those of expected, with LastPublished
+	retired        []uint32            // see slot.Published.Retired
 
 	stateText, markText description
 }
@@ -114,9 +117,12 @@ func (p *publication) noteUnpublished(ctx context.Context, failed error) {
 	if !ok || e.Unpublished == nil {
 		return
 	}
+	reported := append([]slot.Unpublished{*e.Unpublished}, selection.Unpublished(p.monitor.Latest().SelectionErr)...)
 	p.mu.Lock()
-	if !slices.Contains(p.unpublished, *e.Unpublished) {
-		p.unpublished = append(p.unpublished, *e.Unpublished)
+	for _, t := range reported {
+		if !slices.Contains(p.unpublished, t) {
+			p.unpublished = append(p.unpublished, t)
+		}
 	}
 	list, err := json.Marshal(p.unpublished)
 	p.mu.Unlock()

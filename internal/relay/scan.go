@@ -122,10 +122,14 @@ func (t *term) widenScan(ctx context.Context, plan *scanPlan, facts scanFacts, w
 	for _, w := range append(t.afterOtherTool(ctx, plan, facts.stored),
 		widening{since: wanted.Whole, lower: true, anyProducer: anyProducer, strict: true},
 		widening{since: t.forgottenTopics(facts), anyProducer: anyProducer},
+		widening{since: t.wholeTopics(plan), lower: true, anyProducer: anyProducer},
 	) {
 		if err := t.widen(ctx, &plan.Recovery, w); err != nil {
 			return err
 		}
+	}
+	if t.kind == fromStream {
+		t.scanWhole.Store(false) // the checkpoint has the offsets
 	}
 	return nil
 }

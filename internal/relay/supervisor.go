@@ -145,6 +145,8 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 	switch {
 	case errors.Is(cause, errPassed):
 		return 0, nil
+	case errors.Is(cause, errMaybeRestored):
+		return 0, r.rescan(intake, delivery)
 	case changesProtocol(cause):
 		r.noteProtocolChange(cause)
 		return 0, nil

@@ -80,7 +80,14 @@ func (c *tableCheck) gaps() (gaps []checkpoint.Gap) {
 // operator has excluded in the configuration is not among them.
 func (c *tableCheck) vanished() (list []tableFacts) {
 	published, waiting := publishedByOID(c.now), waitingByOID(c.now)
-	for _, t := range c.before.Waiting {
+	reported := slices.Clone(c.before.Waiting)
+	for _, u := range c.before.Unpublished { // they were reported while no table flowed
+		replaced := slices.ContainsFunc(c.now.Tables, func(t slot.PublishedTable) bool { return t.Table == u.Table }) // see slot.Published.Lacks
+		if !replaced && !slices.ContainsFunc(reported, func(t slot.WaitingTable) bool { return t.OID == u.OID }) {
+			reported = append(reported, slot.WaitingTable{Table: u.Table, OID: u.OID})
+		}
+	}
+	for _, t := range reported {
 		if published[t.OID] == nil && waiting[t.OID] == nil && c.selects != nil && c.selects(t.Table) {
 			list = append(list, tableFacts{
 				Facts: selection.Facts{Known: selection.Reported}, entries: []string{entry(t.OID, t.Table)}, since: c.last,
@@ -133,7 +140,9 @@ func (c *tableCheck) published() (list []tableFacts) {
 			f.OlderRows = late[t.OID] != nil
 			f.detail = fmt.Sprintf("another table has taken the place of %s", t.Table)
 		default:
-			f.OlderRows = late[t.OID] != nil && !c.streamHasAll(t, f.Young)
+			// A connector skips the rows of a reported table that does not look like an outbox.
+			skipped := c.before.Incomplete && c.last.NextXID != "" && !isSince(t.Made, c.last.NextXID, c.server) && !t.Unwritten
+			f.OlderRows = (late[t.OID] != nil || skipped) && !c.streamHasAll(t, f.Young)
 		}
 		list = append(list, f)
 	}
@@ -160,12 +169,40 @@ func (c *tableCheck) streamHasAll(t slot.PublishedTable, young bool) bool {
 	if t.Inherited && slices.Contains(c.streamed, entry(t.OID, t.Table)) {
 		return true
 	}
-	joined, err := strconv.ParseUint(t.Version, 10, 32)
-	if err != nil || c.selects == nil || t.Membership == 0 || c.completeBefore == "" || isSince(uint32(joined), c.completeBefore, c.server) {
-		return false
+	if _, wasOutbox := stored.FindTable(c.streamed, t.OID); wasOutbox && slices.Contains(c.before.Retired, t.Membership) {
+		return true
 	}
-	_, wasOutbox := stored.FindTable(c.streamed, t.OID)
-	return wasOutbox || t.Inherited && young
+	joined, err := strconv.ParseUint(t.Version, 10, 32)
+	return err == nil && t.Inherited && young && !isSince(uint32(joined), c.completeBefore, c.server)
+}
+
+// mostRetired bounds slot.Published.Retired. A table that returns after it was forgotten gets a gap.
+const mostRetired = 1000
+
+// retired returns the publication's entries of the tables that flowed and are no longer selected.
+func (c *tableCheck) retired() []uint32 {
+	list, flows := slices.Clone(c.before.Retired), publishedByOID(c.now)
+	for _, t := range c.before.Tables {
+		if c.selects != nil && flows[t.OID] == nil && t.Membership != 0 && !slices.Contains(list, t.Membership) {
+			list = append(list, t.Membership)
+		}
+	}
+	return list[max(0, len(list)-mostRetired):]
+}
+
+// recreated returns the tables that have the name of an earlier one, and whose first rows the stream has yet to bring.
+func (c *tableCheck) recreated(atStart bool) (oids []uint32) {
+	if !c.hasSeveral() {
+		return nil
+	}
+	flowed := publishedByOID(c.before)
+	for _, t := range c.now.Tables {
+		was := flowed[t.OID]
+		if (was == nil && (t.Always || t.Unwritten) || atStart && was != nil && was.Unwritten) && replacement(c.streamed, t) {
+			oids = append(oids, t.OID)
+		}
+	}
+	return oids
 }
 
 // waiting returns the reported tables, each with the last check at which it was published.

@@ -28,13 +28,18 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 	}
 	b, putBack := table(20, "b", 100), table(20, "b", 100)
 	putBack.Membership++
+	away, stalled := flowing(), flowing(b)
+	away.Retired = []uint32{b.Membership}
+	stalled.Unpublished = []slot.Unpublished{{Table: slot.Table{Schema: "public", Name: "c"}, OID: 30}}
 	for name, c := range map[string]struct {
 		before, now *slot.Published
 		want        []string
 	}{
 		"dropped":                     {flowing(b), flowing(), nil},
 		"renamed":                     {flowing(b), flowing(table(20, "c", 100)), nil},
-		"renamed back":                {flowing(), flowing(b), nil},
+		"renamed back":                {away, flowing(b), nil},
+		"put back while renamed":      {away, flowing(putBack), []string{"[20 public.b] ask"}},
+		"reported while none flowed":  {stalled, flowing(b), []string{"[30 public.c] ask"}},
 		"reset, and reported":         {flowing(b), waiting(30, "b", nil), nil},
 		"reported, and renamed":       {waiting(30, "b", nil), waiting(30, "c", nil), nil},
 		"reported, and then excluded": {waiting(30, "excluded", nil), flowing(), nil},
@@ -60,7 +65,7 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 			}
 			got = append(got, fmt.Sprint(gap.Tables, " ", rows))
 		}
-		if !slices.Equal(got, c.want) || !check.isolates() {
+		if !slices.Equal(got, c.want) || check.isolates() == (c.before == stalled) {
 			t.Errorf("%s: gaps %q, want %q; isolated: %t", name, got, c.want, check.isolates())
 		}
 	}

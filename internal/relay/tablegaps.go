@@ -37,7 +37,7 @@ func (p *publication) checkAtStart(now *slot.Published, session *resume) *tableC
 	}
 	if looked := marked.Looked; looked != nil && c.last.OldestXID != "" {
 		// The last relay went on until it would have looked again. The checkpoint's own position may be older still.
-		c.last = slot.Looked{LSN: min(c.last.LSN, looked.LSN), OldestXID: looked.OldestXID}
+		c.last = slot.Looked{LSN: min(c.last.LSN, looked.LSN), OldestXID: looked.OldestXID, NextXID: looked.NextXID}
 	}
 	return c
 }
@@ -66,7 +66,7 @@ func (p *publication) checkSelected(change slot.PublicationChange) bool {
 	}
 	c := &tableCheck{
 		before: before, now: change.Now, end: change.After, server: p.monitor.Latest().Info, selects: p.opt.Selects,
-		last:           slot.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID},
+		last:           slot.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID, NextXID: change.Before.NextXID},
 		completeBefore: cmp.Or(completeBefore, change.Before.OldestXID),
 		streamed:       p.tables.entries(),
 		notSkipped:     func(slot.PublishedTable) bool { return true },
@@ -83,9 +83,13 @@ func (p *publication) noteTables(c *tableCheck) {
 		p.noteLeftOut(c.now, c.server, gap, errors.New(gap.Detail))
 		p.backfills.Reconsider()
 	}
+	for _, oid := range c.recreated(p.current() == nil) {
+		p.recreated.Store(oid, nil)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting = c.waiting()
+	p.retired = c.retired()
 	if p.completeBefore = ""; c.now.Incomplete {
 		p.completeBefore = cmp.Or(c.completeBefore, c.server.OldestXID)
 	}
@@ -99,6 +103,7 @@ func (p *publication) remembered() *slot.Published {
 	all := *p.expected
 	all.Unpublished = p.unpublished
 	all.Waiting = p.waiting
+	all.Retired = p.retired
 	all.CompleteBefore = p.completeBefore
 	return &all
 }

@@ -202,3 +202,22 @@ func TestTenantsShareConnections(t *testing.T) {
 		}
 	})
 }
+
+// TestTenantRestoredThroughTheStream: the table is published before its rows are loaded, as during a slow pg_restore.
+func TestTenantRestoredThroughTheStream(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	withTwoTenants(t, func(o *tenants, r *relay, flags []string, grant func()) {
+		r.stop()
+		r = o.relay(flags)
+		o.statements("create table dump as select * from tenant_b.outbox; drop schema tenant_b cascade")
+		o.create("tenant_b")
+		grant()
+		testkit.Await(o.t, "the relay to know the empty table", func() bool {
+			return query[bool](o.outbox, `select publication::jsonb -> 'Tables' @> format('[{"OID": %s}]', 'tenant_b.outbox'::regclass::oid)::jsonb from walpost.checkpoint`)
+		})
+		o.exec("insert into tenant_b.outbox select * from dump")
+		o.write("tenant_b")
+		o.arrived(r)
+		r.stop()
+	})
+}

@@ -120,7 +120,28 @@ func (s *Selector) decideEach(ctx context.Context, conn *pgx.Conn, p *slot.Publi
 		}
 	}
 	if len(matches.Tables) == 0 && !found.Named {
+		if matches.Err != nil {
+			matches.Err = &nonePublishedError{matches.Err, matches.Waiting}
+		}
 		return slot.Matches{Tables: readable, Err: matches.Err}, nil
 	}
 	return matches, nil
+}
+
+// nonePublishedError is the Matches.Err of a selection without a published table.
+type nonePublishedError struct {
+	error
+	tables []slot.WaitingTable
+}
+
+func (e *nonePublishedError) Unwrap() error { return e.error }
+
+// Unpublished returns the selected tables if a Matches.Err means that none of them is published.
+func Unpublished(err error) (tables []slot.Unpublished) {
+	if e, ok := errors.AsType[*nonePublishedError](err); ok {
+		for _, t := range e.tables {
+			tables = append(tables, slot.Unpublished{Table: t.Table, OID: t.OID})
+		}
+	}
+	return tables
 }

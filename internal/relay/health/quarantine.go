@@ -240,6 +240,9 @@ func Remedy(r checkpoint.QuarantineReason) string {
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, raise walpost's memory by five times the increase, and restart" + then + other
 	case stored.TableUnfit:
+		if r.Topic == "" {
+			then += "; these rows have no key, so pause the table's writers until then, or newer events will overtake them"
+		}
 		return "give the table its mapped columns again, and fill an added column in the existing rows" + then
 	case NotMappable:
 		hint := `if the configuration is at fault, correct it and restart` + then

@@ -1,0 +1,42 @@
+package relay
+
+import (
+	"context"
+	"errors"
+
+	"github.com/walpost/walpost/sink"
+)
+
+// A tenant's table can be restored from its dump while it is already published, so that its history arrives through the
+// stream and not through a backfill. The first streamed row of a recreated table therefore begins a new term, whose
+// deduplication scan reads the topics from their beginning.
+
+var errMaybeRestored = errors.New("restarting the stream to search Kafka for the rows of a recreated table")
+
+// takeRecreated reports whether the table is one of tableCheck.recreated, and forgets it.
+func (p *publication) takeRecreated(oid uint32) bool {
+	_, found := p.recreated.LoadAndDelete(oid)
+	return found
+}
+
+// rescan begins that term.
+func (r *Relay) rescan(intake, delivery context.Context) error {
+	r.log.Info(errMaybeRestored.Error())
+	if err := r.current().settleAll(intake, delivery); err != nil {
+		return err
+	}
+	r.nextTerm(nil)
+	return nil
+}
+
+// wholeTopics returns the topics that this slot has written to, if the scan must read them from their beginning.
+func (t *term) wholeTopics(plan *scanPlan) *sink.Since {
+	if t.kind != fromStream || !t.scanWhole.Load() {
+		return nil
+	}
+	topics := make(map[string]bool)
+	for p := range plan.Offsets {
+		topics[p.Topic] = true
+	}
+	return &sink.Since{All: true, Topics: func(name string) bool { return topics[name] }}
+}
