@@ -12,10 +12,13 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 )
 
-// partIdle is the part that only -busy has.
-const partIdle = "idle"
+// The parts that only -busy has.
+const (
+	partIdle  = "idle"
+	partLarge = "large"
+)
 
-var busyParts = []string{partIdle, phaseLatency, phaseBacklog}
+var busyParts = []string{partIdle, phaseLatency, phaseBacklog, partLarge}
 
 const (
 	pgbenchRate = 1500 // transactions a second
@@ -39,10 +42,10 @@ type busyBench struct {
 	opt     options
 	pgbench string
 
-	latencies, costs, catchUps *Sheet
+	latencies, costs, catchUps, large *Sheet
 }
 
-// liveRelay is a walpost that follows the load.
+// liveRelay is a relay that follows the load. For Debezium, walpost is nil.
 type liveRelay struct {
 	*walpost
 	name    string // of its slot and topic
@@ -56,6 +59,8 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 		costs: newSheet("cost to the primary; CPU in percent of one core",
 			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory),
 		catchUps: newSheet("catching up, process start included", colSeconds, colOfReceiver, colFirst, colSenderSeconds, colSpill, colMemory),
+		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table", busyRate),
+			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory),
 	}
 	if err := b.exec(ctx, "create extension pg_stat_statements", "create role "+relayRole+" login superuser"); err != nil {
 		return nil, err
@@ -72,25 +77,30 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 			return nil, err
 		}
 	}
-	if opt.wants(phaseLatency) || opt.wants(phaseBacklog) {
-		if err := b.createTables(ctx); err != nil {
-			return nil, err
-		}
-		for round := range opt.runs {
+	if err := b.createTables(ctx); err != nil {
+		return nil, err
+	}
+	for round := range opt.runs {
+		if opt.wants(phaseLatency) || opt.wants(phaseBacklog) {
 			if err := b.runRound(ctx, round); err != nil {
+				return nil, err
+			}
+		}
+		if opt.wants(partLarge) {
+			if err := b.compareLarge(ctx, round); err != nil {
 				return nil, err
 			}
 		}
 	}
 	floors := []Floor{{Name: "time to catch up against pg_recvlogical", Limit: 1.1, Value: b.catchUps.median(catchUpCase, byKafka, colOfReceiver)}}
-	return sheetReport(floors, b.latencies, b.costs, b.catchUps), nil
+	return sheetReport(append(floors, b.largeFloors()...), b.latencies, b.costs, b.catchUps, b.large), nil
 }
 
 func (b *busyBench) createTables(ctx context.Context) error {
 	if out, err := exec.CommandContext(ctx, b.pgbench, "-i", "-q", "-s", "4", "-F", "90", b.pg.DSN(database)).CombinedOutput(); err != nil {
 		return fmt.Errorf("pgbench -i: %w: %s", err, out)
 	}
-	if !b.opt.wants(phaseBacklog) {
+	if !b.opt.wants(phaseBacklog) && !b.opt.wants(partLarge) {
 		return nil
 	}
 	// Updating a row writes about 1 kB of WAL.
@@ -116,7 +126,7 @@ func (b *busyBench) runRound(ctx context.Context, round int) error {
 		}
 		err = b.measureLatency(ctx, "pgbench", live, func(eventType string) error { return b.writeEvents(ctx, live, eventType, b.opt.latency, busyRate) })
 		if err == nil && b.opt.wants(phaseBacklog) {
-			err = b.measureLatency(ctx, catchUpCase, live, func(eventType string) error { return b.updateLarge(ctx, live, eventType) })
+			err = b.measureLatency(ctx, catchUpCase, live, func(eventType string) error { return b.writeBeside(ctx, live, eventType, "update large set n = n") })
 		}
 		events = live.written
 		return errors.Join(err, load.ended())
@@ -127,11 +137,11 @@ func (b *busyBench) runRound(ctx context.Context, round int) error {
 	return errors.Join(err, b.dropSlots(ctx, backlogSlot))
 }
 
-func (b *busyBench) startRelay(ctx context.Context, name string) (*walpost, error) {
+func (b *busyBench) startRelay(ctx context.Context, name string, flags ...string) (*walpost, error) {
 	if err := b.offsets.create(ctx, timedTopic(name, partitions)); err != nil {
 		return nil, err
 	}
-	return b.startWalpostAt(ctx, b.pg.DSNAs(database, relayRole, ""), b.cluster.Addr(), name, name)
+	return b.startWalpostAt(ctx, b.pg.DSNAs(database, relayRole, ""), b.cluster.Addr(), name, name, flags...)
 }
 
 // withLiveRelay calls measure with a relay that has published events and stored its checkpoint.
@@ -145,10 +155,14 @@ func (b *busyBench) withLiveRelay(ctx context.Context, name string, measure func
 	}
 	defer w.close()
 	live := &liveRelay{walpost: w, name: name}
-	if err := errors.Join(b.writeEvents(ctx, live, "WarmUp", 2*time.Second, farRate), b.awaitEvents(ctx, live), retry.Wait(ctx, 2*time.Second)); err != nil {
+	if err := b.warmUp(ctx, live); err != nil {
 		return err
 	}
 	return errors.Join(measure(live), w.finishProfile(ctx), w.stop(ctx), b.dropSlots(ctx, name))
+}
+
+func (b *busyBench) warmUp(ctx context.Context, live *liveRelay) error {
+	return errors.Join(b.writeEvents(ctx, live, "WarmUp", 2*time.Second, farRate), b.awaitEvents(ctx, live), retry.Wait(ctx, 2*time.Second))
 }
 
 func (b *busyBench) writeEvents(ctx context.Context, live *liveRelay, eventType string, duration time.Duration, rate int) error {
@@ -158,7 +172,7 @@ func (b *busyBench) writeEvents(ctx context.Context, live *liveRelay, eventType 
 }
 
 func (b *busyBench) awaitEvents(ctx context.Context, live *liveRelay) error {
-	_, err := b.offsets.await(ctx, live.name, live.written, live.child, 25*time.Millisecond)
+	_, err := b.offsets.await(ctx, live.name, live.written, live.process(), 25*time.Millisecond)
 	return err
 }
 
@@ -174,10 +188,10 @@ func (b *busyBench) measureLatency(ctx context.Context, name string, live *liveR
 	return err
 }
 
-// updateLarge writes events during the large update, and for at least a second after its commit.
-func (b *busyBench) updateLarge(ctx context.Context, live *liveRelay, eventType string) error {
+// writeBeside writes events during a large transaction, and for at least a second after its commit.
+func (b *busyBench) writeBeside(ctx context.Context, live *liveRelay, eventType, transaction string) error {
 	done := make(chan error, 1)
-	go func() { done <- b.exec(ctx, "update large set n = n + 1") }()
+	go func() { done <- b.exec(ctx, transaction) }()
 	for {
 		committed := len(done) > 0
 		if err := b.writeEvents(ctx, live, eventType, time.Second, busyRate); err != nil || committed {

@@ -73,7 +73,9 @@
 // and with them), and backlog (an update of -big rows of 1 kB beside both, and then the
 // catch-up over that WAL). The relay has its own role, by which its statements, their WAL
 // and its connections' CPU time are counted. The CPU time of a connection that closes
-// within a window is not counted.
+// within a window is not counted. The part large repeats that update without pgbench: with
+// streaming, also at 0.3 and 3 times its size; without streaming; with a fallback at its very
+// end; and, with -against debezium, beside Debezium. It needs 20 GB of disk.
 //
 // The relay is always a process of its own: its CPU is user and system time of
 // the whole process from its start to its last event, its memory the peak of the

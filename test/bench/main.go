@@ -236,7 +236,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	if opt.busy {
 		known, opt.only = busyParts, busyParts
-		if err := opt.restrict(flags, "busy", 10*time.Second, "big"); err != nil {
+		if err := opt.restrict(flags, "busy", 10*time.Second, "big", "against"); err != nil {
 			return opt, err
 		}
 		if opt.latency < time.Second {
