@@ -42,6 +42,7 @@ func (r *recorder) open() *tap.Session {
 			r.give(lsn, "commit")
 			r.give(end, "end")
 		},
+		StreamCommit: func(end uint64) { r.give(end, "end") },
 	}
 }
 
