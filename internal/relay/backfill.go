@@ -155,6 +155,9 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 	if plan.Gaps, err = t.sinceLastLook(intake, plan, rows); err != nil {
 		return 0, err
 	}
+	if err := t.refreshDropped(intake, plan.Gaps); err != nil {
+		return 0, err
+	}
 	end := rows.History().LSN
 	t.log.Info("backfilling possibly missing events from the table", zap.Int("gaps", len(plan.Gaps)), zap.Stringer("up_to_lsn", end))
 	t.status.connecting(t.now(), rows.History())
@@ -173,6 +176,19 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 		return 0, err
 	}
 	return t.concludeBackfill(intake, job, result, end)
+}
+
+// refreshDropped adds the tables that were dropped between planning a backfill and taking its snapshot.
+func (t *term) refreshDropped(ctx context.Context, gaps []checkpoint.Gap) error {
+	if err := t.gaps.Reload(ctx); err != nil {
+		return err
+	}
+	for _, now := range t.gaps.Open() {
+		if i := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool { return g.ID == now.ID }); i >= 0 {
+			gaps[i].Dropped = now.Dropped
+		}
+	}
+	return nil
 }
 
 // recordFailures keeps a gap open for each table that the backfill has not read.

@@ -70,7 +70,7 @@ func (j *Job) droppedTables() *problem.Error {
 	var waited, unpublished []string
 	for _, gap := range j.Gaps {
 		switch {
-		case gap.Reason != checkpoint.PublicationChanged:
+		case gap.Reason != checkpoint.PublicationChanged, gap.Only: // a table has its own gap for rows that the stream lacks
 			waited = append(waited, gap.Dropped...)
 		case stored.GapDetail(gap.Detail).BlamesPublication(): // more than the table has changed
 			unpublished = append(unpublished, gap.Dropped...)
