@@ -93,7 +93,7 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 				return "", command.DescribeUnlessNoStore(err)
 			}
 			covers := "its rows could not be counted"
-			if rows, err := reviewHold(ctx, s, id, h.Tenant); err == nil {
+			if rows, err := scopeHold(ctx, s, id, h.Tenant); err == nil {
 				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
 					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
 				}
@@ -110,8 +110,8 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 // mostHeld rows of a new hold are counted.
 const mostHeld = 1000
 
-// reviewHold counts up to mostHeld+1 rows of a new hold, and warns if it covers other tenants.
-func reviewHold(ctx context.Context, s *command.Session, id int64, tenant string) (int, error) {
+// scopeHold exempts other tenants' tables from a new hold, or warns that it cannot, and counts up to mostHeld+1 held rows.
+func scopeHold(ctx context.Context, s *command.Session, id int64, tenant string) (int, error) {
 	translation, err := s.Translation(ctx)
 	if err != nil {
 		return 0, err
@@ -119,6 +119,10 @@ func reviewHold(ctx context.Context, s *command.Session, id int64, tenant string
 	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
 	if err != nil {
 		return 0, err
+	}
+	if err := retention.LogHoldScope(ctx, s.Conn, s.Config.Postgres.Slot, tables, id, tenant); err != nil {
+		s.Warn(fmt.Sprintf("hold %d also applies to the other tenants' tables: cannot write to the operator log: %v", id, pg.Describe(err)),
+			"add the hold again as the owner of walpost's tables, and remove this one")
 	}
 	var whole []string
 	for i := range tables {

@@ -3,13 +3,14 @@ package retention
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -28,23 +29,45 @@ func covered(t *Table) string {
 	}
 	tenant := same("tenant_id", t.Tenant)
 	if t.OnlyTenant != "" && t.Tenant != "" {
-		tenant = "(" + tenant + " or h.tenant_id = " + pg.QuoteLiteral(t.OnlyTenant) + ")"
+		tenant = fmt.Sprintf("(%s or h.tenant_id = %s or %s and not %s)", tenant, pg.QuoteLiteral(t.OnlyTenant), hasScope("true"), exempts(t))
 	} else if t.OnlyTenant != "" {
-		tenant = namesNoOtherTenant(t)
+		tenant = "not " + exempts(t)
 	}
 	return tenant + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
 }
 
-// namesNoOtherTenant is the condition that hold h does not name the tenant of another table. So a hold on a misspelled
-// or renamed tenant covers every table.
-func namesNoOtherTenant(t *Table) string {
-	var others []string
-	for _, tenant := range t.Tenants {
-		if tenant != t.OnlyTenant {
-			others = append(others, pg.QuoteLiteral(tenant))
+// hasScope is the condition that LogHoldScope wrote an entry for hold h, and that the entry l meets a condition.
+func hasScope(condition string) string {
+	return fmt.Sprintf("(%s in (select l.arguments[1] from walpost.operator_log l where l.run = %s and %s) is true)",
+		stored.HoldKey, pg.QuoteLiteral(stored.HoldScope), condition)
+}
+
+// exempts is the condition that the table belonged to another tenant when hold h was added, and still belongs to that
+// tenant. It resolves the table's name again, because another table may have taken it during the cleanup.
+func exempts(t *Table) string {
+	return hasScope(fmt.Sprintf("%s = any (l.arguments) and to_regclass(%s)::oid = %d::oid",
+		pg.QuoteLiteral(stored.ExemptTable(t.Def.OID, t.OnlyTenant)), pg.QuoteLiteral(pg.QuoteQualified(t.Def.Schema, t.Def.Name)), t.Def.OID))
+}
+
+const logHoldScopeSQL = `
+insert into walpost.operator_log (run, slot, operator, command, arguments, reason, plan, outcome)
+select $1, $2, h.held_by, 'walpost hold add', array_prepend(` + stored.HoldKey + `, $3::text[]), h.reason, '{}', 'tables of other tenants exempted'
+  from walpost.hold h where h.id = $4`
+
+// LogHoldScope exempts the other tenants' tables from a new hold on a tenant. If no table belongs to that tenant, as
+// after a typo, it exempts none.
+func LogHoldScope(ctx context.Context, conn *pgx.Conn, slotName string, tables []Table, hold int64, tenant string) error {
+	if len(tables) == 0 || !slices.Contains(tables[0].Tenants, tenant) {
+		return nil
+	}
+	var exempt []string
+	for _, t := range tables {
+		if t.OnlyTenant != "" && t.OnlyTenant != tenant {
+			exempt = append(exempt, stored.ExemptTable(t.Def.OID, t.OnlyTenant))
 		}
 	}
-	return "(h.tenant_id = any (array[" + strings.Join(others, ", ") + "]::text[])) is not true"
+	_, err := conn.Exec(ctx, logHoldScopeSQL, stored.HoldScope, slotName, exempt, hold)
+	return err
 }
 
 // IgnoresTenant reports whether a hold on a tenant covers the table's rows regardless of their tenant.
