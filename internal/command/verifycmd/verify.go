@@ -157,10 +157,24 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 	if err != nil {
 		return nil, s.RequireReadableStore(err)
 	}
+	if r.Counts[verify.Missing] > 0 {
+		warnOfSnapshotCondition(s)
+	}
 	if r.Counts[verify.Pending] > 0 {
 		r.PendingHint = s.Source.PendingHint(ctx, func() (*pgx.Conn, error) { return s.ConnectAgain(ctx) })
 	}
 	return r, nil
+}
+
+// warnOfSnapshotCondition warns that missing events may have been left out on purpose.
+func warnOfSnapshotCondition(s *command.Session) {
+	for _, t := range s.Config.Postgres.Tables {
+		if condition, _ := s.Config.SnapshotCondition(t.Schema, t.Name); condition != nil {
+			s.Warn("rows that snapshot_condition excluded count as missing: a replay would send events that the old relay has published or cancelled",
+				`before you replay, verify again with --from and a time after "walpost init"`)
+			return
+		}
+	}
 }
 
 // Compare reads the tables and the topics. It needs the session's connection for itself.

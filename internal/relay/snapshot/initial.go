@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
@@ -101,12 +100,12 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if err != nil {
 		return nil, err
 	}
-	conditions := make(map[uint32]string)
+	conditions, err := r.snapshotConditions(ctx, conn, info, tables)
+	if err != nil {
+		return nil, err
+	}
 	for _, def := range tables {
 		def.Select = r.Translation.SnapshotSelects[def.Schema+"."+def.Name]
-		if conditions[def.OID], err = mapping.SnapshotCondition(ctx, conn, cfg, def); err != nil {
-			return nil, err
-		}
 	}
 	if r.delivered != nil && r.Translation.Named != nil {
 		// Before the snapshot is taken: what is written from now on, no other tool has published.
@@ -187,7 +186,7 @@ type initial struct {
 	laterSlot bool            // the slot is created after the delivery, because only its absence shows that the snapshot is owed
 	begun     bool
 
-	conditions map[uint32]string // the snapshot_condition of each table as SQL, by OID
+	conditions map[uint32]string // see snapshotConditions
 }
 
 // openWithSlot takes the snapshot, notes that it is owed, and then creates the slot at its position. From then on
@@ -240,7 +239,8 @@ func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(ro
 					"otherwise events of one aggregate can be reordered if their transactions waited for the same lock"))
 	}
 	if condition := i.conditions[table.OID]; condition != "" {
-		i.r.Log.Info("the snapshot publishes only the rows that meet snapshot_condition", zap.Stringer("table", table), zap.String("condition", condition))
+		i.r.Log.Info("the snapshot publishes only the rows that meet snapshot_condition, or were written since the slot began",
+			zap.Stringer("table", table), zap.String("condition", condition))
 		filtered := *table
 		filtered.Select = "where " + condition
 		table = &filtered
