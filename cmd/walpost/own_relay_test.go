@@ -38,14 +38,16 @@ func TestWarningsForAHandWrittenRelay(t *testing.T) {
 	const (
 		numbers = "alter table box drop id, add id bigserial primary key;"
 		status  = "alter table box add status text not null default 'NEW'; insert into box (status) values ('SENT'), ('Cancelled'), ('FAILED');"
+		names   = "alter table box alter ref type text using 'a';"
 		updated = "update box set body = 'final';"
 	)
 	marker := regexp.MustCompile(`IgnoreVersions|seems to delay|show updates|snapshot_condition|seems to track|ce_source|CloudEvents attribute`)
 	for name, c := range map[string]struct{ sql, entry, flags, want string }{
 		"plain":               {flags: "--cloudevents"},
 		"topic by type":       {sql: "truncate box", flags: "--topic=t.<event_type|kebab>", want: "IgnoreVersions"},
-		"topic by column":     {entry: "headers: [name]", flags: "--topic=t.<header:name>", want: "IgnoreVersions"},
-		"topic by tenant":     {entry: "headers: [{column: name, name: tenant_id}]", flags: "--topic=t.<header:tenant_id>"},
+		"topic and numbers":   {entry: "headers: [name]", flags: "--topic=t.<header:name>"},
+		"topic by column":     {sql: names, entry: "headers: [name]", flags: "--topic=t.<header:name>", want: "IgnoreVersions"},
+		"topic by tenant":     {sql: names, entry: "headers: [{column: name, name: tenant_id}]", flags: "--topic=t.<header:tenant_id>"},
 		"delay by name":       {sql: "alter table box add available_at timestamptz", want: "available_at seems to delay"},
 		"delay by value":      {sql: "alter table box add eta timestamptz default now() + interval '1 hour'", want: "eta seems to delay"},
 		"other times":         {sql: "alter table box add eta date default now(), add expires_at date default now() + interval '9 days'"},
@@ -57,6 +59,16 @@ func TestWarningsForAHandWrittenRelay(t *testing.T) {
 		"no delivery state":   {sql: "alter table box add order_status text default 'CANCELLED', add published_at date default now()"},
 		"condition":           {sql: status, entry: "snapshot_condition: status = 'NEW'", want: "meet its snapshot_condition"},
 		"invalid condition":   {sql: status, entry: "snapshot_condition: status = 1", want: "is invalid"},
+		"wide condition":      {sql: status, entry: "snapshot_condition: status <> 'SENT'", want: "do not meet status not in ('Cancelled', 'SENT')"},
+		"default null":        {sql: "alter table box add sent_at timestamp(0) default null", want: "sent_at is null"},
+		"unknown and time":    {sql: "alter table box add state int, add sent_at date", want: "snapshot_condition: CONDITION"},
+		"status and time": {
+			sql: status + "alter table box add sent_at date", want: "(status not in (''SENT'') or sent_at is null) and status not in (''Cancelled'')",
+		},
+		"settled rows marked": {
+			sql:   numbers + status + "alter table box add mark timestamptz; update box set mark = now() where status <> 'NEW'",
+			flags: "--source=poll --mark-column=mark",
+		},
 		"status and marks": {
 			sql: numbers + status + "alter table box add mark timestamptz", flags: "--source=poll --mark-column=mark", want: "set mark = now()",
 		},
@@ -81,6 +93,19 @@ func TestWarningsForAHandWrittenRelay(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCheckFailsForTheConditionOfAnOwedSnapshot(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	_, env := installationWith(t, handWrittenTable, handWrittenConfig("snapshot_condition: stauts = 1"))
+	execute(t, append(env, "WALPOST_POSTGRES_SNAPSHOT=initial"), "init")
+	failed := regexp.MustCompile(`(?im)^\s*fail.*snapshot_condition`)
+	for setting, want := range map[string]bool{"WALPOST_TOPIC=t": true, "WALPOST_POSTGRES_SNAPSHOT=initial": true, "WALPOST_POSTGRES_SNAPSHOT=none": false} {
+		if got := execute(t, append(env, setting), "check"); failed.MatchString(got.stdout) != want {
+			t.Errorf("%s: want a failure: %t: %+v", setting, want, got)
+		}
 	}
 }
 

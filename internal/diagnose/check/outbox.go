@@ -79,6 +79,9 @@ func (d *database) checkMapping(ctx context.Context) {
 	if err == nil {
 		err = setup.CheckTables(ctx, d.conn, opt)
 	}
+	if err == nil && d.connector == nil {
+		err = tablecheck.CheckSnapshotConditions(ctx, d.conn, d.cfg, d.tables)
+	}
 	if f.Mapping = outcome(err); err == nil && d.connector == nil {
 		for _, warning := range tablecheck.Warnings(ctx, d.conn, d.cfg) {
 			f.Mapping.Warnings = append(f.Mapping.Warnings, warning)

@@ -74,7 +74,7 @@ const constraintsSQL = `
 select attname, attnotnull or typnotnull,
        exists (select from pg_index where indrelid = attrelid and indisunique and indisvalid and indpred is null and indnkeyatts = 1 and indkey[0] = attnum),
        attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)'),
-       atthasdef
+       exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) not like 'NULL::%')
   from pg_attribute join pg_type t on t.oid = atttypid
  where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
  order by attnum`

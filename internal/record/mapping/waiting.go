@@ -29,11 +29,12 @@ select array(select enumlabel::text from pg_enum where enumtypid = $1
              union (select left(concat(%s), 100) from %s limit 1000000) order by 1 limit 1000)`
 
 // GuessWaiting returns a condition for the rows that an earlier relay has neither published nor cancelled, and the
-// columns that seem to record this. Either can be empty. A row in an unknown state counts as waiting. marks is the
-// column in which a polling relay marks rows.
+// columns that seem to record this. Either can be empty. A row in an unknown state counts as waiting, and so does one
+// that only some columns show as published. marks is the column in which a polling relay marks rows.
 func GuessWaiting(ctx context.Context, conn *pgx.Conn, def *slot.Definition, marks string) (condition string, state []string) {
-	columns, _ := constraints(ctx, conn, def) // other checks report an unreadable catalog
-	var terms []string
+	columns, _ := constraints(ctx, conn, def)   // other checks report an unreadable catalog
+	var terms, unfinished, uncancelled []string // terms has one entry for each column
+	unknownStatus := false
 	for _, c := range columns {
 		name := pg.QuoteIfNeeded(c.Name)
 		isStatus := deliveryStatusName.MatchString(normalize(c.Name))
@@ -46,21 +47,43 @@ func GuessWaiting(ctx context.Context, conn *pgx.Conn, def *slot.Definition, mar
 			}
 			return "(" + name + " is null or " + term + ")"
 		}
+		exclude := func(list, values []string) []string {
+			if len(values) == 0 {
+				return list
+			}
+			return append(list, orNull(name+" not in ("+strings.Join(values, ", ")+")"))
+		}
+		add := func(term string) {
+			terms = append(terms, term)
+			if cancelledName.MatchString(normalize(c.Name)) {
+				uncancelled = append(uncancelled, term)
+			} else {
+				unfinished = append(unfinished, term)
+			}
+		}
 		switch {
 		case isStatus:
-			if values := settledValues(ctx, conn, def, &c); values != nil {
-				terms = append(terms, orNull(name+" not in ("+strings.Join(values, ", ")+")"))
-			}
+			finished, cancelled := settledValues(ctx, conn, def, &c)
+			terms = exclude(terms, slices.Concat(cancelled, finished))
+			unfinished = exclude(unfinished, finished)
+			uncancelled = exclude(uncancelled, cancelled)
+			unknownStatus = unknownStatus || finished == nil
 		case c.isTimeOrDate() && (c.NotNull || c.HasDefault):
 			continue // the time of the insert
 		case c.isTimeOrDate():
-			terms = append(terms, name+" is null")
+			add(name + " is null")
 		case c.Type == pgtype.BoolOID:
-			terms = append(terms, name+" is not true")
+			add(name + " is not true")
 		case c.is(kindInteger):
-			terms = append(terms, orNull(name+" = 0"))
+			add(orNull(name + " = 0"))
 		}
 		state = append(state, name)
+	}
+	if unknownStatus && unfinished != nil {
+		return "", state // the other columns may record a failed attempt
+	}
+	if len(unfinished) > 1 {
+		terms = append([]string{"(" + strings.Join(unfinished, " or ") + ")"}, uncancelled...)
 	}
 	return strings.Join(terms, " and "), state
 }
@@ -71,18 +94,21 @@ func meansSettled(name string) bool {
 }
 
 // settledValues returns the values of a status column that mean published or cancelled, as SQL strings.
-func settledValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c *Column) (settled []string) {
+func settledValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c *Column) (finished, cancelled []string) {
 	var values []string
 	sql := fmt.Sprintf(statusValuesSQL, pg.QuoteIdent(c.Name), pg.QuoteQualified(def.Schema, def.Name))
 	if !c.is(kindText) || conn.QueryRow(ctx, sql, c.Type).Scan(&values) != nil {
-		return nil // as without SELECT on the table
+		return nil, nil // as without SELECT on the table
 	}
 	for _, v := range values {
-		if meansSettled(v) {
-			settled = append(settled, "'"+strings.ReplaceAll(v, "'", "''")+"'")
+		literal := "'" + strings.ReplaceAll(v, "'", "''") + "'"
+		if cancelledName.MatchString(normalize(v)) {
+			cancelled = append(cancelled, literal)
+		} else if meansSettled(v) {
+			finished = append(finished, literal)
 		}
 	}
-	return settled
+	return finished, cancelled
 }
 
 // SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *slot.Error means that the

@@ -41,6 +41,9 @@ func (s *Sample) compareTopic(ev *event.Event) {
 	if err != nil || len(ev.AggregateID) == 0 || s.split != "" {
 		return
 	}
+	if ev.AggregateType == nil && len(bytes.Trim(ev.AggregateID, "0123456789")) == 0 {
+		return // order 1 cannot be told from customer 1
+	}
 	tenant := ev.AppendValue(nil, &template.Part{Field: template.Header, Header: "tenant_id"})
 	tenant = ev.AppendValue(tenant, &template.Part{Field: template.Header, Header: "tenant"})
 	key := aggregate{ev.Table, string(tenant), string(ev.AggregateType), string(ev.AggregateID)}

@@ -27,12 +27,7 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		return []*slot.Error{invalid}
 	}
 	if condition != "" && cfg.Source != config.SourcePoll {
-		if !sampleHas(ctx, conn, def, condition+" is not true") {
-			return nil
-		}
-		return []*slot.Error{tableProblem(
-			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),
-			"check that the other rows are already published or cancelled, and stop the old relay before the first run")}
+		return conditionWarnings(ctx, conn, def, condition)
 	}
 	marks := cfg.Postgres.MarkColumn
 	waiting, state := mapping.GuessWaiting(ctx, conn, def, marks)
@@ -41,6 +36,9 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		candidates = pg.QuoteIfNeeded(marks) + " is null"
 	}
 	if state == nil || !sampleHas(ctx, conn, def, candidates) {
+		return nil
+	}
+	if marks != "" && waiting != "" && !hasSettledRow(ctx, conn, def, candidates, waiting) {
 		return nil
 	}
 	waiting = cmp.Or(waiting, "CONDITION")
@@ -58,6 +56,51 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 	}
 	text := fmt.Sprintf("another relay seems to track the rows of table %s in %s: %s", def.Table, strings.Join(state, ", "), effect)
 	return []*slot.Error{tableProblem(text, hint)}
+}
+
+// conditionWarnings reports that a snapshot condition excludes rows, and that it includes rows which seem to be settled.
+func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *slot.Definition, condition string) (list []*slot.Error) {
+	if sampleHas(ctx, conn, def, condition+" is not true") {
+		list = append(list, tableProblem(
+			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),
+			"check that the other rows are already published or cancelled, and stop the old relay before the first run. "+
+				"A row that is updated after the slot's creation is published regardless"))
+	}
+	if waiting, _ := mapping.GuessWaiting(ctx, conn, def, ""); waiting != "" && hasSettledRow(ctx, conn, def, condition, waiting) {
+		list = append(list, tableProblem(
+			fmt.Sprintf("the snapshot_condition of table %s includes rows that seem to be published or cancelled: they do not meet %s", def.Table, waiting),
+			"unless --snapshot initial should send these rows, add that to the condition"))
+	}
+	return list
+}
+
+// settledRowSQL reads more than a sample, because cancelled rows are rare.
+const settledRowSQL = `select exists (select from (select %s and not (%s) as settled from %s limit 1000000) t where settled)`
+
+// hasSettledRow reports whether a selected row is not waiting. It is false if the table cannot be read.
+func hasSettledRow(ctx context.Context, conn *pgx.Conn, def *slot.Definition, selected, waiting string) (found bool) {
+	name := pg.QuoteQualified(def.Schema, def.Name)
+	return pg.MayRead(ctx, conn, name) == nil && conn.QueryRow(ctx, fmt.Sprintf(settledRowSQL, selected, waiting, name)).Scan(&found) == nil && found
+}
+
+// CheckSnapshotConditions returns the error of an invalid snapshot_condition if the relay's next start takes a snapshot.
+func CheckSnapshotConditions(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
+	wanted := cfg.Postgres.Snapshot == config.SnapshotInitial
+	if cfg.Origin("postgres.snapshot") == "default" {
+		wanted, _ = checkpoint.Owed(ctx, conn, cfg.Postgres.Slot) // other checks report an unreadable checkpoint
+	}
+	if !wanted {
+		return nil
+	}
+	defs, err := slot.FindTables(ctx, conn, tables)
+	for _, t := range tables {
+		if def := defs[t]; def != nil {
+			if _, err := mapping.SnapshotCondition(ctx, conn, cfg, def); err != nil && olderRowsAreOpen(ctx, conn, cfg, def) {
+				return err
+			}
+		}
+	}
+	return err
 }
 
 // olderRowsAreOpen reports whether the relay may still publish the rows from before its slot or cursor.
