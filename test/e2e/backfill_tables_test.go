@@ -136,3 +136,27 @@ func TestRestoredTenantIsSearchedInKafka(t *testing.T) {
 	o.noneTwice("order", 6)
 	r.stop()
 }
+
+// TestI9TenantDroppedBeforeItsBackfill drops a new table while its backfill waits for another database.
+func TestI9TenantDroppedBeforeItsBackfill(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := newTenants(t, 0)
+	other := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+	flags := o.own()
+	o.command(0, flags, "init")
+	r := o.relay(flags)
+	o.write("tenant_a")
+	o.arrived(r)
+	testkit.ExecOn(t, other, "begin; select pg_current_xact_id()")
+	o.exec("begin")
+	o.create("tenant_b")
+	o.write("tenant_b")
+	o.exec("commit")
+	r.awaitReason("open_transaction")
+	o.exec("drop schema tenant_b cascade")
+	o.create("tenant_b")
+	testkit.ExecOn(t, other, "commit")
+	o.awaitFailedGaps("tenant_b.outbox")
+	r.stop()
+}
