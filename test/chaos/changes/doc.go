@@ -16,6 +16,8 @@
 //
 // A round also fails if the operator is stuck: the next steps do not lead to a healthy status within -patience.
 //
+// A round takes about 10 s of CPU time. On a busy machine, lower -parallel or raise -slack, or waits fail it.
+//
 // Two limits of the product shape the rounds. Polling takes one table and no connector's file, so only rounds with
 // a single table switch the source. And an unpublished table is dropped only after a relay could have noticed it.
 package changes
