@@ -44,7 +44,7 @@ func TestFlagsOfFarAndBusy(t *testing.T) {
 	}
 	for _, wrong := range [][]string{
 		{"-far", "-busy"}, {"-far", "-only", "crash"}, {"-far", "-rtt", "20ms"}, {"-far", "-against", "converters"},
-		{"-only", "hot"}, {"-busy", "-against", "debezium"}, {"-busy", "-latency", "0"},
+		{"-only", "hot"}, {"-busy", "-against", "converters"}, {"-busy", "-latency", "0"},
 	} {
 		if _, err := parse(wrong, io.Discard); err == nil {
 			t.Errorf("%v: no error", wrong)
