@@ -35,7 +35,8 @@ func (r *round) loseSlot(ctx context.Context, _ step) (err error) {
 // lacksSlot reports whether the relay's slot is missing, or its creation is still waiting for transactions.
 func (r *round) lacksSlot(ctx context.Context) bool {
 	var lacks bool
-	err := r.db.QueryRow(ctx, `select not exists (select from pg_replication_slots where slot_name = $1 and confirmed_flush_lsn is not null)`, r.slot).Scan(&lacks)
+	err := r.db.QueryRow(ctx, `select not exists (select from pg_replication_slots
+		where slot_name = $1 and confirmed_flush_lsn is not null)`, r.slot).Scan(&lacks)
 	if err != nil {
 		r.abort(err)
 	}
