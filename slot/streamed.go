@@ -12,6 +12,10 @@ import (
 // caller has to handle a streaming.FallbackError. WantsStreaming is called after At.
 type streamingBegin interface{ WantsStreaming() bool }
 
+// catalogChecker is a streamingBegin that can veto a streamed transaction at its commit. The server can omit the very abort
+// after which it decodes with an outdated catalog, and then nothing in the stream shows that rows are missing.
+type catalogChecker interface{ CheckCatalog() error }
+
 // streamed is a session's state for protocol 2. It belongs to the goroutine that calls Receive.
 type streamed struct {
 	assembler *streaming.Assembler // nil with protocol 1, and after a fallback
@@ -39,6 +43,11 @@ func (s *Stream) refusedStreaming(err error) bool {
 func (s *Stream) assemble(m Message) (err error) {
 	s.streamed.sentAt = m.ServerTime
 	s.streamed.replay, err = s.streamed.assembler.Add(m.WALStart, m.Data, m.Rest != nil)
+	if checker, ok := s.opt.Begin.(catalogChecker); ok && len(s.streamed.replay) > 0 {
+		if err := checker.CheckCatalog(); err != nil {
+			return &streaming.FallbackError{Reason: streaming.CatalogChanged, LSN: m.WALStart, Cause: err}
+		}
+	}
 	return err
 }
 

@@ -33,6 +33,8 @@ type Source struct {
 	Messages bool
 	// Streaming lets sessions on a slot ask for large transactions to be streamed; see package streaming.
 	Streaming bool
+	// CheckCatalog returns an error if a published table may have changed beside a streamed transaction. Streaming requires it.
+	CheckCatalog func() error
 	// Reserve is how far the source may be confirmed beyond the checkpoint. After a crash, the relay cannot
 	// tell whether it or an operator moved the source that far. Default 2 MB.
 	Reserve pglogrepl.LSN

@@ -20,6 +20,9 @@ func (r *resume) WantsStreaming() bool {
 	return t.opt.Source.Streaming && t.streaming.BeginSession(t.now()) && !health.IsWide(r.found.Published)
 }
 
+// CheckCatalog is called by package slot at the commit of a streamed transaction.
+func (r *resume) CheckCatalog() error { return r.term.opt.Source.CheckCatalog() }
+
 // changesProtocol reports whether a session has ended only so that the next one uses the other protocol.
 func changesProtocol(cause error) bool {
 	return streaming.IsFallback(cause) || errors.Is(cause, errResumeStreaming)

@@ -18,6 +18,7 @@ func (w *wiring) useSlot(opt *relay.Options) {
 	slotFree := make(chan struct{})
 	onFree := sync.OnceFunc(func() { close(slotFree) })
 	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
+	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor
 	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 		return w.open(ctx, begin, expected, onFree)

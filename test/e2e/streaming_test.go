@@ -16,7 +16,8 @@ const (
 
 // newStreamingOutbox returns an outbox in a database for which ledgerImportSQL is a large transaction.
 func newStreamingOutbox(t *testing.T, major int) *outbox {
-	o := newOutbox(t, major)
+	o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
+	o.must("init", "--create-table") // newOutbox alters the table, which causes a fallback
 	o.exec(`alter database ` + query[string](o, `select quote_ident(current_database())`) + ` set logical_decoding_work_mem = '64kB'`)
 	o.exec(`create table ledger (note text)`)
 	o.createTopic("order")
@@ -94,6 +95,25 @@ func TestStreamingFallback(t *testing.T) {
 		o.inOrder("order", 2)
 		second.stop()
 	})
+}
+
+// TestStreamingBesideAnAlteredOutbox: the stream cannot show whether the server has decoded with an outdated catalog.
+func TestStreamingBesideAnAlteredOutbox(t *testing.T) {
+	tier.Long(t, tier.Postgres)
+	t.Parallel()
+	o := newStreamingOutbox(t, 0)
+	r := o.start()
+	r.awaitReady()
+	open := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, open, "begin; "+ledgerImportSQL)
+	o.exec("alter table " + o.table + " add note text")
+	o.insertIn(open, newEvent("order", "a", 1))
+	testkit.ExecOn(t, open, "commit")
+	o.awaitCount("order", 1)
+	if n := r.metric(fallbacksMetric); n != 1 {
+		t.Errorf("%v fallbacks, want 1", n)
+	}
+	r.stop()
 }
 
 func TestStreamingOff(t *testing.T) {

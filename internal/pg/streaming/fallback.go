@@ -15,6 +15,7 @@ const (
 	Subtransaction    Reason = "subtransaction"     // a subtransaction wrote a published row, and its abort may never be sent
 	SavepointRollback Reason = "savepoint_rollback" // the server may decode the rest of the transaction with an outdated catalog
 	Reconnect         Reason = "reconnect"          // a block from before the session can hide such a rollback
+	CatalogChanged    Reason = "catalog_changed"    // so can any spill, which matters only if a published table has changed
 	LogicalMessage    Reason = "logical_message"    // a message does not name its subtransaction
 	TooLarge          Reason = "too_large"          // a row is too long to be read whole, or the held rows exceed the budget
 	Unexpected        Reason = "unexpected_message" // a message is malformed or out of place
