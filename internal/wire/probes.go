@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"path"
@@ -13,6 +14,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -27,6 +29,18 @@ const (
 	topicFor    = "the topic for "           // an entry of topics.map, as <placeholder>:value
 	countOf     = "partition count of "      // a topic
 )
+
+// probedWith is the stored name of the digest of the settings that the stored probes belong to.
+const probedWith = "settings of the probes"
+
+// Stored names of a connector's settings that no probe covers.
+const (
+	topicRegex        = "route.topic.regex"
+	routingTransforms = "routing transforms"
+)
+
+// defaultTopicRegex is a connector's default for topicRegex.
+const defaultTopicRegex = "(?<routedByValue>.*)"
 
 // probeRouting returns this instance's settings and probes, and how its records differ from those of before.
 func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot.Table) (routing, []string, error) {
@@ -54,13 +68,13 @@ func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot
 	return current, changes, nil
 }
 
-// compareProbes is probeRouting for known tables and written topics. It compares settings if before has none of the
-// tables' probes, as after an earlier release.
-func (w *wiring) compareProbes(before routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
+// compareProbes is probeRouting for known tables and written topics. It compares settings if recorded has no valid
+// probe of the tables, as after an earlier release.
+func (w *wiring) compareProbes(recorded routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
 	settings := w.configuredRouting()
+	before := recorded.comparableTo(settings)
 	current = w.probeTables(tables)
 	probed := slices.ContainsFunc(slices.Collect(maps.Keys(current)), func(name string) bool { return before[name] != "" })
-	before = maps.Clone(before)
 	w.probeMap(before, current, tables, written)
 	if changes = current.changesFrom(before); len(changes) > 1 {
 		changes = []string{fmt.Sprintf("%s (one of %d differences)", changes[len(changes)-1], len(changes))} // topics sort last
@@ -69,7 +83,51 @@ func (w *wiring) compareProbes(before routing, tables []*decoder.Relation, writt
 		changes = settings.changesFrom(before)
 	}
 	maps.Copy(current, settings)
+	current.supersede(recorded)
 	return current, changes
+}
+
+// comparableTo returns the stored routing r without the values that are outdated or equivalent to those in settings.
+func (r routing) comparableTo(settings routing) routing {
+	stale := r[probedWith] != r.settingsDigest()
+	kept := maps.Clone(r)
+	maps.DeleteFunc(kept, func(name, value string) bool { return isProbe(name) && (stale || value == "") })
+	if stale && r["topic"] != "" && settings["topic"] != "" { // earlier releases leave a replaced connector's settings stored
+		delete(kept, routingTransforms)
+		delete(kept, topicRegex)
+	}
+	if matchesAll(r[topicRegex]) && matchesAll(settings[topicRegex]) {
+		delete(kept, topicRegex)
+	}
+	return kept
+}
+
+// supersede prepares r to be stored on top of recorded. It adds the digest of the resulting settings, and clears the
+// probes of other settings that r does not replace.
+func (r routing) supersede(recorded routing) {
+	merged := maps.Clone(recorded)
+	maps.Copy(merged, r)
+	r[probedWith] = merged.settingsDigest()
+	for name := range recorded {
+		if isProbe(name) && r[name] == "" && r[probedWith] != recorded[probedWith] {
+			r[name] = ""
+		}
+	}
+}
+
+// settingsDigest identifies the settings in r.
+func (r routing) settingsDigest() string {
+	var text []byte
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		if name != probedWith && !isProbe(name) && !strings.HasPrefix(name, countOf) && !strings.HasPrefix(name, stored.KeptEventsPrefix) {
+			text = fmt.Appendf(text, "%s\x00%s\x00", name, r[name])
+		}
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(text))
+}
+
+func isProbe(name string) bool {
+	return slices.ContainsFunc([]string{topicOf, keyOf, partitionOf, topicFor}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // probeTables routes an invented row of each table.
@@ -97,9 +155,21 @@ func (w *wiring) probeTables(tables []*decoder.Relation) routing {
 	return r
 }
 
-// probeMap adds to current the topic of each value that topics.map has or once had. For a new entry it adds the
-// former topic to before, if that was written to.
+// probeMap adds to current the topic of each value that topics.map has or once had. It leaves the value's
+// former topic in before only if that was written to.
 func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, written []string) {
+	recorded := maps.Clone(before)
+	add := func(key, topic, unmapped string) {
+		former := cmp.Or(recorded[topicFor+key], unmapped)
+		wasUsed := func(name string) bool { // the new topic may have records by now
+			return fitsTemplate(former, name) && (before[countOf+name] != "" || !fitsTemplate(topic, name))
+		}
+		current[topicFor+key] = topic
+		delete(before, topicFor+key)
+		if slices.ContainsFunc(written, wasUsed) {
+			before[topicFor+key] = former
+		}
+	}
 	var keys []string
 	for name := range before {
 		if key, ok := strings.CutPrefix(name, topicFor); ok {
@@ -110,7 +180,7 @@ func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, w
 		for _, key := range keys {
 			if value, ok := strings.CutPrefix(key, "<aggregate_type>:"); ok && len(tables) > 0 {
 				for _, p := range connector.Probe(tables[0], value) {
-					current[topicFor+key] = p.Topic
+					add(key, p.Topic, "")
 				}
 			}
 		}
@@ -121,14 +191,8 @@ func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, w
 		return // the relay would not have started
 	}
 	for _, key := range append(keys, router.MappedValues()...) {
-		topic, former := router.ProbeValue(key)
-		current[topicFor+key] = topic
-		wasUsed := func(name string) bool { // the new entry's own topic may have records by now
-			return fitsTemplate(former, name) && (before[countOf+name] != "" || !fitsTemplate(topic, name))
-		}
-		if before[topicFor+key] == "" && slices.ContainsFunc(written, wasUsed) {
-			before[topicFor+key] = former
-		}
+		topic, unmapped := router.ProbeValue(key)
+		add(key, topic, unmapped)
 	}
 }
 
@@ -142,11 +206,16 @@ func fitsTemplate(template, topic string) bool {
 
 // unprobed returns the settings whose effect no probe shows. A connector's regular expressions may match only real values.
 func (r routing) unprobed() routing {
-	names := []string{"kafka.partitioner", "route.topic.regex", "routing transforms"}
-	if !slices.Contains([]string{"", "(.*)", "(?<routedByValue>.*)"}, r["route.topic.regex"]) {
+	names := []string{"kafka.partitioner", topicRegex, routingTransforms}
+	if !matchesAll(r[topicRegex]) {
 		names = append(names, "route.topic.replacement")
 	}
 	kept := maps.Clone(r)
 	maps.DeleteFunc(kept, func(name, _ string) bool { return !slices.Contains(names, name) })
 	return kept
+}
+
+// matchesAll reports whether a value of topicRegex treats all events alike.
+func matchesAll(regex string) bool {
+	return regex == "" || regex == "(.*)" || regex == defaultTopicRegex
 }

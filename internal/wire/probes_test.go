@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // probed is a configuration with its table.
@@ -54,17 +55,19 @@ func TestProbes(t *testing.T) {
 		"a redundant entry":  {probed{}, entry("kiln", "shop.kiln"), ""},
 		"a changed entry":    {entry("pot", "pots"), entry("pot", "jars"), "pots to jars"},
 		"a removed entry":    {entry("pot", "pots"), probed{}, "pots to shop.pot"},
+		"unused, corrected":  {entry("glaze", "typo"), entry("glaze", "glazes"), ""},
+		"unused, removed":    {entry("glaze", "glazes"), probed{}, ""},
 		"a respelled entry":  {entry("pot", "pots"), entry("<aggregate_type>:pot", "pots"), ""},
 		"two placeholders":   {probed{topic: two}, probed{topic: two, entries: map[string]string{"Fired": "fired"}}, "shop.<aggregate_type>.Fired to fired"},
 		"only its new topic": {probed{topic: two}, probed{topic: two, entries: map[string]string{"Fired": "shop.kiln.Fired"}}, ""},
 	} {
 		recorded, _ := c.before.compare(routing{})
-		current, changes := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired")
+		current, changes := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired", "pots")
 		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
 			t.Errorf("%s: got %q, want %q", name, changes, c.want)
 		}
 		maps.Copy(recorded, current)
-		if _, again := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired"); len(again) > 0 {
+		if _, again := c.after.compare(recorded, "shop.kiln", "shop.kiln.Fired", "pots"); len(again) > 0 {
 			t.Errorf("%s, after a restart: %q", name, again)
 		}
 	}
@@ -80,5 +83,73 @@ func TestRecordWithoutProbes(t *testing.T) {
 	}
 	if _, changes := (probed{}).compare(earlier); len(changes) != 1 {
 		t.Errorf("other settings: %q", changes)
+	}
+}
+
+func TestUnusedEntryAddedAgain(t *testing.T) {
+	t.Parallel()
+	mapped := probed{entries: map[string]string{"glaze": "glazes"}}
+	recorded := routing{}
+	for i, p := range []probed{mapped, {}, mapped} {
+		current, changes := p.compare(recorded, "shop.kiln")
+		if len(changes) > 0 {
+			t.Errorf("start %d: %q", i, changes)
+		}
+		maps.Copy(recorded, current)
+	}
+}
+
+func TestConnectorReplacedByOwnSettings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		regex, transforms string
+		want              int
+	}{{defaultTopicRegex, "", 0}, {"(.*)", "", 0}, {"(kiln)", "", 1}, {defaultTopicRegex, "RegexRouter", 1}} {
+		own, _ := probed{}.compare(routing{})
+		recorded := maps.Clone(own)
+		delete(recorded, "topic")
+		recorded[topicRegex] = c.regex
+		recorded[routingTransforms] = c.transforms
+		recorded.supersede(routing{})
+		if _, changes := (probed{}).compare(recorded); len(changes) != c.want {
+			t.Errorf("%+v: %q", c, changes)
+		}
+		earlier := routing{"topic": own["topic"], topicRegex: c.regex, routingTransforms: c.transforms}
+		if _, changes := (probed{}).compare(earlier); len(changes) > 0 {
+			t.Errorf("%+v, replaced under an earlier release: %q", c, changes)
+		}
+	}
+}
+
+func TestStaleProbes(t *testing.T) {
+	t.Parallel()
+	usual := probed{key: "aggregate_id"}
+	recorded, _ := usual.compare(routing{})
+	for _, p := range []probed{{key: "absent"}, usual} { // the first gives no probe
+		current, changes := p.compare(recorded)
+		if len(changes) != 1 || (current[keyOf+"public.outbox"] == "") != (p.key == "absent") {
+			t.Errorf("key %s: changes %q, stored %q", p.key, changes, current)
+		}
+		maps.Copy(recorded, current)
+	}
+
+	moved := probed{topic: "moved"}
+	current, _ := moved.compare(routing{})
+	recorded["topic"] = current["topic"] // an earlier release stores only the setting
+	if _, changes := moved.compare(recorded); len(changes) > 0 {
+		t.Errorf("an upgrade: %q", changes)
+	}
+	if _, changes := usual.compare(recorded); len(changes) != 1 {
+		t.Errorf("an upgrade that restores the topic: %q", changes)
+	}
+}
+
+func TestProbesOutliveNewTopics(t *testing.T) {
+	t.Parallel()
+	recorded, _ := probed{}.compare(routing{})
+	recorded[countOf+"shop.kiln"] = "1"
+	recorded[stored.KeptEventsPrefix+"shop.kiln"] = "true"
+	if _, changes := (probed{key: "event_type"}).compare(recorded); len(changes) != 1 {
+		t.Errorf("got %q, want the key's change", changes)
 	}
 }

@@ -55,6 +55,8 @@ func (w *wiring) configuredRouting() routing {
 		return r
 	}
 	r["topic"] = cfg.Routing()
+	r[topicRegex] = defaultTopicRegex // own settings route like a connector without these two
+	r[routingTransforms] = ""
 	for _, t := range cfg.Postgres.Tables {
 		r["columns.partition of "+t.String()] = t.Columns.Partition
 		for key, column := range map[string]string{"aggregate_type": t.Columns.AggregateType, "aggregate_id": t.Columns.AggregateID} {
