@@ -48,7 +48,7 @@ var (
 	KafkaThrottled = define("kafka_throttled", Kind{Kafka, Delays, Page, true, byKafka, "a Kafka quota throttles the relay",
 		"A Kafka quota is slowing the relay down.",
 		"Raise the quota or wait. Restart the relay to skip a delay that the broker has already announced."})
-	KafkaMoved = define("kafka_moved", Kind{Kafka, Attention, Ticket, false, byOperator, "kafka.brokers leads to a different cluster",
+	KafkaMoved = define("kafka_moved", Kind{Kafka, Attention, Page, false, byOperator, "kafka.brokers leads to a different cluster",
 		"`kafka.brokers` resolves to a different cluster, while events still go to the previous one.",
 		"Correct the address, or restart the relay to move to the new cluster."})
 	TopicMissing = define("topic_missing", Kind{Kafka, Delays, Page, false, byKafka, "a topic is missing",

@@ -65,7 +65,7 @@ func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, too
 
 // RecallLossyTopics repeats what the relay's last survey found about topics, if Kafka could not be asked for their settings.
 func (f *Facts) RecallLossyTopics() {
-	if f.Topics != nil || f.Relay == nil {
+	if len(f.Topics) > 0 || f.Relay == nil {
 		return
 	}
 	for _, x := range f.Relay.Reported {

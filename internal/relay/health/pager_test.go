@@ -115,12 +115,21 @@ func TestSurveyKeepsTopicFindingsWithoutKafka(t *testing.T) {
 	t.Parallel()
 	f := healthyFacts()
 	f.Relay.Reported = []Finding{Received(TopicCompacted, Surveyed, "", "")}
-	f.Topics = map[string]client.TopicSettings{}
+	f.Topics = map[string]client.TopicSettings{"orders": {}}
 	if f.RecallLossyTopics(); len(Survey(f, nil)) > 0 {
 		t.Error("the finding outlived its cause")
 	}
-	f.Topics = nil
+	clear(f.Topics)
 	if f.RecallLossyTopics(); !list(Survey(f, nil)).has(TopicCompacted) {
 		t.Error("the finding ended although Kafka did not answer")
+	}
+}
+
+func TestKafkaMovedPages(t *testing.T) {
+	t.Parallel()
+	f := healthyFacts()
+	f.Relay.Reason = new(KafkaMoved.String())
+	if found := Running(f); len(found) != 1 || found[0].Code != KafkaMoved || found[0].Alert() != Page {
+		t.Errorf("got %+v, want a page", found)
 	}
 }
