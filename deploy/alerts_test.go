@@ -86,3 +86,19 @@ func TestAlertsFollowCodes(t *testing.T) {
 		}
 	}
 }
+
+// TestAlertsListRisks compares the rule walpost:risks with the table of findings.
+func TestAlertsListRisks(t *testing.T) {
+	t.Parallel()
+	risks := []string{health.Lagging.String()}
+	unready := []health.Code{health.Gap, health.KafkaMoved}
+	for _, code := range health.Codes() {
+		if kind := code.Kind(); kind.Alert == health.Page && kind.Impact < health.Delays && !slices.Contains(unready, code) {
+			risks = append(risks, code.String())
+		}
+	}
+	slices.Sort(risks)
+	if want := `code=~"` + strings.Join(risks, "|") + `"`; !strings.Contains(read(t, "alerts.yaml"), want) {
+		t.Errorf("walpost:risks must select %s", want)
+	}
+}

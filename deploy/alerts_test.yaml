@@ -280,3 +280,32 @@ tests:
                 To retire the relay permanently, see "Drain and drop" in docs/operator-commands.md, and
                 silence this alert for 3 days. If Patroni's configuration has the slot under `slots`, remove it
                 there too; otherwise Patroni recreates the slot, which then retains WAL indefinitely.
+
+  - name: an unproven gap hides no other risk
+    interval: 1m
+    input_series:
+      - {series: 'walpost_build_info{slot="compacted"}', values: 1x30}
+      - {series: 'walpost_ready{slot="compacted"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{slot="compacted"}', values: 1x30}
+      - {series: 'walpost_maintenance{slot="compacted"}', values: 1x30}
+      - {series: 'walpost_finding{slot="compacted", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_finding{slot="compacted", code="topic_compacted", severity="page"}', values: 1x30}
+      - {series: 'walpost_build_info{slot="routed"}', values: 1x30}
+      - {series: 'walpost_ready{slot="routed"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{slot="routed"}', values: 1x30}
+      - {series: 'walpost_maintenance{slot="routed"}', values: 0x30}
+      - {series: 'walpost_finding{slot="routed", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_finding{slot="routed", code="routing_changed", severity="page"}', values: 1x30}
+      - {series: 'walpost_build_info{slot="moved"}', values: 1x30}
+      - {series: 'walpost_ready{slot="moved"}', values: 0x30}
+      - {series: 'walpost_slot_streaming{slot="moved"}', values: 1x30}
+      - {series: 'walpost_maintenance{slot="moved"}', values: 0x30}
+      - {series: 'walpost_finding{slot="moved", code="gap_unproven", severity="ticket"}', values: 1x30}
+      - {series: 'walpost_finding{slot="moved", code="kafka_moved", severity="page"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, slot) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="WalpostEventsAtRisk", slot="compacted"}', value: 1}
+          - {labels: '{alertname="WalpostEventsAtRisk", slot="routed"}', value: 1}
+          - {labels: '{alertname="WalpostNotReady", slot="moved"}', value: 1}

@@ -7,6 +7,12 @@
 groups:
   - name: walpost
     rules:
+      # The findings that page, but never make a relay unready.
+      - record: walpost:risks
+        expr: |
+          walpost_finding{severity="page",
+            code=~"ids_reused|lagging|other_partitioner|publication_changed|routing_changed|topic_compacted|topic_deleted|topic_retention|wal_near_limit"}
+
       # Present while a relay is ready, or streams and is unready only for a reason that needs no page.
       - record: walpost:flowing
         expr: |
@@ -14,7 +20,7 @@ groups:
             walpost_ready == 1
               or (walpost_slot_streaming == 1
                 and ignoring (code, severity) walpost_finding{severity="ticket"}
-                unless ignoring (code, severity) walpost_finding{severity="page"}))
+                unless ignoring (code, severity) (walpost_finding{severity="page"} unless walpost:risks)))
 
       # The gaps, apart from those that are backfilled and only lack a proof.
       - record: walpost:open_gaps
@@ -82,11 +88,11 @@ groups:
             Run `walpost status`: it shows the reason and the command that publishes the events. Nothing is lost.
 
       - alert: WalpostEventsAtRisk
-        # Every finding of a ready relay that pages and has no alert of its own.
+        # Every finding that pages, is not why a relay is unready, and has no alert of its own.
         expr: |
           group by (cluster, namespace, job, slot, code) (
             walpost_finding{severity="page", code!~"lagging|wal_near_limit|topic_deleted"}
-              and ignoring (code, severity) walpost_ready == 1)
+              and (walpost:risks or (walpost_finding and ignoring (code, severity) walpost_ready == 1)))
         for: 2m
         labels: {severity: page}
         annotations:
