@@ -45,7 +45,7 @@ func TestI2BackfillWaitsForAnotherDatabase(t *testing.T) {
 				o.awaitCount("order", 20)
 			} else {
 				r.awaitReason("open_transaction")
-				if stdout, stderr, _ := o.run("status"); !strings.Contains(stdout+stderr, "pg_terminate_backend(") {
+				if stdout, stderr, _ := o.run("status", "--admin-listen", r.Admin()); !strings.Contains(stdout+stderr, "pg_terminate_backend(") {
 					t.Errorf("status names no PID:\n%s%s", stdout, stderr)
 				}
 			}

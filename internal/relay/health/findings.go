@@ -231,7 +231,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 			found.run(fmt.Sprintf("walpost recover --gap %d", g.ID))
 		}
 	}
-	waits := g.Requested && g.Read == 0 && f.Slot != nil && f.Slot.Active
+	waits := g.Requested && g.Read == 0 && f.Slot != nil && (f.Slot.Active || len(f.Instances) > 0) // a relay backfills before it streams
 	switch {
 	case said.has(KafkaDiffers):
 		found.advise(`first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`)

@@ -147,7 +147,7 @@ func OthersText(i *slot.Info, v *guard.Verdict) string {
 
 // OlderText says why a refill that was requested has not begun.
 func OlderText(p *slot.Pinner) string {
-	return "the backfill is waiting for an older transaction to finish: " + Pinner(p) + "; new events resume within a minute, so they arrive before the missing ones; to terminate the transaction: " + p.End()
+	return "the backfill is waiting for an older transaction to finish: " + Pinner(p) + "; new events resume after relay.backfill_wait, and then arrive before the missing ones; to terminate the transaction: " + p.End()
 }
 
 // UnagedText takes its place where the role does not see how old the transactions of other roles are.
