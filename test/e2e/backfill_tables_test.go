@@ -40,6 +40,9 @@ func TestI2BackfillWaitsForAnotherDatabase(t *testing.T) {
 			o.insertMany("order", 11, 10, 3)
 			testkit.ExecOn(t, other, "begin; select pg_current_xact_id()")
 			o.must("init")
+			testkit.Await(t, "the end of the gap", func() bool { // rows written before it belong to the gap
+				return query[bool](o, "select exists (select from walpost.gap where to_lsn > '0/0')")
+			})
 			o.insertMany("order", 21, 10, 3)
 			if expires {
 				o.awaitCount("order", 20)
