@@ -2,30 +2,16 @@ package wire
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/source"
 )
 
 // catalogTimeout bounds how long the commit of a streamed transaction waits for checkCatalog.
 const catalogTimeout = 5 * time.Second
-
-// catalogChangedSQL reports whether a published table or one of its partitions has a catalog row that is not older than
-// the slot's catalog_xmin. Every change beside a transaction that the slot still decodes is that young. It takes no lock.
-const catalogChangedSQL = `
-with recursive published (oid, joined) as (
-  select prrelid, age(r.xmin) from pg_publication_rel r join pg_publication p on p.oid = prpubid where pubname = $2
-  union select inhrelid, age(i.xmin) from pg_inherits i join published on inhparent = published.oid),
-changes (age) as (
-  select joined from published
-  union all select age(c.xmin) from pg_class c join published using (oid)
-  union all select age(a.xmin) from pg_attribute a join published on attrelid = published.oid)
-select exists (select from changes where age between 0 and age(catalog_xmin)) from pg_replication_slots where slot_name = $1`
-
-var errCatalogChanged = errors.New("a published table was created or altered recently")
 
 // checkCatalog implements relay.Source.CheckCatalog on the monitor's connection.
 func (w *wiring) checkCatalog() error {
@@ -35,10 +21,6 @@ func (w *wiring) checkCatalog() error {
 	return pg.Borrow(ctx, w.slotMonitor, func(ctx context.Context, conn *pgx.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 		defer cancel()
-		var changed bool
-		if err := conn.QueryRow(ctx, catalogChangedSQL, p.Slot, p.Publication).Scan(&changed); err != nil || !changed {
-			return err
-		}
-		return errCatalogChanged
+		return source.CheckCatalog(ctx, conn, p.Slot, p.Publication)
 	})
 }
