@@ -56,7 +56,7 @@ func InDoubt(c *checkpoint.Checkpoint) error {
 func StreamsFrom(server string) error { return &elsewhereError{streamsFrom(server), true} }
 
 func streamsFrom(server string) string {
-	return "another relay of this database streams from " + server + ": one of the two databases is a copy, or was replaced by the other"
+	return "another relay of this database streams from " + server + ": one of the two databases is a clone, or was replaced by the other"
 }
 
 // transactionalID is the same for all relays of one slot. A copy that is an installation

@@ -333,7 +333,7 @@ func TestCopyOnTheSameServer(t *testing.T) {
 		t.Errorf("init: exit %d\n%s", code, stderr)
 	}
 	staging := clone.start()
-	staging.wantExit(4, "one of the two databases is a copy", "walpost init --copy")
+	staging.wantExit(4, "one of the two databases is a clone", "walpost init --copy")
 	if strings.Count(staging.logText(), `"reason":"copy"`) > 5 { // production may be late with an answer or two
 		t.Error("the copy has waited for production's relay to end")
 	}

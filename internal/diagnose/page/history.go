@@ -64,9 +64,9 @@ func (h *history) record(s *admin.Status) {
 }
 
 func (h *history) noteState(s *admin.Status) {
-	change, state := entry{At: s.At, Severity: health.Warn, What: spaced(s.State)}, s.State
+	change, state := entry{At: s.At, Severity: health.Warn, What: s.State}, s.State
 	if s.Reason != nil && *s.Reason != s.State {
-		state, change.Detail = state+" "+*s.Reason, spaced(*s.Reason)
+		state, change.Detail = state+" "+*s.Reason, label(*s.Reason)
 	}
 	if state == h.state {
 		return
@@ -78,8 +78,6 @@ func (h *history) noteState(s *admin.Status) {
 	}
 	h.state, h.changes = state, append(h.changes[max(len(h.changes)-mostEntries+1, 0):], change)
 }
-
-func spaced(code string) string { return strings.ReplaceAll(code, "_", " ") }
 
 func (h *history) read() ([]sample, []entry) {
 	h.mu.Lock()

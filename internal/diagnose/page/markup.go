@@ -86,7 +86,7 @@ func (v *view) flow() g.Node {
 			g.If(i > 0, h.Div(h.Class("arrow"), g.Text(rate))),
 			h.Div(h.Class("card "+string(part.Severity)),
 				h.H2(g.Text(title)),
-				h.P(h.Class("state"), dot(), g.Text(part.State)),
+				h.P(h.Class("state"), dot(), labelled(part.State)),
 				note(scrubbed(part.Detail)),
 			),
 		)
@@ -96,7 +96,7 @@ func (v *view) flow() g.Node {
 
 func (v *view) finding(f health.Finding) g.Node {
 	return item(f.Severity,
-		h.P(h.Code(g.Text(f.Code.String())), g.Text(" "), scrubbed(f.Text)),
+		h.P(h.B(labelled(f.Code.String()), g.Text(":")), g.Text(" "), scrubbed(f.Text)),
 		g.If(f.Hint != "" && f.Hint != v.Findings[0].Next, h.P(h.Class("hint"), v.hint(f.Hint))),
 	)
 }
@@ -154,7 +154,7 @@ func (v *view) gaps() g.Node {
 		return note(g.Text("None detected."))
 	}
 	return h.Ul(g.Map(v.Gaps, func(open gap) g.Node {
-		return item(health.Fail, h.P(g.Textf("Gap %d: ", open.ID), scrubbed(open.Reason)), note(scrubbed(open.Extent)))
+		return item(health.Fail, h.P(g.Textf("Gap %d: ", open.ID), labelled(open.Reason)), note(scrubbed(open.Extent)))
 	}))
 }
 
@@ -174,7 +174,7 @@ func (v *view) instances() g.Node {
 func (e entry) row() g.Node {
 	what := h.Code(scrubbed(e.What))
 	if e.Severity != "" {
-		what = g.Group{dot(), scrubbed(e.What)}
+		what = g.Group{dot(), labelled(e.What)}
 	}
 	return h.Tr(h.Class(string(e.Severity)),
 		h.Td(h.Class("when dim"), g.Text(utc(e.At))),
@@ -192,6 +192,16 @@ func (v *view) footer() g.Node {
 
 // scrubbed shows text that others wrote, without secrets and of bounded length.
 func scrubbed(s string) g.Node { return g.Text(cli.Cut(logging.Scrub(s))) }
+
+// labelled shows a code's label. If the two differ, the code is the tooltip.
+func labelled(code string) g.Node {
+	code = cli.Cut(logging.Scrub(code))
+	text := label(code)
+	if text == code {
+		return g.Text(code)
+	}
+	return h.Span(h.Title("Code: "+code), g.Text(text))
+}
 
 // inlineCommand matches the forms in which a hint has a command: in quotes, in parentheses, or as a call in SQL.
 var inlineCommand = lazyregexp.New(`"(?:walpost|kafka-\S+) (?:'[^']*'|[^"])+"|kafka-[a-z-]+\.sh [^)]+|select pg_\w+\([^)]*\)`)

@@ -2,6 +2,8 @@ package page
 
 import (
 	"bytes"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +33,47 @@ func TestForeignTextStaysText(t *testing.T) {
 	must.OK(t, New(&status.Gatherer{}, "v1", nil).render(&b, f))
 	if page := b.String(); strings.Contains(page, "<img") || strings.Contains(page, "hunter2") || strings.Count(page, "&lt;img") < 8 {
 		t.Error(page)
+	}
+}
+
+// TestLabels renders a stalled relay with each reason. The page must show labels, and keep the codes as tooltips.
+func TestLabels(t *testing.T) {
+	t.Parallel()
+	notProse := regexp.MustCompile(`(?s)<style>.*?</style>|<script>.*?</script>|<code>.*?</code>|<[^>]*>`)
+	jargon := regexp.MustCompile(`\b(holding|held|poison|tail|copy|recovering|behind|taken.back|kafka.lost)\b`)
+	for _, code := range health.Codes() {
+		s := admin.Status{State: string(health.Holding), Reason: new(code.String()), Hint: new("a hint")}
+		p := New(&status.Gatherer{}, "v1", nil)
+		p.Record(s)
+		f := &health.Facts{
+			Source: health.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: s.Live(),
+			Gaps: []checkpoint.Gap{{Reason: checkpoint.KafkaLost}},
+		}
+		var b bytes.Buffer
+		must.OK(t, p.render(&b, f))
+		if words := jargon.FindAllString(notProse.ReplaceAllString(b.String(), " "), -1); words != nil {
+			t.Errorf("%s: the page shows %q", code, words)
+		}
+		shown := []string{s.State, checkpoint.KafkaLost}
+		if f.Relay.Unready() != nil && label(code.String()) != code.String() {
+			shown = append(shown, code.String())
+		}
+		for _, name := range shown {
+			if !strings.Contains(b.String(), name+`">`+label(name)+"<") {
+				t.Errorf("%s: no label has the tooltip %s", code, name)
+			}
+		}
+	}
+}
+
+func TestLabelsAreDocumented(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/reference/readiness.md")
+	must.OK(t, err)
+	for code, text := range labels {
+		if !regexp.MustCompile(`\| ` + text + ` \|.*` + "`" + code + "`").Match(page) {
+			t.Errorf("readiness.md lacks the label of %s", code)
+		}
 	}
 }
 

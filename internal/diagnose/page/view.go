@@ -55,8 +55,13 @@ func (p *Page) newView(f *health.Facts) *view {
 		Retained: retainedOf(f), Instances: instancesOf(f), complete: p.complete,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
-	for i := range v.Parts {
-		v.Parts[i].State = spaced(v.Parts[i].State)
+	for i, part := range v.Parts {
+		if part.Part != health.Relay || f.Relay == nil || f.Relay.Reason == nil {
+			continue
+		}
+		if rest, ok := strings.CutSuffix(part.Detail, ": "+*f.Relay.Reason); ok {
+			v.Parts[i].Detail = rest + ": " + label(*f.Relay.Reason)
+		}
 	}
 	samples, changes := p.history.read()
 	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
@@ -79,7 +84,7 @@ func (p *Page) newView(f *health.Facts) *view {
 		}
 	}
 	for _, g := range f.Gaps {
-		v.Gaps = append(v.Gaps, gap{g.ID, spaced(g.Reason), f.GapExtent(g)})
+		v.Gaps = append(v.Gaps, gap{g.ID, g.Reason, f.GapExtent(g)})
 	}
 	v.Timeline = changes
 	for _, op := range f.Operations {

@@ -256,7 +256,7 @@ func (f *Facts) postgresState(found []Finding) PartState {
 	default:
 		return PartState{Postgres, Fail, "failing", "no connection"}
 	}
-	s := PartState{Postgres, Pass, "ok", "answers"}
+	s := PartState{Postgres, Pass, "ok", "responds"}
 	if i := f.Slot; i != nil {
 		if s.Detail = fmt.Sprintf("version %d, primary", i.ServerVersion/10000); i.InRecovery {
 			s.Detail = fmt.Sprintf("version %d, in recovery", i.ServerVersion/10000)
