@@ -39,6 +39,23 @@ func TestDocsArchitecture(t *testing.T) {
 	}
 }
 
+// TestManualLength bounds the README and the manual outside docs/reference. It counts words as "wc -w" does.
+func TestManualLength(t *testing.T) {
+	t.Parallel()
+	const limit = 25_000
+	pages, err := filepath.Glob("../docs/*.md")
+	must.OK(t, err)
+	words := 0
+	for _, page := range append(pages, "../README.md") {
+		text, err := os.ReadFile(page)
+		must.OK(t, err)
+		words += len(strings.Fields(string(text)))
+	}
+	if len(pages) == 0 || words >= limit {
+		t.Errorf("the README and %d pages have %d words, want fewer than %d: replace a repeated explanation with a link", len(pages), words, limit)
+	}
+}
+
 // TestLinks: what a page points to is there, also the heading.
 func TestLinks(t *testing.T) {
 	t.Parallel()
@@ -73,13 +90,14 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestLinksInMessages checks the sections of the manual to which hints refer.
+// TestLinksInMessages checks the sections of the manual to which hints, alerts, the dashboard and the chart refer.
 func TestLinksInMessages(t *testing.T) {
 	t.Parallel()
 	link := regexp.MustCompile(`(?:"([A-Z][^"\\\n]*)\\?" in )?(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	links := 0
-	must.OK(t, filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+	must.OK(t, filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+		hasLinks := strings.HasSuffix(path, ".go") || strings.HasPrefix(filepath.ToSlash(path), "../deploy/")
+		if err != nil || entry.IsDir() || !hasLinks || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		code, err := os.ReadFile(path)

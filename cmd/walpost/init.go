@@ -172,7 +172,8 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 	}
 	if result.Marked {
 		a.Warn("some rows are already marked and count as published. If walpost polled this table before, the rows that it had quarantined are marked but are not in Kafka",
-			`no action is needed if another program set the marks. Otherwise delete no rows yet, and clear the marks from the oldest quarantined event on: see "When walpost's tables were dropped" in docs/polling.md`)
+			`no action is needed if another program set the marks. Otherwise delete no rows yet, and clear the marks from the oldest quarantined event on: `+
+				`see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`)
 	}
 	if result.Older > 0 {
 		rows := "1 row is"

@@ -181,7 +181,7 @@ func (e *unsendableError) Hint() string {
 		what, to = "message", e.messageEnd
 	}
 	if first != "" && e.noTable { // skipping loses events, so it is not offered beside a fix
-		first += `see "PostgreSQL cannot send a row" in docs/troubleshooting.md`
+		first += `see "PostgreSQL cannot send a row" in docs/reference/rare-incidents.md`
 		if to == 0 {
 			return first
 		}
