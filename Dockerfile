@@ -34,5 +34,7 @@ WORKDIR /
 USER 65532:65532
 # Probes and metrics.
 EXPOSE 8642
+# Liveness only: an outage of Kafka or PostgreSQL is no reason to restart the relay.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["/walpost", "probe"]
 ENTRYPOINT ["/walpost"]
 CMD ["run"]

@@ -61,6 +61,10 @@ services:
     # It waits for Kafka by itself.
     command: [run, --topics-create]
     ports: ["127.0.0.1:8642:8642"]
+    # The image checks liveness. Compose restarts no unhealthy container, so readiness is safe here,
+    # and "docker compose ps" shows whether events flow.
+    healthcheck:
+      test: [CMD, /walpost, probe, --ready]
     restart: unless-stopped
     depends_on:
       init: {condition: service_completed_successfully}

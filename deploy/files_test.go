@@ -37,6 +37,7 @@ type object struct {
 	Metadata   struct {
 		Name         string
 		GenerateName string `yaml:"generateName"`
+		Labels       map[string]string
 		Annotations  map[string]string
 	}
 	Data map[string]string
@@ -358,11 +359,13 @@ func TestCompose(t *testing.T) {
 	newProgram(t, environment(services["init"])...).must(services["init"].Command...)
 	event := services["event"].Command
 	testkit.Exec(t, dsn, event[len(event)-1])
-	newProgram(t, environment(services["walpost"])...).start(services["walpost"].Command...)
+	addr := newProgram(t, environment(services["walpost"])...).start(services["walpost"].Command...)
 	testkit.Await(t, "the event", func() bool {
 		records := testkit.ReadAll(t, brokers, name)
 		return len(records) == 1 && string(records[0].Key) == "42"
 	})
+	testkit.Await(t, "a ready relay", func() bool { return ok(addr, "/readyz") })
+	newProgram(t, "WALPOST_ADMIN_LISTEN="+addr).must(services["walpost"].Healthcheck.Test[2:]...)
 }
 
 // TestService: systemd accepts the unit, and walpost the configuration that it names.

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/certs"
@@ -157,6 +158,18 @@ func dockerfileImage(t *testing.T, version, revision string) (config map[string]
 			config["WorkingDir"] = argument
 		case "USER":
 			config["User"] = argument
+		case "HEALTHCHECK":
+			options, command, _ := strings.Cut(argument, "CMD ")
+			check := map[string]any{"Test": append([]any{"CMD"}, decode(command).([]any)...)}
+			fields := map[string]string{"--interval": "Interval", "--timeout": "Timeout", "--start-period": "StartPeriod", "--retries": "Retries"}
+			for option := range strings.FieldsSeq(options) {
+				name, value, _ := strings.Cut(option, "=")
+				if duration, err := time.ParseDuration(value); err == nil {
+					value = fmt.Sprint(duration.Nanoseconds())
+				}
+				check[fields[name]] = decode(value)
+			}
+			config["Healthcheck"] = check
 		case "ENTRYPOINT":
 			config["Entrypoint"] = decode(argument)
 		case "CMD":

@@ -34,7 +34,10 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a := &app{App: command.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
-	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
+	cmd, err := root.ExecuteContextC(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
 	cli.PrintError(stderr, err, a.WithFlags)
+	if err != nil && cmd.Name() == "probe" {
+		return cli.Failure // Docker reserves exit code 2 of a health check
+	}
 	return cli.ExitCode(err)
 }

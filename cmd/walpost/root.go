@@ -21,6 +21,7 @@ func commands(a *app) []*cobra.Command {
 		newInitCommand(a),
 		newCheckCommand(a),
 		newStatusCommand(a),
+		newProbeCommand(a),
 		newRecoverCommand(a), newQuarantineCommand(a), newKafkaOnlyCommand(a), newSlotCommand(a), newDrainCommand(a), newMaintenanceCommand(a),
 		newPeekCommand(a), newReplayCommand(a), newVerifyCommand(a), newCleanupCommand(a), newHoldCommand(a), newGuardCommand(a),
 		newConfigCommand(a),

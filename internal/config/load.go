@@ -67,20 +67,11 @@ const fromDefault = "default"
 
 // Load reads and checks everything. The error is of type Errors.
 func Load(src Sources) (*Config, error) {
-	l := &loader{src: src, env: environment(src.Environ), cfg: &Config{origins: map[string]Origin{}, reread: map[string]func() string{}}}
+	l := newLoader(src)
 	options := Options()
 	l.readFile(options)
 	l.warnUnusedEnv(options) // before references to variables are expanded
-	for i := range options {
-		if isForeign(&options[i]) {
-			l.option(&options[i])
-		}
-	}
-	if l.cfg.Debezium.Enabled() {
-		l.option(&options[slices.IndexFunc(options, func(o Option) bool { return o.Name == dsnKey })])
-		l.cfg.Debezium.HasDSN = l.cfg.origins[dsnKey].Text != fromDefault
-	}
-	l.readForeign()
+	l.readConnector(options)
 	for i := range options {
 		if read := isForeign(&options[i]) || options[i].Name == dsnKey && l.cfg.Debezium.HasDSN; !read {
 			l.option(&options[i])
@@ -118,6 +109,10 @@ type loader struct {
 	notes []Warning
 }
 
+func newLoader(src Sources) *loader {
+	return &loader{src: src, env: environment(src.Environ), cfg: &Config{origins: map[string]Origin{}, reread: map[string]func() string{}}}
+}
+
 // note warns that a source may not say what its author meant.
 func (l *loader) note(text, hint string) {
 	if w := (Warning{Text: text, HintText: hint}); len(l.notes) < maxErrors && !slices.Contains(l.notes, w) {
@@ -128,6 +123,20 @@ func (l *loader) note(text, hint string) {
 
 // isForeign says that an option tells where another configuration is, or how it is read.
 func isForeign(o *Option) bool { return o.Group == groupDebezium || o.Name == traceColumnKey }
+
+// readConnector reads the options that locate a connector's configuration, and then that configuration.
+func (l *loader) readConnector(options []Option) {
+	for i := range options {
+		if isForeign(&options[i]) {
+			l.option(&options[i])
+		}
+	}
+	if l.cfg.Debezium.Enabled() {
+		l.option(&options[slices.IndexFunc(options, func(o Option) bool { return o.Name == dsnKey })])
+		l.cfg.Debezium.HasDSN = l.cfg.origins[dsnKey].Text != fromDefault
+	}
+	l.readForeign()
+}
 
 func (l *loader) readForeign() {
 	d := &l.cfg.Debezium
