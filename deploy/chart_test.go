@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -114,6 +115,55 @@ func TestChartRenders(t *testing.T) {
 	}
 }
 
+// TestChartOverrides checks where names, labels and pod settings apply, and where they must not.
+func TestChartOverrides(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	helm := newHelm(t)
+	render := func(set string) string {
+		return helm.must("template", "r", "helm", "--values", allValues, "--set", set)
+	}
+	// The nulls stand for "helm upgrade --reuse-values" from a chart without these values.
+	objects := parse(t, render("fullnameOverride=other,defaults.securityContext=null,defaults.topologySpreadConstraints=null,"+
+		"defaults.init.podLabels=null,defaults.init.podAnnotations=null"))
+	for name, o := range objects {
+		if m := o.Metadata; !strings.HasPrefix(m.Name, "other") || m.Labels["team"] != "007" || m.Labels["app.kubernetes.io/instance"] != "r" {
+			t.Errorf("%s has the metadata %+v", name, m)
+		}
+		if o.Spec.Selector.MatchLabels["team"]+o.Spec.PodSelector.MatchLabels["team"] != "" {
+			t.Errorf("%s selects by a common label", name)
+		}
+	}
+	for name, want := range map[string]string{
+		"Deployment other-shop":   `true "enabled" false [{1 zone DoNotSchedule {map[app:other-shop]}} {2 rack ScheduleAnyway {map[team:007]}}]`,
+		"Job other-shop-init":     `false "disabled" false []`,
+		"Deployment other-legacy": `true "" true [{1 kubernetes.io/hostname ScheduleAnyway {map[app:other-legacy]}}]`,
+		"Job other-legacy-init":   `true "" true []`,
+	} {
+		m := objects[name].Spec.Template.Metadata
+		spec := objects.pod(t, name)
+		security := spec.Containers[0].SecurityContext
+		got := fmt.Sprintf("%s %q %t %v",
+			m.Labels["azure.workload.identity/use"], m.Annotations["linkerd.io/inject"], security.ReadOnlyRootFilesystem, spec.TopologySpreadConstraints)
+		if got != want {
+			t.Errorf("%s has the label, annotation, read-only root and constraints\n%s, want\n%s", name, got, want)
+		}
+		if m.Labels["app"] != objects[name].Metadata.Name || m.Labels["team"] != "007" || m.Annotations["note"] == "" || len(security.Capabilities.Drop) == 0 {
+			t.Errorf("%s lost a shared setting: %+v, %+v", name, m, security)
+		}
+	}
+
+	const plain = "hooks=false,argoCD.enabled=false,commonLabels.team="
+	objects = parse(t, render(plain+"a"))
+	if got := objects.pod(t, "Deployment r-manual").TopologySpreadConstraints; len(got) > 0 {
+		t.Errorf("an empty list leaves the constraints %v", got)
+	}
+	jobName := regexp.MustCompile(`r-shop-init-\w{8}`).FindString
+	if name := jobName(render(plain + "a")); name == jobName(render(plain+"b")) {
+		t.Errorf("the immutable Job keeps the name %q when its pod's labels change", name)
+	}
+}
+
 func TestChartRefuses(t *testing.T) {
 	tier.Long(t, tier.Builds)
 	t.Parallel()
@@ -135,6 +185,9 @@ func TestChartRefuses(t *testing.T) {
 		`databases: [{name: a, secret: s, config: {admin: {listen: ":80"}}}]`: "admin.listen",
 		`databases: [{name: a, secret: r-a-init.config}]`:                     "give yours another name",
 		`defaults: {sidecars: [{name: a, image: a, restartPolicy: Never}]}`:   "Always",
+		`fullnameOverride: A_b`:                                               "fullnameOverride",
+		`defaults: {init: {podLabels: {inject: false}}}`:                      "want string",
+		`defaults: {topologySpreadConstraints: [{maxSkew: 1}]}`:               "topologyKey",
 		`{argoCD: {enabled: true}, hooks: false}`:                             "hooks is false",
 	} {
 		refused(want, "--values", tempFile(t, values))

@@ -95,7 +95,7 @@ func TestCluster(t *testing.T) {
 	}
 	before := checksum()
 	changed := replace(t, read(t, allValues), "  - name: shop\n", "  - name: shop\n    replicas: 1\n")
-	release(t, helm, kubectl, "upgrade", "r", "helm", "--values", tempFile(t, changed), "--set", "defaults.config.log.level=debug")
+	release(t, helm, kubectl, "upgrade", "r", "helm", "--values", tempFile(t, changed), "--set", "defaults.config.log.level=debug,commonLabels.team=other")
 	if checksum() == before {
 		t.Error("a changed configuration does not restart the relays")
 	}

@@ -2,6 +2,7 @@
 #
 # 1. Build the image, push it to your registry, and write its name in both places with "image:".
 # 2. Write your brokers into the ConfigMap. Keep passwords in the Secret, and refer to them with the *_file keys.
+#    Set postgres.slot to your slot's name. The owner needs REPLICATION only while that slot does not exist.
 # 3. Create the Secrets, with the connection strings of the relay's role and of the table's owner:
 #      kubectl create secret generic walpost --from-file=dsn=relay.dsn
 #      kubectl create secret generic walpost-owner --from-file=dsn=owner.dsn

@@ -2,6 +2,7 @@
 #
 # 1. Build the image, push it to your registry, and write its name in both places with "image:".
 # 2. Write your brokers into the ConfigMap. Keep passwords in the Secret, and refer to them with the *_file keys.
+#    Set postgres.slot to your slot's name. The owner needs REPLICATION only while that slot does not exist.
 # 3. Create the Secrets, with the connection strings of the relay's role and of the table's owner:
 #      kubectl create secret generic walpost --from-file=dsn=relay.dsn
 #      kubectl create secret generic walpost-owner --from-file=dsn=owner.dsn
@@ -86,11 +87,12 @@ spec:
           emptyDir: {}
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
-        - maxSkew: 1
+        - labelSelector:
+            matchLabels:
+              app: walpost
+          maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app: "walpost"}
       containers:
         - name: walpost
           args: [run]
@@ -103,8 +105,10 @@ spec:
               value: "true"
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             limits:
               memory: 128Mi
@@ -135,7 +139,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "walpost-init-2f096ac4"
+  name: "walpost-init-95862cea"
   labels:
     app.kubernetes.io/instance: walpost
     app.kubernetes.io/name: walpost
@@ -177,8 +181,10 @@ spec:
             - {name: WALPOST_CONFIG, value: /etc/walpost/walpost.yaml}
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             limits:
               memory: 128Mi

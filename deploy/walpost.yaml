@@ -8,6 +8,9 @@ kafka:
 #  tls: {enabled: true}
 #  sasl: {mechanism: SCRAM-SHA-512, username: walpost, password_file: /run/credentials/walpost.service/kafka}
 
+# The replication slot that "walpost init" created, if it is not named walpost.
+# postgres: {slot: shop}
+
 # Published rows are deleted after this time. Without it, the outbox table grows. The relay's role then
 # needs DELETE on the table.
 # retention: {published: 72h}

@@ -1,10 +1,16 @@
-# No image is published: build one with "docker build" and push it to your registry.
+# In a checkout, build the image with "docker build" and push it to your registry.
 image:
   repository: walpost
   tag: latest
   # digest: sha256:...
   # pullPolicy: IfNotPresent
 imagePullSecrets: []
+
+# Replaces the release's name in the names of all objects. A Deployment is named RELEASE-DATABASE, or
+# only DATABASE if the two are equal. Changing it recreates the objects, service accounts included.
+fullnameOverride: ""
+# Labels for every object and pod. They enter no selector, and do not replace the chart's own labels.
+commonLabels: {}
 
 # One Deployment for each entry. An entry has a name, and any of the keys of "defaults".
 databases: []
@@ -39,6 +45,10 @@ defaults:
     args: []
     # The Job fails after this time, also if its pod still waits for a Secret or an image.
     activeDeadlineSeconds: 600
+    # For init's pod only, merged over podLabels and podAnnotations below. An injected sidecar that never exits
+    # blocks the install, so turn it off here, for example with the label sidecar.istio.io/inject: "false".
+    podLabels: {}
+    podAnnotations: {}
     # For another identity than the relay's: an existing account, or the annotations of a new one.
     serviceAccount:
       name: ""
@@ -48,6 +58,9 @@ defaults:
   replicas: 2
   # Only with two or more replicas.
   podDisruptionBudget: true
+  # For the relays. A constraint without a labelSelector selects those of its database.
+  topologySpreadConstraints:
+    - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
   # Keep it above relay.drain_timeout, which is 20s by default.
   terminationGracePeriodSeconds: 30
   # There is no CPU limit, because a throttled relay publishes late.
@@ -73,6 +86,9 @@ defaults:
   podSecurityContext:
     runAsNonRoot: true
     seccompProfile: {type: RuntimeDefault}
+  # For walpost's container, merged over
+  # {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}.
+  securityContext: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}

@@ -1,6 +1,7 @@
 # Every value of the chart, with names and text that YAML or Helm could misread.
 image: {repository: "registry.example:5000/walpost", tag: "1.10", pullPolicy: Always}
 imagePullSecrets: [{name: "123"}]
+commonLabels: {team: "007", app: other, app.kubernetes.io/instance: other}
 defaults:
   config:
     kafka: {brokers: ["kafka:9092"], max_batch_bytes: 1000000}
@@ -20,6 +21,13 @@ databases:
       key: uri
       args: [--create-table, --grant-relay, walpost_relay]
       activeDeadlineSeconds: 1000000
+      podLabels: {azure.workload.identity/use: "false"}
+      podAnnotations: {linkerd.io/inject: disabled}
+    podAnnotations: {linkerd.io/inject: enabled}
+    securityContext: {runAsUser: 1000650000, readOnlyRootFilesystem: false}
+    topologySpreadConstraints:
+      - {maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}
+      - {maxSkew: 2, topologyKey: rack, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {team: "007"}}}
     sidecars:
       - name: proxy
         image: proxy:1
@@ -57,6 +65,7 @@ databases:
     secret: manual
     configKind: ConfigMap
     podDisruptionBudget: false
+    topologySpreadConstraints: []
     init: {enabled: false}
 podMonitor: {enabled: true, labels: {release: "1"}}
 prometheusRule: {enabled: true}

@@ -5,11 +5,12 @@ and has two more keys: fullName, the name of its objects, and files, the content
 {{- define "walpost.databases" }}
 {{- $all := list }}
 {{- $taken := dict }}
+{{- $prefix := include "walpost.fullname" . }}
 {{- range .Values.databases }}
   {{- $db := mergeOverwrite (deepCopy $.Values.defaults) (deepCopy .) }}
-  {{- $name := eq .name $.Release.Name | ternary .name (printf "%s-%s" $.Release.Name .name) }}
+  {{- $name := eq .name $prefix | ternary .name (printf "%s-%s" $prefix .name) }}
   {{- if gt (len $name) 49 }}
-    {{- fail (printf "the name %s is longer than 49 characters: shorten the release's or the database's name" $name) }}
+    {{- fail (printf "the name %s is longer than 49 characters: shorten the database's name, or set a shorter fullnameOverride" $name) }}
   {{- end }}
   {{- range list $name (print $name "-init") }}
     {{- if hasKey $taken . }}
@@ -51,6 +52,12 @@ and has two more keys: fullName, the name of its objects, and files, the content
 {{- toJson $all }}
 {{- end }}
 
+{{- /* walpost.fullname begins the name of every object. */}}
+{{- define "walpost.fullname" }}
+{{- .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{- /* walpost.labels are also used in selectors, so they exclude commonLabels. */}}
 {{- define "walpost.labels" -}}
 app.kubernetes.io/name: walpost
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -64,7 +71,7 @@ metadata:
   namespace: {{ .root.Release.Namespace | quote }}
   {{- end }}
   labels:
-    {{- merge (include "walpost.labels" .root | fromYaml) (.labels | default dict) | toYaml | nindent 4 }}
+    {{- mergeOverwrite (dict) (.root.Values.commonLabels | default dict) (.labels | default dict) (include "walpost.labels" .root | fromYaml) | toYaml | nindent 4 }}
   {{- with .annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -54,9 +54,8 @@ envFrom:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+  {{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+  {{- mergeOverwrite $restricted ($db.securityContext | default dict) | toYaml | nindent 2 }}
 resources:
   {{- toYaml $db.resources | nindent 2 }}
 volumeMounts:
@@ -70,7 +69,8 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{- /* walpost.podLabels also takes app and component. The chart's own labels win, because selectors use them. */}}
+{{- /* walpost.podLabels also takes app and component, and optionally labels. The chart's own labels win, because selectors use them. */}}
 {{- define "walpost.podLabels" }}
-{{- merge (dict "app" .app "app.kubernetes.io/component" .component) (include "walpost.labels" .root | fromYaml) (.db.podLabels | default dict) | toYaml }}
+{{- $given := mergeOverwrite (dict) (.root.Values.commonLabels | default dict) (.db.podLabels | default dict) (.labels | default dict) }}
+{{- mergeOverwrite $given (dict "app" .app "app.kubernetes.io/component" .component) (include "walpost.labels" .root | fromYaml) | toYaml }}
 {{- end }}

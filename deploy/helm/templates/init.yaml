@@ -36,10 +36,12 @@ kind: ServiceAccount
 {{- $_ := set $parts "mounts" (list (dict "name" "owner" "mountPath" "/run/secrets/walpost-owner" "readOnly" true)) }}
 {{- end }}
 
+{{- $labels := include "walpost.podLabels" (dict "root" $ "db" $db "app" $name "component" "init" "labels" $db.init.podLabels) }}
+
 {{- /* A Job is immutable, so without hooks other settings give it another name. */}}
 {{- $job := $name }}
 {{- if not $.Values.hooks }}
-{{- $job = print $name "-" (list $db $.Values.image $.Values.imagePullSecrets (include "walpost.pod" $parts) (include "walpost.container" $parts) | toJson | sha256sum | trunc 8) }}
+{{- $job = print $name "-" (list $db $labels (include "walpost.pod" $parts) (include "walpost.container" $parts) | toJson | sha256sum | trunc 8) }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -54,8 +56,8 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "walpost.podLabels" (dict "root" $ "db" $db "app" $name "component" "init") | nindent 8 }}
-      {{- with $db.podAnnotations }}
+        {{- $labels | nindent 8 }}
+      {{- with mergeOverwrite (dict) ($db.podAnnotations | default dict) ($db.init.podAnnotations | default dict) }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -2,7 +2,7 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-{{ include "walpost.metadata" (dict "root" . "name" .Release.Name "labels" .Values.podMonitor.labels) }}
+{{ include "walpost.metadata" (dict "root" . "name" (include "walpost.fullname" .) "labels" .Values.podMonitor.labels) }}
 spec:
   selector:
     matchLabels:
@@ -22,7 +22,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "walpost.metadata" (dict "root" . "name" .Release.Name "labels" .Values.prometheusRule.labels) }}
+{{ include "walpost.metadata" (dict "root" . "name" (include "walpost.fullname" .) "labels" .Values.prometheusRule.labels) }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}
@@ -30,7 +30,7 @@ spec:
 ---
 apiVersion: v1
 kind: ConfigMap
-{{ include "walpost.metadata" (dict "root" . "name" (print .Release.Name ".dashboard") "labels" .Values.dashboard.labels) }}
+{{ include "walpost.metadata" (dict "root" . "name" (print (include "walpost.fullname" .) ".dashboard") "labels" .Values.dashboard.labels) }}
 data:
   walpost.json: |
     {{- .Files.Get "files/walpost.json" | nindent 4 }}

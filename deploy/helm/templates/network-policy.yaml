@@ -1,7 +1,7 @@
 {{- if (.Values.networkPolicy).enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-{{ include "walpost.metadata" (dict "root" . "name" (print .Release.Name ".admin")) }}
+{{ include "walpost.metadata" (dict "root" . "name" (print (include "walpost.fullname" .) ".admin")) }}
 spec:
   podSelector:
     matchLabels:

@@ -50,12 +50,14 @@ spec:
     spec:
       {{- include "walpost.pod" (dict "root" $ "db" $db "config" $name "account" $account) | nindent 6 }}
       terminationGracePeriodSeconds: {{ int $db.terminationGracePeriodSeconds }}
+      {{- /* The default is repeated here for "helm upgrade --reuse-values" from a chart that lacked the value. */}}
+      {{- $acrossNodes := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" }}
+      {{- with dig "topologySpreadConstraints" (list $acrossNodes) $db }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app: {{ quote $name }}}
+        {{- range . }}
+        {{- set . "labelSelector" (dig "labelSelector" (dict "matchLabels" (dict "app" $name)) .) | list | toYaml | nindent 8 }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: walpost
           args: [run]
