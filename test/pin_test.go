@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/mod/modfile"
+
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -69,5 +71,30 @@ func TestPinCheck(t *testing.T) {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
 		})
+	}
+}
+
+// releasedModules are the directories of the modules that a release tags.
+var releasedModules = []string{".", "outbox", "outbox/outboxkafka", "outbox/outboxotel", "outbox/outboxprom"}
+
+func TestDirectRequirementsAreInOneBlock(t *testing.T) {
+	t.Parallel()
+	checkRequireBlocks(t, "..")
+}
+
+// checkRequireBlocks checks that each go.mod has a block of direct requirements, and then one of indirect ones.
+func checkRequireBlocks(t *testing.T, repo string) {
+	t.Helper()
+	for _, module := range releasedModules {
+		name := filepath.Join(repo, module, "go.mod")
+		data, err := os.ReadFile(name)
+		must.OK(t, err)
+		file, err := modfile.Parse(name, data, nil)
+		must.OK(t, err)
+		for _, r := range file.Require {
+			if first := strings.Count(string(data[:r.Syntax.End.Byte]), "\nrequire ") == 1; first == r.Indirect {
+				t.Errorf("%s has %s in the wrong block: run .ci/pin", name, r.Mod.Path)
+			}
+		}
 	}
 }
