@@ -66,6 +66,30 @@ func TestReleasePublishes(t *testing.T) {
 		sh.must(t, "cosign verify-blob-attestation --type slsaprovenance1 --bundle SHA256SUMS.provenance.sigstore.json SHA256SUMS"+verifying)
 		sh.fails(t, "echo >> SHA256SUMS; "+verifySums, "failed to verify signature")
 	})
+	t.Run("cosign 2", func(t *testing.T) {
+		online := shell{repo, os.Environ()}
+		cosign := online.must(t, ".ci/tools cosign=2.5.0") + "/bin/cosign "
+		for _, command := range []string{
+			"verify" + image, "verify" + chart, "verify $(crane digest --full-ref --platform linux/arm64" + image + ")",
+			"verify-attestation --type slsaprovenance1" + image, "verify-attestation --type slsaprovenance1" + chart, "verify-attestation --type cyclonedx" + image,
+			"verify-blob --bundle $repo/dist/SHA256SUMS.cosign2.json $repo/dist/SHA256SUMS",
+		} {
+			sh.must(t, cosign+command+" --insecure-ignore-tlog --key cosign.pub")
+			sh.fails(t, cosign+command+" --insecure-ignore-tlog --key other.pub", "signature")
+		}
+	})
+	t.Run("archives", func(t *testing.T) {
+		for _, arch := range []string{"amd64", "arm64"} {
+			name := "walpost_0.0.2_linux_" + arch
+			got := sh.must(t, "tar --extract --file $repo/dist/"+name+".tar.gz; cd "+name+`/deploy
+				helm template helm --values $repo/deploy/kubernetes.values.yaml | cat - kubernetes*.yaml | sed -n 's/^ *image: //p' | sort -u
+				helm show chart helm | grep -E '^(appV|v)ersion'
+				grep -rliE 'docker build|build the image' . || true`)
+			if want := `"` + host + "/team/walpost:0.0.2\"\nappVersion: 0.0.2\nversion: 0.0.2"; got != want {
+				t.Errorf("%s has the images, versions and files with build instructions\n%s\nwant\n%s", name, got, want)
+			}
+		}
+	})
 	t.Run("chart", func(t *testing.T) {
 		got := sh.must(t, `helm template oci://$registry/charts/walpost --version 0.0.2 --values $repo/deploy/kubernetes.values.yaml |
 			sed -n 's/^ *image: //p' | sort -u`)
@@ -120,7 +144,11 @@ func TestReleasePublishes(t *testing.T) {
 		const publish, digests = "$repo/.ci/publish v0.0.2 $registry" + signing, "crane digest" + image + "; crane digest" + chart
 		before := sh.must(t, digests)
 		sh.fails(t, "$repo/.ci/release v0.0.2", "already tagged")
-		sh.must(t, publish)
+		// The release workflow rebuilds the same files from the tag. A function stands in for GitHub's client.
+		const workflow = `gh() { echo "$@" > ~/uploaded; }; export -f gh; $repo/.ci/publish-tag v0.0.2 $registry` + signing
+		sh.fails(t, workflow, "lacks the tag")
+		sh.must(t, "cp $repo/dist/SHA256SUMS first; git -C $repo checkout -q v0.0.2; "+workflow+"; git -C $repo checkout -q main")
+		sh.must(t, "diff first $repo/dist/SHA256SUMS; grep dist/SHA256SUMS.sigstore.json uploaded")
 		// The branch is at another commit than the tag, so this image differs.
 		sh.fails(t, "$repo/.ci/image v0.0.2; "+publish, "already holds another image")
 		if after := sh.must(t, digests); after != before {

@@ -96,10 +96,20 @@ func TestReleaseInstalls(t *testing.T) {
 		checkDownloads(t, repo, developer, version)
 		checkLibraries(t, user, version)
 		runIn(t, bin, user, "go", "install", "-n", modulePath+"cmd/walpost@"+version)
+
+		tagged := t.TempDir()
+		runIn(t, repo, nil, "git", "clone", "-q", "--shared", "--branch", version, ".", tagged)
+		runIn(t, tagged, user, "go", "build", "./cmd/walpost") // without the workspace
+		for _, module := range releasedModules {
+			runIn(t, filepath.Join(tagged, module), user, "go", "mod", "tidy", "-diff")
+		}
 	})
 	t.Run("pin", func(t *testing.T) {
 		const change = "-- changed after the last pin"
+		// This moves a direct requirement to the last block, where "go mod edit" puts a new one.
+		runIn(t, repo, developer, "bash", "-ec", `v=$(go list -m -f {{.Version}} $0); go mod edit -droprequire $0; go mod edit -require $0@$v`, "go.uber.org/zap")
 		runIn(t, repo, developer, "bash", "-ec", `echo "$0" >> outbox/sql/table.sql; git commit -qam change; .ci/pin`, change)
+		checkRequireBlocks(t, repo)
 		for _, module := range []string{".", "outbox/outboxkafka", "outbox/outboxotel", "outbox/outboxprom"} {
 			dir := filepath.Join(repo, module)
 			runIn(t, dir, user, "go", "list", "-deps", "./...") // verifies go.mod and go.sum
@@ -169,6 +179,10 @@ func checkDownloads(t *testing.T, repo string, env []string, version string) {
 		if !strings.Contains(readme, "\n./walpost init") || !strings.Contains(readme, "/blob/"+version+"/docs/quickstart.md") ||
 			regexp.MustCompile(`not yet published|go (install|build|run|test) `).MatchString(readme) {
 			t.Errorf("the README of the archive:\n%s", readme)
+		}
+		values := runIn(t, dir, nil, "cat", "deploy/helm/values.yaml")
+		if !strings.Contains(values, `tag: "`+version[1:]+`"`) || !strings.Contains(values, "walpost_"+version[1:]+".oci.tar") {
+			t.Errorf("the chart of a release without a registry does not name its image:\n%s", values)
 		}
 		checkRelays(t, filepath.Join(dir, "walpost"), printed)
 	})
