@@ -1,0 +1,10 @@
+version: "2"
+
+linters:
+  default: standard
+
+issues:
+  # Only lines that changed after this commit are checked.
+  new-from-rev: 855be634
+  max-issues-per-linter: 0
+  max-same-issues: 0
