@@ -44,8 +44,9 @@
 //	statements     reordering multi-row inserts, or sending a rolled-back prepared transaction
 //	update-delete  sending updates and deletes as events
 //
-// Debezium runs with its defaults, except snapshot.mode=no_data and
-// offset.flush.interval.ms=1000; -debezium-set changes a setting.
+// Debezium runs with its defaults, except snapshot.mode=no_data, offset.flush.interval.ms=1000,
+// heartbeat.interval.ms=1000 and a heartbeat.action.query that inserts into a published table.
+// -debezium-set changes a setting.
 //
 // # How a scenario is judged
 //

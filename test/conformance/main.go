@@ -36,6 +36,7 @@ type kit struct {
 type options struct {
 	kit
 	relayName, scenarios, report, home string
+	version                            string
 	set, workerSet                     pairs
 	parallel                           int
 	verbose                            bool
@@ -87,6 +88,7 @@ func (o *options) parse(args []string, out io.Writer) error {
 	flags.BoolVar(&o.keep, "keep", false, "keep the relays' folders")
 	flags.BoolVar(&o.verbose, "v", false, "say more, and the relay's last words after a failure")
 	flags.StringVar(&o.home, "debezium-home", "", "`folder` of jars; empty lets Maven resolve them")
+	flags.StringVar(&o.version, "debezium-version", debezium.Version, "`version` for Maven to resolve")
 	flags.Var(o.set, "debezium-set", "`name=value` for the connector; repeatable")
 	flags.Var(o.workerSet, "debezium-worker", "`name=value` for the worker; repeatable")
 	if err := flags.Parse(args); err != nil {
@@ -136,7 +138,7 @@ func (o *options) use(ctx context.Context, dir string) error {
 			return err
 		}
 		o.relay = func() relay {
-			return &debeziumRelay{home: o.home, connector: o.set, worker: o.workerSet}
+			return &debeziumRelay{home: o.home, version: o.version, connector: o.set, worker: o.workerSet}
 		}
 	default:
 		return fmt.Errorf("no relay %q: want walpost, debezium or exec:COMMAND", o.relayName)

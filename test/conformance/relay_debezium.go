@@ -16,6 +16,7 @@ import (
 // again with its worker, as an operator would do.
 type debeziumRelay struct {
 	home      string
+	version   string
 	connector map[string]string // wins over debezium.Outbox
 	worker    map[string]string
 
@@ -31,11 +32,19 @@ type debeziumRelay struct {
 	why   string
 }
 
-func (d *debeziumRelay) prepare(_ context.Context, r *rig) error {
+func (d *debeziumRelay) prepare(ctx context.Context, r *rig) error {
 	connector, err := debezium.Outbox(r.relayDSN(), r.slot, r.slot, table)
 	if err != nil {
 		return err
 	}
+	// Without a heartbeat, Debezium confirms nothing while the outbox is idle. The action query's table must be published.
+	err = r.exec(ctx, `create table heartbeat (at timestamptz primary key)`, `alter publication `+r.slot+` add table heartbeat`)
+	if err != nil {
+		return err
+	}
+	r.published += ", heartbeat"
+	connector["heartbeat.interval.ms"] = "1000"
+	connector["heartbeat.action.query"] = "insert into heartbeat values (clock_timestamp())"
 	maps.Copy(connector, d.connector)
 	worker := map[string]string{
 		// Saved once a minute by default, and the slot confirmed with it: each
@@ -44,7 +53,7 @@ func (d *debeziumRelay) prepare(_ context.Context, r *rig) error {
 	}
 	maps.Copy(worker, d.worker)
 	d.opts = debezium.Options{
-		Connector: connector, Worker: worker, Brokers: r.kafka(), Dir: r.dir, Home: d.home, Heap: "512m", Log: r.kit.log,
+		Connector: connector, Worker: worker, Brokers: r.kafka(), Dir: r.dir, Home: d.home, Version: d.version, Heap: "512m", Log: r.kit.log,
 	}
 	return nil
 }

@@ -34,13 +34,15 @@ type rig struct {
 	dir      string
 	ledger   *ledger
 	found    finding
+
+	published string // the publication's tables, as an SQL list
 }
 
 // errStuck ends a scenario early; the finding says what is stuck.
 var errStuck = errors.New("stuck")
 
 func newRig(ctx context.Context, k *kit, s scenario) (*rig, error) {
-	r := &rig{kit: k, slot: testkit.Unique("conformance"), kinds: map[string]string{}, ledger: newLedger()}
+	r := &rig{kit: k, slot: testkit.Unique("conformance"), kinds: map[string]string{}, ledger: newLedger(), published: table}
 	var err error
 	if r.dir, err = os.MkdirTemp("", "walpost-conformance-"); err != nil {
 		return nil, err

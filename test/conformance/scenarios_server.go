@@ -41,7 +41,7 @@ func publication(ctx context.Context, r *rig) error {
 		func() error { return r.exec(ctx, `drop publication `+r.slot) },
 		func() error { _, err := r.writeEach(ctx, r.rows("a", 5, 2)); return err },
 		func() error {
-			return r.exec(ctx, `create publication `+r.slot+` for table `+table+` with (publish = 'insert')`)
+			return r.exec(ctx, `create publication `+r.slot+` for table `+r.published+` with (publish = 'insert')`)
 		},
 		func() error { _, err := r.writeEach(ctx, r.rows("a", 5, 2)); return err },
 		func() error { return r.foreign(ctx, 10) },
