@@ -93,10 +93,12 @@ func (r *rig) backlog(ctx context.Context, p phase) ([]Drain, error) {
 	var drains []Drain
 	for round := range p.rounds {
 		for _, consumer := range p.order(round) {
+			segments := tcpSegments()
 			d, err := r.drain(ctx, job{phase: p.name, consumer: consumer, slot: slotOf(round, consumer), rows: p.rows, round: round, end: end})
 			if err != nil {
 				return nil, fmt.Errorf("%s, %s: %w", p.name, consumer, err)
 			}
+			d.Segments = tcpSegments() - segments
 			drains = append(drains, d)
 			r.say("%s: %s: %s rows/s, CPU %.2f s", p.name, consumer, number(d.rate(), 0), d.CPU)
 		}

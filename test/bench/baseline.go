@@ -44,10 +44,10 @@ func compare(was, is *Report) []comparison {
 		}
 		list = append(list, c)
 	}
-	more("discarding sink / pg_recvlogical", was.Ratios.Discard, is.Ratios.Discard, 0.7)
-	more("Kafka / pg_recvlogical", was.Ratios.Kafka, is.Ratios.Kafka, 0.6)
-	more("single-row transactions, discarding sink / pg_recvlogical", was.Ratios.SingleDiscard, is.Ratios.SingleDiscard, 0.7)
-	more("single-row transactions, Kafka / pg_recvlogical", was.Ratios.SingleKafka, is.Ratios.SingleKafka, 0.6)
+	more("discarding sink / fastest reader", was.Ratios.Discard, is.Ratios.Discard, 0.7)
+	more("Kafka / fastest reader", was.Ratios.Kafka, is.Ratios.Kafka, 0.6)
+	more("single-row transactions, discarding sink / fastest reader", was.Ratios.SingleDiscard, is.Ratios.SingleDiscard, 0.7)
+	more("single-row transactions, Kafka / fastest reader", was.Ratios.SingleKafka, is.Ratios.SingleKafka, 0.6)
 	less("allocations per event", was.Walpost.Allocs, is.Walpost.Allocs, 1.25, 0.15)
 	less("CPU µs per event", was.Walpost.CPUMicros, is.Walpost.CPUMicros, 1.5, 0.5)
 	less("peak RSS MB", was.Walpost.PeakRSSMB, is.Walpost.PeakRSSMB, 1.1, 1)

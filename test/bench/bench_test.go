@@ -73,7 +73,7 @@ func drainOf(phase, consumer string, round int, seconds float64) Drain {
 	return Drain{
 		Phase: phase, Consumer: consumer, Round: round, Rows: 1000,
 		Start: start, First: first, Last: first.Add(time.Duration(seconds * float64(time.Second))),
-		CPU: 0.005, WalSender: 0.008, PeakRSS: 40e6, Mallocs: 500, Requests: 10,
+		CPU: 0.005, WalSender: 0.008, PeakRSS: 40e6, Mallocs: 500, Requests: 10, Segments: nan(),
 	}
 }
 
@@ -106,6 +106,24 @@ func TestSummarizeComparesWithinARound(t *testing.T) {
 	}
 }
 
+func TestLimitIsTheFastestReaderOfEachRound(t *testing.T) {
+	t.Parallel()
+	var drains []Drain
+	for round, fastest := range allReaders {
+		for _, reader := range allReaders {
+			seconds := 3.9
+			if reader == fastest {
+				seconds = 0.9
+			}
+			drains = append(drains, drainOf(phaseBacklog, reader, round, seconds))
+		}
+		drains = append(drains, drainOf(phaseBacklog, byKafka, round, 1.9))
+	}
+	if got := newReport(Machine{}, drains, nil, nil).row(phaseBacklog, byKafka).Ratio; *got != (Stat{0.5, 0.5, 0.5}) {
+		t.Errorf("ratios %v, want 0.5 in every round", *got)
+	}
+}
+
 func TestFloors(t *testing.T) {
 	t.Parallel()
 	good := func() []Drain {
@@ -120,7 +138,7 @@ func TestFloors(t *testing.T) {
 		missed string
 	}{
 		{"all hold", func([]Drain, *Latency, *Crash) {}, ""},
-		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 1.5) }, "discarding sink against pg_recvlogical, backlog"},
+		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2.5) }, "discarding sink against fastest reader, backlog"},
 		{"CPU", func(d []Drain, _ *Latency, _ *Crash) { d[2].CPU = 0.0121 }, "CPU per event into Kafka, backlog"},
 		{"memory", func(d []Drain, _ *Latency, _ *Crash) { d[3].PeakRSS = 80.1e6 }, "peak RSS, one large transaction"},
 		{"latency", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = 20.1 }, "latency p99"},
@@ -178,7 +196,7 @@ backlog 1,000  pg_recvlogical         1,000     909       1.00     5.00       8.
 backlog 1,000  walpost, Kafka           500     476       0.52     5.00       8.00      40.0     0.50       100             100
 
 floor                                                                     value  must be
-discarding sink against pg_recvlogical, backlog                               –    ≥ 0.7  not measured
+discarding sink against fastest reader, backlog                               –   ≥ 0.45  not measured
 CPU per event into Kafka, backlog                                          5.00  ≤ 12 µs            ok
 peak RSS, one large transaction                                               –  ≤ 80 MB  not measured
 latency p99                                                                   –  ≤ 20 ms  not measured
@@ -230,8 +248,8 @@ func TestCompareLooksAtRatiosAndCounts(t *testing.T) {
 				d[i].First, d[i].Last = d[i].Start.Add(300*time.Millisecond), d[i].Start.Add(3300*time.Millisecond)
 			}
 		}, ""},
-		"the discarding sink fell behind":   {func(d []Drain) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2) }, "discarding sink / pg_recvlogical"},
-		"Kafka fell behind":                 {func(d []Drain) { d[2] = drainOf(phaseBacklog, byKafka, 0, 2) }, "Kafka / pg_recvlogical"},
+		"the discarding sink fell behind":   {func(d []Drain) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2) }, "discarding sink / fastest reader"},
+		"Kafka fell behind":                 {func(d []Drain) { d[2] = drainOf(phaseBacklog, byKafka, 0, 2) }, "Kafka / fastest reader"},
 		"an allocation more for each event": {func(d []Drain) { d[2].Mallocs += 1000 }, "allocations per event"},
 		"twice the CPU":                     {func(d []Drain) { d[2].CPU *= 2 }, "CPU µs per event"},
 		"10 MB more":                        {func(d []Drain) { d[6].PeakRSS += 10e6 }, "peak RSS MB; peak RSS MB, one large transaction"},

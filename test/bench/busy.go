@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -58,7 +59,7 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 		latencies: newSheet(fmt.Sprintf("commit to append, at %d events/s beside %s pgbench transactions/s", busyRate, number(pgbenchRate, 0)), colP50, colP99, colMax),
 		costs: newSheet("cost to the primary; CPU in percent of one core",
 			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory),
-		catchUps: newSheet("catching up, process start included", colSeconds, colOfReceiver, colFirst, colSenderSeconds, colSpill, colMemory),
+		catchUps: newSheet("catching up, process start included", colSeconds, colOfLimit, colFirst, colSenderSeconds, colSpill, colMemory),
 		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table", busyRate),
 			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory),
 	}
@@ -92,7 +93,7 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 			}
 		}
 	}
-	floors := []Floor{{Name: "time to catch up against pg_recvlogical", Limit: 1.1, Value: b.catchUps.median(catchUpCase, byKafka, colOfReceiver)}}
+	floors := []Floor{{Name: "time to catch up against fastest reader", Limit: 1.1, Value: b.catchUps.median(catchUpCase, byKafka, colOfLimit)}}
 	return sheetReport(append(floors, b.largeFloors()...), b.latencies, b.costs, b.catchUps, b.large), nil
 }
 
@@ -200,7 +201,7 @@ func (b *busyBench) writeBeside(ctx context.Context, live *liveRelay, eventType,
 	}
 }
 
-// measureCatchUp lets pg_recvlogical and walpost read the round's WAL, which ends with an event.
+// measureCatchUp lets the readers and walpost read the round's WAL, which ends with an event.
 func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error {
 	if _, err := b.sql.Exec(ctx, insertSQL, 0, "Last", 1); err != nil {
 		return err
@@ -210,16 +211,20 @@ func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error
 		return err
 	}
 	seconds := map[string]float64{}
-	for _, consumer := range (&phase{consumers: []string{byReceiver, byKafka}}).order(round) {
+	fastest := math.Inf(1)
+	for _, consumer := range (&phase{consumers: append(b.readers(), byKafka)}).order(round) {
 		if err := b.copyBacklogSlot(ctx, j.slot); err != nil {
 			return err
 		}
-		drain := b.drainReceiver
-		if consumer == byKafka {
-			drain = b.catchUp
-		}
+		j.consumer = consumer
 		var d Drain
-		if err := drain(ctx, j, &d); err != nil {
+		var err error
+		if consumer == byKafka {
+			err = b.catchUp(ctx, j, &d)
+		} else {
+			d, err = b.drain(ctx, j)
+		}
+		if err != nil {
 			return fmt.Errorf("catching up, %s: %w", consumer, err)
 		}
 		used, err := b.readUsage(ctx, j.slot)
@@ -227,10 +232,13 @@ func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error
 			return err
 		}
 		seconds[consumer] = d.Last.Sub(d.Start).Seconds()
+		if d.baseline() {
+			fastest = min(fastest, seconds[consumer])
+		}
 		b.catchUps.add(catchUpCase, consumer, values{colSeconds: seconds[consumer], colFirst: d.firstMillis(), colSenderSeconds: d.WalSender, colSpill: used.spill / 1e6, colMemory: d.rssMB()})
 		b.say("catching up: %s: %.2f s", consumer, seconds[consumer])
 	}
-	b.catchUps.add(catchUpCase, byKafka, values{colOfReceiver: seconds[byKafka] / seconds[byReceiver]})
+	b.catchUps.add(catchUpCase, byKafka, values{colOfLimit: seconds[byKafka] / fastest, colOfReceiver: seconds[byKafka] / seconds[byReceiver]})
 	return nil
 }
 

@@ -84,7 +84,7 @@ func (r *rig) startConnector(ctx context.Context, j job, topicName string, more 
 // formatFloors are the goals for a connector file or CloudEvents; none if that was not measured.
 func formatFloors(r *Report) (floors []Floor) {
 	if row := r.row(phaseBacklog, byCloudEvents); row.Runs > 0 {
-		floors = append(floors, Floor{Name: byCloudEvents + ": rate against pg_recvlogical", Least: true, Limit: 0.9, Value: median(row.Ratio)})
+		floors = append(floors, Floor{Name: byCloudEvents + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)})
 	}
 	for _, f := range formats {
 		row := r.row(phaseBacklog, f.walpost)
@@ -96,7 +96,7 @@ func formatFloors(r *Report) (floors []Floor) {
 			cpu, allocs = 2.5, 3
 		}
 		floors = append(floors,
-			Floor{Name: f.walpost + ": rate against pg_recvlogical", Least: true, Limit: 0.9, Value: median(row.Ratio)},
+			Floor{Name: f.walpost + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)},
 			Floor{Name: f.walpost + ": CPU against own routing", Limit: cpu, Value: median(row.CPURatio)},
 			Floor{Name: f.walpost + ": allocations per event", Limit: allocs, Value: median(row.Allocs)},
 			Floor{Name: f.walpost + ": peak RSS", Limit: 50, Unit: " MB", Value: median(row.PeakRSSMB)})
@@ -107,12 +107,13 @@ func formatFloors(r *Report) (floors []Floor) {
 // formatTable has one line of medians for each row. Rates include the start.
 func formatTable(rows []Row) *table {
 	t := &table{left: 2}
-	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "first event")
-	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "ms")
+	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "first event", "walsender", "TCP segments/")
+	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "ms", "µs/row", "row")
 	for _, row := range rows {
 		cell := func(s *Stat, digits int) string { return optional(median(s), digits) }
 		t.add(row.Phase+" "+number(float64(row.Rows), 0), row.Consumer, number(float64(row.Runs), 0), cell(row.WholeRate, 0), cell(row.Ratio, 2),
-			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.FirstMillis, 0))
+			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.FirstMillis, 0),
+			cell(row.SendMicros, 2), cell(row.Segments, 2))
 	}
 	return t
 }

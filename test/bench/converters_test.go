@@ -14,7 +14,7 @@ func TestReportOfConnectorFiles(t *testing.T) {
 	opt, err := parse([]string{"-against", "converters,debezium"}, io.Discard)
 	must.OK(t, err)
 	var drains []Drain
-	for _, name := range opt.drainers(byReceiver) {
+	for _, name := range opt.drainers(allReaders) {
 		d := drainOf(phaseBacklog, name, 0, 1)
 		if name == byAvro || name == byExpandedAvro {
 			d.CPU *= 2
@@ -33,7 +33,7 @@ func TestReportOfConnectorFiles(t *testing.T) {
 	}
 	var out strings.Builder
 	must.OK(t, r.print(&out))
-	if n := strings.Count(out.String(), "\nbacklog 1,000 "); n != 2+2*len(formats) {
+	if n := strings.Count(out.String(), "\nbacklog 1,000 "); n != len(allReaders)+1+2*len(formats) {
 		t.Errorf("%d lines of drains:\n%s", n, &out)
 	}
 }

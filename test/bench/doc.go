@@ -4,13 +4,18 @@
 //	go run ./test/bench
 //
 // Absolute numbers depend on the machine and on what else it does. So every
-// drain of a backlog is done three ways in the same run, over the same WAL:
+// drain of a backlog is done five ways in the same run, over the same WAL:
 //
-//   - pg_recvlogical to /dev/null, which is the walsender's own limit
+//   - pg_recvlogical to /dev/null
+//   - a bulk reader that only counts rows (./discard -reader)
+//   - the same program on a Unix socket
 //   - the relay into a sink that throws away (./discard)
 //   - "walpost run" into Kafka with acks=all, one broker, 12 partitions
 //
-// and the ratios are what counts. They compare whole rates, from the start of a
+// The fastest of the first four in a round is the limit. pg_recvlogical alone would be too low: it keeps up
+// with every message, so each travels in its own TCP segment, which costs the walsender CPU time.
+//
+// The ratios against the limit are what counts. They compare whole rates, from the start of a
 // process to its last row: the first record is seen in Kafka when the relay has
 // already buffered many, so that a rate from the first to the last can exceed
 // what the walsender sends. Each drain has a slot of its own that was made
@@ -25,7 +30,7 @@
 // With -against converters walpost also drains them with four connector files: the
 // payload as text and in Avro, and expanded, in JSON and in Avro. With -against
 // converters,debezium a real Debezium runs the same four files. The table then has
-// medians only. Each ratio is taken within a round: the rate against pg_recvlogical,
+// medians only. Each ratio is taken within a round: the rate against the limit,
 // and CPU per event against walpost's own routing. Every drain is a first start, with
 // a new slot and an empty topic.
 //

@@ -45,6 +45,8 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		err = r.drainReceiver(ctx, j, &d)
 	case byReader:
 		err = r.drainDiscard(ctx, j, &d, "-reader")
+	case byUnix:
+		err = r.drainDiscard(ctx, j, &d, "-reader", "-dsn", r.pg.SocketDSN(database))
 	case byDiscard:
 		var more []string
 		if r.profile != "" {
@@ -186,7 +188,7 @@ func (r *rig) drainReceiver(ctx context.Context, j job, d *Drain) error {
 
 // drainDiscard runs our program, which says itself when it is through.
 func (r *rig) drainDiscard(ctx context.Context, j job, d *Drain, more ...string) error {
-	result := filepath.Join(r.dir.Path, j.slot+".json")
+	result := filepath.Join(r.dir.Path, fmt.Sprintf("%d-result.json", r.runs))
 	args := []string{"-dsn", r.pg.DSN(database), "-slot", j.slot, "-publication", publication, "-events", fmt.Sprint(j.rows), "-result", result}
 	c, err := r.start(r.discard, append(args, more...)...)
 	if err != nil {

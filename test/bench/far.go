@@ -59,7 +59,7 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 	f := &farBench{
 		rig: r, opt: opt, relays: []string{byKafka},
 		drains: newSheet(fmt.Sprintf("backlog by round trip to Kafka, from the first record to the last or for %v, at least %d round trips", drainWindow, drainTrips),
-			colRate, colOfReceiver, colOfDebezium, colOfAllowed, colMemory),
+			colRate, colOfLimit, colOfLoopback, colOfDebezium, colOfAllowed, colMemory),
 		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory),
 		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory),
 	}
@@ -82,7 +82,7 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 func (f *farBench) floors() []Floor {
 	drain := func(l link, c column) *float64 { return f.drains.median(l.String(), byKafka, c) }
 	floors := []Floor{
-		{Name: "backlog at 100 ms against pg_recvlogical", Least: true, Limit: 0.8, Value: drain(link{rtt: 100}, colOfReceiver)},
+		{Name: "backlog at 100 ms against fastest reader", Least: true, Limit: 0.5, Value: drain(link{rtt: 100}, colOfLimit)},
 		{Name: "backlog at 400 ms against what " + limitKey + " allows", Least: true, Limit: 0.8, Value: drain(link{rtt: 400}, colOfAllowed)},
 		{Name: "backlog at 400 ms: the status names " + limitKey + " (1 is yes)", Least: true, Limit: 1, Value: drain(link{rtt: 400}, colNamesLimit)},
 		{Name: "3 brokers, TLS, SCRAM, zstd against tuned Debezium", Least: true, Limit: 5, Value: drain(secureLink, colOfDebezium)},

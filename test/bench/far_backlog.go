@@ -31,7 +31,9 @@ const (
 
 var (
 	colRate       = column{"rows_per_s", "rows/s", 0}
-	colOfReceiver = column{"against_pg_recvlogical", "× pg_recvlogical", 2}
+	colOfReceiver = column{key: "against_pg_recvlogical"}
+	colOfLimit    = column{"against_limit", "× fastest reader", 2}
+	colOfLoopback = column{"against_loopback", "× own rate at 0 ms", 2}
 	colOfDebezium = column{"against_debezium", "× Debezium", 1}
 	colOfAllowed  = column{"against_in_flight_limit", "× in-flight limit", 2}
 	colNamesLimit = column{key: "status_names_limit"}
@@ -77,7 +79,7 @@ func (f *farBench) measureBacklogs(ctx context.Context) error {
 	return errors.Join(f.drainRounds(ctx, end, secureLink), stop())
 }
 
-// drainRounds lets pg_recvlogical, and each relay over each link, drain the backlog in every round.
+// drainRounds lets the readers, and each relay over each link, drain the backlog in every round.
 func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) error {
 	if f.opt.warmUp > 0 {
 		for _, relay := range f.relays {
@@ -87,19 +89,11 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 		}
 	}
 	for range f.opt.runs {
-		limit := nan()
-		if links[0] != secureLink {
-			const name = "far_limit"
-			if err := f.copyBacklogSlot(ctx, name); err != nil {
-				return err
-			}
-			d, err := f.drain(ctx, job{consumer: byReceiver, slot: name, rows: f.opt.events, end: end})
-			if err = errors.Join(err, f.dropSlots(ctx, name)); err != nil {
-				return err
-			}
-			limit = d.rate()
-			f.drains.add("no Kafka", byReceiver, values{colRate: limit, colMemory: d.rssMB()})
+		limit, receiver, err := f.measureReaders(ctx, end)
+		if err != nil {
+			return err
 		}
+		own := map[link]float64{}
 		for _, l := range links {
 			rates := map[string]float64{byTuned: nan()}
 			for _, relay := range f.relays {
@@ -107,13 +101,42 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 				if err != nil {
 					return err
 				}
-				rates[relay], v[colOfReceiver] = v[colRate], v[colRate]/limit
+				rates[relay] = v[colRate]
+				v[colOfLimit] = v[colRate] / limit
+				v[colOfReceiver] = v[colRate] / receiver
 				f.drains.add(l.String(), relay, v)
 			}
+			own[l] = rates[byKafka]
 			f.drains.add(l.String(), byKafka, values{colOfDebezium: rates[byKafka] / rates[byTuned]})
+		}
+		if loopback, measured := own[link{phaseBacklog, 0, partitions}]; measured {
+			for l, rate := range own {
+				f.drains.add(l.String(), byKafka, values{colOfLoopback: rate / loopback})
+			}
 		}
 	}
 	return nil
+}
+
+// measureReaders returns the rates of the fastest reader and of pg_recvlogical. Like the relays, they are timed from their first row.
+func (f *farBench) measureReaders(ctx context.Context, end string) (limit, receiver float64, err error) {
+	const name = "far_limit"
+	for _, reader := range f.readers() {
+		if err := f.copyBacklogSlot(ctx, name); err != nil {
+			return 0, 0, err
+		}
+		d, err := f.drain(ctx, job{consumer: reader, slot: name, rows: f.opt.events, end: end})
+		if err = errors.Join(err, f.dropSlots(ctx, name)); err != nil {
+			return 0, 0, err
+		}
+		f.say("backlog: %s: %s rows/s", reader, number(d.rate(), 0))
+		f.drains.add("no Kafka", reader, values{colRate: d.rate(), colMemory: d.rssMB()})
+		limit = max(limit, d.rate())
+		if reader == byReceiver {
+			receiver = d.rate()
+		}
+	}
+	return limit, receiver, nil
 }
 
 func (f *farBench) drainOver(ctx context.Context, l link, relay string, window time.Duration) (v values, err error) {

@@ -38,7 +38,7 @@ func (f *Floor) bound() string {
 // checkFloors compares a report with what must hold on any machine.
 func checkFloors(r *Report) []Floor {
 	floors := []Floor{
-		{Name: "discarding sink against pg_recvlogical, backlog", Least: true, Limit: 0.7, Value: r.Ratios.Discard},
+		{Name: "discarding sink against fastest reader, backlog", Least: true, Limit: 0.45, Value: r.Ratios.Discard},
 		{Name: "CPU per event into Kafka, backlog", Limit: 12, Unit: " µs", Value: r.Walpost.CPUMicros},
 		{Name: "peak RSS, one large transaction", Limit: 80, Unit: " MB", Value: r.Walpost.BigRSSMB},
 		{Name: "latency p99", Limit: 20, Unit: " ms"},

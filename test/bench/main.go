@@ -168,7 +168,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&opt.json, "json", "", "file for the results")
 	flags.StringVar(&opt.profile, "cpuprofile", "", "file for a CPU profile of the relay into the discarding sink, of its last drain")
 	flags.StringVar(&opt.profiles, "profile", "", "folder for a CPU profile of each run of the product into Kafka; profiling costs a few percent")
-	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit with our own reader, even if there is a pg_recvlogical")
+	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit without pg_recvlogical")
 	if err := flags.Parse(args); err != nil {
 		return opt, err
 	}
@@ -278,17 +278,18 @@ const (
 	againstCloudEvents = "cloudevents"
 )
 
-// drainers are those that drain the backlogs, after the one that stands for the limit.
-func (o *options) drainers(limit string) []string {
+// drainers returns the readers, followed by the relays that are compared with them.
+func (o *options) drainers(readers []string) []string {
+	names := append(slices.Clone(readers), byKafka)
 	switch {
 	case o.cloudEvents:
-		return []string{limit, byKafka, byCloudEvents}
+		return append(names, byCloudEvents)
 	case o.converters:
-		return append([]string{limit, byKafka}, formatDrainers(o.debezium)...)
+		return append(names, formatDrainers(o.debezium)...)
 	case o.debezium:
-		return []string{limit, byDiscard, byKafka, byTuned, byDefault}
+		return append(names, byTuned, byDefault)
 	}
-	return []string{limit, byDiscard, byKafka}
+	return names
 }
 
 // bench runs the phases. Nothing is left behind, whatever happens.
@@ -318,11 +319,9 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	if err != nil {
 		return nil, err
 	}
-	machine.Postgres, machine.Kafka, machine.Receiver = r.pg.String(), r.cluster.String(), byReceiver
-	limit := byReceiver
-	if r.receiver == "" {
-		limit, machine.Receiver = byReader, byReader
-	}
+	machine.Postgres = r.pg.String()
+	machine.Kafka = r.cluster.String()
+	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
 	if opt.far || opt.busy {
 		if r.receiver == "" {
 			return nil, errors.New("pg_recvlogical was not found: install PostgreSQL's client programs")
@@ -337,14 +336,14 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		report.At, report.Machine = time.Now().UTC(), machine
 		return report, report.writeTo(opt.json)
 	}
-	three := []string{limit, byDiscard, byKafka}
+	plain := append(r.readers(), byKafka)
 	want := opt.wants
 	if opt.warmUp > 0 {
-		if _, err := r.backlog(ctx, phase{"warmup", opt.warmUp, rowsPerTx, 1, three}); err != nil {
+		if _, err := r.backlog(ctx, phase{"warmup", opt.warmUp, rowsPerTx, 1, plain}); err != nil {
 			return nil, err
 		}
 	}
-	drainers := opt.drainers(limit)
+	drainers := opt.drainers(r.readers())
 	if opt.other != "" { // apart from byKafka, so that neither follows the deletion of the other's topic
 		drainers = slices.Insert(drainers, 1, byOther)
 	}
@@ -352,7 +351,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	for _, p := range []phase{
 		{phaseBacklog, opt.events, rowsPerTx, opt.runs, drainers},
 		{phaseSingle, opt.single, 1, opt.runs, drainers},
-		{phaseBig, opt.big, opt.big, 1, []string{limit, byKafka}}, // how long the server decodes before it sends
+		{phaseBig, opt.big, opt.big, 1, plain}, // how long the server decodes before it sends
 	} {
 		if !want(p.name) {
 			continue

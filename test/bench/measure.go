@@ -1,11 +1,15 @@
 package main
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The names of those that drain.
 const (
 	byReceiver = "pg_recvlogical"
-	byReader   = "own reader" // in its place where there is none
+	byReader   = "bulk reader"
+	byUnix     = "Unix socket reader"
 	byDiscard  = "walpost, discarding"
 	byKafka    = "walpost, Kafka"
 	byDefault  = "Debezium, default"
@@ -35,6 +39,7 @@ type Drain struct {
 	PeakRSS   float64 // bytes
 	Mallocs   float64 // between first and last row
 	Requests  float64 // produce requests
+	Segments  float64 // TCP segments on the whole machine
 }
 
 func (d *Drain) rate() float64       { return float64(d.Rows) / d.Last.Sub(d.First).Seconds() }
@@ -48,8 +53,8 @@ func (d *Drain) firstMillis() float64 {
 	return float64(d.First.Sub(d.Start)) / float64(time.Millisecond)
 }
 
-// baseline reports whether others are compared with this one.
-func (d *Drain) baseline() bool { return d.Consumer == byReceiver || d.Consumer == byReader }
+// baseline reports whether the drain can be its round's limit.
+func (d *Drain) baseline() bool { return slices.Contains(allReaders, d.Consumer) }
 
 // Row is what all rounds of one consumer in one phase amount to.
 type Row struct {
@@ -70,6 +75,7 @@ type Row struct {
 	Allocs      *Stat `json:"allocs_per_event"`
 	PerRequest  *Stat `json:"records_per_request"`
 	FirstMillis *Stat `json:"first_event_ms"`
+	Segments    *Stat `json:"tcp_segments_per_row"`
 }
 
 // summarize makes a row of each phase and consumer, in order of appearance.
@@ -90,7 +96,7 @@ func summarize(drains []Drain) []Row {
 		}
 		byKey[k] = append(byKey[k], d)
 		if d.baseline() {
-			limits[heat{d.Phase, d.Round}] = d.wholeRate()
+			limits[heat{d.Phase, d.Round}] = max(limits[heat{d.Phase, d.Round}], d.wholeRate())
 		}
 		if d.Consumer == byKafka {
 			own[heat{d.Phase, d.Round}] = d.cpuMicros()
@@ -121,6 +127,7 @@ func summarize(drains []Drain) []Row {
 			CPUMicros: each((*Drain).cpuMicros), SendMicros: each((*Drain).sendMicros),
 			PeakRSSMB: each((*Drain).rssMB), Allocs: each((*Drain).allocs), PerRequest: each((*Drain).perRequest),
 			FirstMillis: each((*Drain).firstMillis),
+			Segments:    each(func(d *Drain) float64 { return d.Segments / float64(d.Rows) }),
 		})
 	}
 	return rows

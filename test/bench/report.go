@@ -42,16 +42,22 @@ type Machine struct {
 	Go       string `json:"go"`
 	Postgres string `json:"postgres"`
 	Kafka    string `json:"kafka"`
-	Receiver string `json:"receiver"` // program that stands for the walsender's limit
+	Receiver string `json:"receiver"` // programs that stand for the walsender's limit
 	LoadAvg  string `json:"load_average_at_start"`
 }
 
 // Ratios are medians of the backlog, null if not measured.
 type Ratios struct {
-	Discard       *float64 `json:"discard_vs_pg_recvlogical"`
-	Kafka         *float64 `json:"kafka_vs_pg_recvlogical"`
-	SingleDiscard *float64 `json:"single_discard_vs_pg_recvlogical"`
-	SingleKafka   *float64 `json:"single_kafka_vs_pg_recvlogical"`
+	Discard       *float64 `json:"discard_vs_limit"`
+	Kafka         *float64 `json:"kafka_vs_limit"`
+	SingleDiscard *float64 `json:"single_discard_vs_limit"`
+	SingleKafka   *float64 `json:"single_kafka_vs_limit"`
+
+	// These ratios against pg_recvlogical are only stored, for comparison with results that have no other reader.
+	DiscardToReceiver       *float64 `json:"discard_vs_pg_recvlogical"`
+	KafkaToReceiver         *float64 `json:"kafka_vs_pg_recvlogical"`
+	SingleDiscardToReceiver *float64 `json:"single_discard_vs_pg_recvlogical"`
+	SingleKafkaToReceiver   *float64 `json:"single_kafka_vs_pg_recvlogical"`
 
 	// The whole of walpost's run, with its start, against Debezium from its first
 	// record to its last.
@@ -78,6 +84,11 @@ func newReport(m Machine, drains []Drain, latency *Latency, crash *Crash) *Repor
 		Kafka:         median(r.row(phaseBacklog, byKafka).Ratio),
 		SingleDiscard: median(r.row(phaseSingle, byDiscard).Ratio),
 		SingleKafka:   median(r.row(phaseSingle, byKafka).Ratio),
+
+		DiscardToReceiver:       r.againstReceiver(phaseBacklog, byDiscard),
+		KafkaToReceiver:         r.againstReceiver(phaseBacklog, byKafka),
+		SingleDiscardToReceiver: r.againstReceiver(phaseSingle, byDiscard),
+		SingleKafkaToReceiver:   r.againstReceiver(phaseSingle, byKafka),
 
 		Debezium:              r.against(phaseBacklog, byTuned),
 		DebeziumDefault:       r.against(phaseBacklog, byDefault),
@@ -112,7 +123,16 @@ func (r *Report) row(phase, consumer string) Row {
 
 // against compares medians of walpost with those of a Debezium.
 func (r *Report) against(phase, consumer string) *float64 {
-	own, other := median(r.row(phase, byKafka).WholeRate), median(r.row(phase, consumer).Rate)
+	return quotient(median(r.row(phase, byKafka).WholeRate), median(r.row(phase, consumer).Rate))
+}
+
+// againstReceiver compares a consumer's median rate with pg_recvlogical's.
+func (r *Report) againstReceiver(phase, consumer string) *float64 {
+	return quotient(median(r.row(phase, consumer).WholeRate), median(r.row(phase, byReceiver).WholeRate))
+}
+
+// quotient is nil if either value was not measured.
+func quotient(own, other *float64) *float64 {
 	if own == nil || other == nil {
 		return nil
 	}

@@ -37,7 +37,7 @@ type rig struct {
 	other    string // the binary of -other
 	discard  string // ours
 	loop     string // what people write who have no relay
-	receiver string // pg_recvlogical; empty: our own reader
+	receiver string // pg_recvlogical; empty if there is none
 	profile  string // file for a CPU profile of discard; empty: none
 	profiles string // folder for those of the product; empty: none
 	writer   string // SQL for the transaction that wrote a row, where rows are changed later; empty: xmin
@@ -63,7 +63,7 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 		}
 	}
 	if r.receiver == "" {
-		say("the limit is measured with our own reader, not with pg_recvlogical")
+		say("the limit is measured without pg_recvlogical")
 	}
 	// No checkpoint, vacuum or WAL recycling in the middle of a measurement.
 	settings := map[string]string{
@@ -95,7 +95,7 @@ func (r *rig) build(ctx context.Context) error {
 	}
 	r.walpost, r.discard, r.loop = filepath.Join(r.dir.Path, "walpost"), filepath.Join(r.dir.Path, "discard"), filepath.Join(r.dir.Path, "loop")
 	for path, pkg := range map[string]string{r.walpost: "cmd/walpost", r.discard: "test/bench/discard", r.loop: "test/bench/loop"} {
-		var flags []string
+		flags := []string{"-trimpath"} // so that all three share their compiled packages
 		if pkg == "cmd/walpost" {
 			more, err := r.overlay(ctx)
 			if err != nil {

@@ -16,7 +16,7 @@ func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 	must.OK(t, err)
 	f := farBench{opt: opt, drains: newSheet(""), latencies: newSheet(""), starts: newSheet("")}
 	for _, factor := range []float64{0.5, 1, 3} {
-		f.drains.add("100 ms", byKafka, values{colOfReceiver: 0.7 * factor, colOfDebezium: nan(), colMemory: 45 * factor})
+		f.drains.add("100 ms", byKafka, values{colOfLimit: 0.4 * factor, colOfDebezium: nan(), colMemory: 45 * factor})
 		f.drains.add("100 ms", byTuned, values{colMemory: 1000})
 		f.latencies.add("20 ms", byKafka, values{colP50: 7 * factor})
 		f.latencies.add("100 ms", byKafka, values{colP50: 21 * factor})
@@ -28,7 +28,7 @@ func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 			missed = append(missed, floor.Name)
 		}
 	}
-	if want := []string{"backlog at 100 ms against pg_recvlogical", "median wait at 20 ms"}; !slices.Equal(missed, want) {
+	if want := []string{"backlog at 100 ms against fastest reader", "median wait at 20 ms"}; !slices.Equal(missed, want) {
 		t.Errorf("missed %q, want %q", missed, want)
 	}
 	_, err = json.Marshal(report) // fails on NaN

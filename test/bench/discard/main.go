@@ -1,6 +1,6 @@
 // Command discard is what the bench compares walpost's parts with: the relay
 // with a sink that counts and throws away, and with -reader a bare reader of the
-// slot that stands in for pg_recvlogical. It is a program of its own so that the
+// slot that reads in bulk. It is a program of its own so that the
 // product needs no such sink.
 //
 // When -events events have come it writes a Result to the file -result, and

@@ -7,15 +7,21 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// read receives inserts and looks at nothing but their first byte: about what
-// pg_recvlogical does, for machines that have none.
+// read receives inserts and looks at nothing but their first byte. Over TCP it reads in bulk, because a
+// reader that keeps up with every message slows the walsender down.
 func read(ctx context.Context, opt options, count *counter) error {
-	conn, err := pg.ConnectReplication(ctx, pg.ReplicationConfig(opt.conn, "walpost/"+opt.slot+"/reader"))
+	config := pg.ReplicationConfig(opt.conn, "walpost/"+opt.slot+"/reader")
+	if network, _ := pgconn.NetworkAddress(config.Host, config.Port); network == "tcp" {
+		config.DialFunc = dialBulk
+	}
+	config.BuildFrontend = newBulkFrontend
+	conn, err := pg.ConnectReplication(ctx, config)
 	if err != nil {
 		return err
 	}
