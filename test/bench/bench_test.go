@@ -138,7 +138,8 @@ func TestFloors(t *testing.T) {
 		missed string
 	}{
 		{"all hold", func([]Drain, *Latency, *Crash) {}, ""},
-		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2.5) }, "discarding sink against fastest reader, backlog"},
+		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2.5) },
+			"discarding sink against fastest reader, backlog"},
 		{"CPU", func(d []Drain, _ *Latency, _ *Crash) { d[2].CPU = 0.0121 }, "CPU per event into Kafka, backlog"},
 		{"memory", func(d []Drain, _ *Latency, _ *Crash) { d[3].PeakRSS = 80.1e6 }, "peak RSS, one large transaction"},
 		{"latency", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = 20.1 }, "latency p99"},
