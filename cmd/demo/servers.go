@@ -105,7 +105,7 @@ func (d *demonstration) startKafka(ctx context.Context) error {
 		}
 		d.atEnd(func(context.Context) error { cluster.Close(); return nil })
 		d.brokers, d.kafka = cluster.ListenAddrs(), "an in-process broker"
-		d.say("in-process Kafka broker at %s", d.brokers[0])
+		d.say("in-process broker at %s; --kafka maven starts a real Kafka", d.brokers[0])
 	}
 	return nil
 }
