@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walpost/walpost/internal/testkit/container"
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -56,11 +55,10 @@ func startSharedKafka(ctx context.Context) (*kafkaserver.Cluster, error) {
 	if !errors.As(err, &noJava) && !errors.As(err, &noJars) {
 		return nil, err
 	}
-	addr, stop, dockerErr := container.Kafka(ctx)
+	addr, dockerErr := startContainer("kafka")
 	if dockerErr != nil {
 		return nil, fmt.Errorf("%w; %w", err, dockerErr)
 	}
-	suite.onClose(stopped(stop))
 	return kafkaserver.External([]string{addr}, "Kafka "+kafkaserver.Version+" from a container"), nil
 }
 

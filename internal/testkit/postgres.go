@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/walpost/walpost/internal/testkit/container"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
@@ -152,20 +151,11 @@ func startShared(ctx context.Context, major int) (*PG, error) {
 	if !errors.As(err, &missing) {
 		return nil, err
 	}
-	dsn, stop, dockerErr := container.Postgres(ctx, major)
+	dsn, dockerErr := startContainer("postgres", strconv.Itoa(major))
 	if dockerErr != nil {
 		return nil, fmt.Errorf("%w; %w", err, dockerErr)
 	}
-	suite.onClose(stopped(stop))
 	return connected(ctx, dsn, "a container")
-}
-
-func stopped(stop container.Stop) func() error {
-	return func() error {
-		ctx, cancel := stopContext()
-		defer cancel()
-		return stop(ctx)
-	}
 }
 
 // say is for what takes long; tests that share a server have no log in common.

@@ -1,10 +1,6 @@
-// Package container runs PostgreSQL and Kafka in containers, for machines where
-// neither server binaries nor Maven are at hand but a Docker engine answers. It
-// is the test kit's last resort, for its shared servers only: what runs in a
-// container cannot be frozen or killed the way the other servers can.
-//
-// What is left by a killed owner is removed by testcontainers' own reaper.
-package container
+//go:build containers
+
+package main
 
 import (
 	"context"
