@@ -11,7 +11,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
 const module = "github.com/walpost/walpost/"
@@ -45,8 +47,7 @@ var programs struct {
 	built map[string]error // by name in dir
 }
 
-// Program builds a package of this repository once for all tests of a binary, and
-// returns the path of the result.
+// Program returns the path of a program of this repository. The test binaries of a run share one build.
 func Program(t testing.TB, pkg string, flags ...string) string {
 	t.Helper()
 	needMain(t)
@@ -62,11 +63,32 @@ func Program(t testing.TB, pkg string, flags ...string) string {
 	path := filepath.Join(programs.dir, name)
 	err, done := programs.built[name]
 	if !done {
-		err = BuildFor(context.Background(), path, pkg, flags...)
+		err = copyOfBuild(context.Background(), path, pkg, flags)
 		programs.built[name] = err
 	}
 	must.OK(t, err)
 	return path
+}
+
+// copyOfBuild builds a program in the cache, where Go links it only if it is out of date, and copies it to path.
+// The copy stays the same when another checkout replaces the cached program.
+func copyOfBuild(ctx context.Context, path, pkg string, flags []string) error {
+	cache, err := fetch.Open(proc.Self(), say)
+	if err != nil {
+		return err
+	}
+	cached := filepath.Join(cache.Dir, "program-"+filepath.Base(path))
+	lock, err := proc.TakeLock(ctx, cached+".lock")
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock()
+	if err := BuildFor(ctx, cached, pkg, flags...); err != nil {
+		return err
+	}
+	// Another process writes the copy: a test that forks while this one has it open would make it "text file busy".
+	_, err = proc.Run(ctx, proc.Self(), proc.Env(), "cp", cached, path)
+	return err
 }
 
 // RaceFlag is -race for what is built or tested for tests that have it.
