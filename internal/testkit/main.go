@@ -34,6 +34,8 @@ type servers struct {
 	kafka    shared[*kafkaserver.Cluster]
 	closers  []func() error
 	used     []string
+
+	lastTaken time.Time // when a test last got a server from postgres
 }
 
 // shared is started by the first test that asks. Others wait for it, and get

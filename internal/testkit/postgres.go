@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // PG is a PostgreSQL server that one test after the other uses.
@@ -104,6 +106,20 @@ type pooled struct {
 
 // takePostgres returns the server that the test or a parent of it has, else a free one, else a new one.
 func (s *servers) takePostgres(t testing.TB, major int) *pooled {
+	for {
+		if p := s.tryTakePostgres(t, major); p != nil {
+			return p
+		}
+		time.Sleep(growAfter / 20)
+	}
+}
+
+// growAfter is how long no server must have been handed out before the pool grows beyond one server for each core.
+// A start costs more than most tests, so only packages whose tests are long get many servers.
+const growAfter = 600 * time.Millisecond
+
+// tryTakePostgres returns nil if the test should wait for a free server.
+func (s *servers) tryTakePostgres(t testing.TB, major int) *pooled {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var free *pooled
@@ -115,10 +131,14 @@ func (s *servers) takePostgres(t testing.TB, major int) *pooled {
 		}
 	}
 	if free == nil {
+		if len(s.postgres[major]) >= runtime.NumCPU() && time.Since(s.lastTaken) < growAfter {
+			return nil
+		}
 		free = &pooled{}
 		s.postgres[major] = append(s.postgres[major], free)
 	}
 	free.test = t.Name()
+	s.lastTaken = time.Now()
 	t.Cleanup(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -137,7 +157,7 @@ func startShared(ctx context.Context, major int) (*PG, error) {
 			return pg, nil
 		}
 	}
-	server, err := pgserver.Start(ctx, pgserver.Options{Major: major, FsyncOff: true, Log: say})
+	server, err := pgserver.Start(ctx, pgserver.Options{Major: major, FsyncOff: true, Small: !tier.Enabled(), Log: say})
 	if err == nil {
 		suite.onClose(server.Close)
 		pg, err := connected(ctx, server.DSN("postgres"), server.String())
@@ -289,6 +309,7 @@ func PrivatePostgres(t testing.TB, opts pgserver.Options) *pgserver.Server {
 		opts.Log = t.Logf
 	}
 	opts.Major = orDefault(t, opts.Major)
+	opts.Small = !tier.Enabled()
 	server, err := pgserver.Start(t.Context(), opts)
 	if err != nil {
 		fatal(t, err)

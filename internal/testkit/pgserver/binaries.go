@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/proc"
@@ -61,8 +62,22 @@ func (e *NoBinariesError) Hint() string {
 	return fmt.Sprintf("install the server package of PostgreSQL %d, or micromamba, or Maven (mvn on PATH) with access to Maven Central", e.Major)
 }
 
+// binariesByMajor holds the results of Find, because a search runs several programs.
+var binariesByMajor sync.Map
+
 // Find looks for binaries of that major version, 0 for any.
 func Find(ctx context.Context, major int, log func(string, ...any)) (Binaries, error) {
+	if known, ok := binariesByMajor.Load(major); ok {
+		return known.(Binaries), nil
+	}
+	found, err := search(ctx, major, log)
+	if err == nil {
+		binariesByMajor.Store(major, found)
+	}
+	return found, err
+}
+
+func search(ctx context.Context, major int, log func(string, ...any)) (Binaries, error) {
 	user, err := proc.Unprivileged()
 	if err != nil {
 		return Binaries{}, err

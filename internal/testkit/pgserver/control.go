@@ -65,10 +65,15 @@ var errBusy = errors.New("the previous server is not gone yet")
 func (s *Server) startOnce(ctx context.Context) error {
 	log := s.path("postgres.log")
 	before := size(log)
+	env := proc.Env()
+	if s.opts.Small {
+		// Otherwise glibc returns memory to the kernel after each statement, and faults it in again for the next.
+		env = append(env, "MALLOC_TRIM_THRESHOLD_=67108864", "MALLOC_MMAP_THRESHOLD_=33554432", "MALLOC_TOP_PAD_=4194304")
+	}
 	process, err := proc.Start(proc.Spec{
 		Path: filepath.Join(s.binaries.Dir, "postgres"),
 		Args: []string{"-D", s.path("data"), "-c", "config_file=" + s.path("postgresql.conf")},
-		Env:  proc.Env(),
+		Env:  env,
 		Log:  log,
 		User: s.user,
 		// The postmaster takes its children along, and kills after 5 s what

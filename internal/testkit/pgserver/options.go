@@ -22,6 +22,9 @@ type Options struct {
 	// FsyncOff makes the server faster and its data worthless after a crash of
 	// the machine (not of the server).
 	FsyncOff bool
+	// Small suits a server with little data and few clients: it touches less memory, and its files
+	// are in RAM if there is room. Page faults and file operations are most of such a server's cost.
+	Small bool
 	// Password makes TCP connections need it (SCRAM) for the superuser. Without
 	// it, the server trusts every connection. The unix socket always trusts.
 	Password string
@@ -74,6 +77,18 @@ func (s *Server) config() string {
 		// full_page_writes stays on. Without it a standby of PostgreSQL 18.6 cannot replay a DELETE of all rows
 		// and the vacuum that truncates the table: "WAL contains references to invalid pages".
 		settings["fsync"] = "off"
+	}
+	if s.opts.Small {
+		settings["max_connections"] = "100"
+		settings["max_wal_senders"] = "40"
+		settings["shared_buffers"] = "32MB"
+		settings["wal_init_zero"] = "off"
+		// The planner overestimates recursive catalog queries, and each then clears hash tables of this size.
+		settings["work_mem"] = "256kB"
+		if s.binaries.Major >= 18 {
+			settings["io_method"] = "sync"
+			settings["io_max_concurrency"] = "2"
+		}
 	}
 	if s.certs != nil {
 		settings["ssl"] = "on"

@@ -59,7 +59,11 @@ func start(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := proc.NewDir(ctx, "pg")
+	newDir := proc.NewDir
+	if opts.Small {
+		newDir = proc.NewMemoryDir
+	}
+	dir, err := newDir(ctx, "pg")
 	if err != nil {
 		return nil, err
 	}

@@ -17,14 +17,16 @@ const maxRoot = 60
 // root returns the folder that holds the folders of all running servers: below
 // the temporary directory if that is short and all users may pass it, else
 // below /tmp.
-func root() (string, error) {
+func root() (string, error) { return rootIn(os.TempDir()) }
+
+func rootIn(temp string) (string, error) {
 	name := "walpost-test-" + strconv.Itoa(os.Geteuid())
-	dir := filepath.Join(os.TempDir(), name)
+	dir := filepath.Join(temp, name)
 	user, err := Unprivileged()
 	if err != nil {
 		user = Self()
 	}
-	if len(dir) > maxRoot || user.Reaches(os.TempDir()) != nil {
+	if len(dir) > maxRoot || user.Reaches(temp) != nil {
 		dir = filepath.Join("/tmp", name)
 	}
 	if err := os.Mkdir(dir, 0o711); err != nil && !errors.Is(err, os.ErrExist) {
@@ -51,15 +53,27 @@ type Dir struct {
 // NewDir creates a folder that all users may pass but not list, and deletes
 // those whose owner was killed without removing them.
 func NewDir(ctx context.Context, name string) (*Dir, error) {
-	dir, err := newDir(ctx, name)
+	dir, err := newDir(ctx, os.TempDir(), name)
 	if err != nil {
 		return nil, fmt.Errorf("create a folder for %s: %w", name, err)
 	}
 	return dir, nil
 }
 
-func newDir(ctx context.Context, name string) (*Dir, error) {
-	root, err := root()
+// NewMemoryDir is NewDir in RAM, if the machine has a memory file system with plenty of room.
+func NewMemoryDir(ctx context.Context, name string) (*Dir, error) {
+	const memory, room = "/dev/shm", 3 << 30
+	var fs syscall.Statfs_t
+	if syscall.Statfs(memory, &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= room {
+		if dir, err := newDir(ctx, memory, name); err == nil {
+			return dir, nil
+		}
+	}
+	return NewDir(ctx, name)
+}
+
+func newDir(ctx context.Context, temp, name string) (*Dir, error) {
+	root, err := rootIn(temp)
 	if err != nil {
 		return nil, err
 	}
