@@ -84,7 +84,7 @@ func startPeer(ctx context.Context, s *servers, l *lane, o *options, dir string)
 
 // javaVersion is that of the JVM that the worker runs on.
 func javaVersion(ctx context.Context) (int, error) {
-	java, err := kafkaserver.FindJava()
+	java, err := kafkaserver.FindJava(ctx, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -139,10 +139,8 @@ func javaPartitions(t *testing.T, keys []string, args ...string) []int {
 	must.OK(t, err)
 	jars, err := cache.Jars(testkit.Context(t), "kafka-"+kafkaserver.Version, pom)
 	must.OK(t, err)
-	java := "java"
-	if home := os.Getenv("JAVA_HOME"); home != "" {
-		java = filepath.Join(home, "bin", "java")
-	}
+	java, err := cache.Java(testkit.Context(t))
+	must.OK(t, err)
 	var in, out, errOut bytes.Buffer
 	for _, key := range keys {
 		fmt.Fprintln(&in, base64.StdEncoding.EncodeToString([]byte(key)))

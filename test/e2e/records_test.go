@@ -73,7 +73,9 @@ func TestCloudEvents(t *testing.T) {
 	must.OK(t, err)
 	jars, err := cache.Jars(ctx, "cloudevents", pom)
 	must.OK(t, err)
-	for _, sdk := range [][]string{{"go", "run", "."}, {"java", "-cp", jars + "/*", "Read.java"}} {
+	java, err := cache.Java(ctx)
+	must.OK(t, err)
+	for _, sdk := range [][]string{{"go", "run", "."}, {java, "-cp", jars + "/*", "Read.java"}} {
 		cmd := exec.CommandContext(ctx, sdk[0], append(sdk[1:], brokers[0], name, fmt.Sprint(len(ids)))...)
 		cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = dir, append(os.Environ(), "GOWORK=off"), t.Output(), time.Second
 		if got, err := cmd.Output(); err != nil || string(got) != want {

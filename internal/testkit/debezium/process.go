@@ -72,7 +72,7 @@ func start(ctx context.Context, opts Options) (*Process, error) {
 
 func (p *Process) prepare(ctx context.Context) error {
 	var err error
-	if p.java, err = kafkaserver.FindJava(); err != nil {
+	if p.java, err = kafkaserver.FindJava(ctx, p.opts.Log); err != nil {
 		return err
 	}
 	if p.jars, err = jars(ctx, p.opts.Home, p.opts.Version, p.opts.Log); err != nil {

@@ -7,9 +7,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 )
 
 // Error says that binaries could not be got.
@@ -25,7 +25,7 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Hint says what to do about it.
 func (e *Error) Hint() string {
-	return "install Maven (mvn on PATH) with access to Maven Central or a mirror of it"
+	return "install micromamba, or a JDK 17 and Maven (mvn on PATH); Maven needs access to Maven Central or a mirror of it"
 }
 
 // plugin is pinned: what mvn picks by itself depends on its version.
@@ -41,7 +41,7 @@ func (c *Cache) MavenPostgres(ctx context.Context, version string) (string, erro
 		artifact := "io.zonky.test.postgres:embedded-postgres-binaries-" + system + ":" + version + ":jar"
 		c.Log("fetching %s (once)", artifact)
 		jars := filepath.Join(dir, "jar")
-		if err := maven(ctx, "dependency:copy", "-Dartifact="+artifact, "-DoutputDirectory="+jars); err != nil {
+		if err := c.maven(ctx, "dependency:copy", "-Dartifact="+artifact, "-DoutputDirectory="+jars); err != nil {
 			return err
 		}
 		files, err := filepath.Glob(filepath.Join(jars, "*.jar"))
@@ -67,7 +67,7 @@ func (c *Cache) Jars(ctx context.Context, name string, pom []byte) (string, erro
 		if err := os.WriteFile(file, pom, 0o644); err != nil {
 			return err
 		}
-		return maven(ctx, "dependency:copy-dependencies", "-f", file,
+		return c.maven(ctx, "dependency:copy-dependencies", "-f", file,
 			"-DoutputDirectory="+dir, "-DincludeScope=runtime")
 	})
 	if err != nil {
@@ -82,13 +82,13 @@ func Key(parts ...[]byte) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-func maven(ctx context.Context, goal string, args ...string) error {
-	mvn, err := exec.LookPath("mvn")
+func (c *Cache) maven(ctx context.Context, goal string, args ...string) error {
+	cmd, err := c.mavenCommand(ctx)
 	if err != nil {
 		return err
 	}
 	_, name, _ := bytes.Cut([]byte(goal), []byte(":"))
-	cmd := exec.CommandContext(ctx, mvn, append([]string{"-q", "-B", plugin + ":" + string(name)}, args...)...)
+	cmd.Args = slices.Concat(cmd.Args, []string{"-q", "-B", plugin + ":" + string(name)}, args)
 	cmd.Dir = os.TempDir() // not in a folder that may have a pom of its own
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("mvn %s: %w: %s", goal, err, bytes.TrimSpace(out))

@@ -38,7 +38,7 @@ func (e *NoJavaError) Unwrap() error { return e.Err }
 
 // Hint says what to do about it.
 func (e *NoJavaError) Hint() string {
-	return "install a Java runtime, 17 or later (java on PATH, or JAVA_HOME), and Maven (mvn on PATH)"
+	return "install a JDK, 17 or later (java on PATH, or JAVA_HOME), and Maven (mvn on PATH); or micromamba, with which the tests fetch both"
 }
 
 // install is what all brokers share: jars, a formatted storage to copy, and an
@@ -61,7 +61,7 @@ func findInstall(ctx context.Context, minor string, log func(string, ...any)) (*
 	if err != nil {
 		return nil, err
 	}
-	java, err := FindJava()
+	java, err := FindJava(ctx, log)
 	if err != nil {
 		return nil, err
 	}
@@ -98,13 +98,13 @@ func JavaClient(ctx context.Context, log func(string, ...any), args ...string) (
 	return exec.CommandContext(ctx, in.java, append([]string{"-XX:TieredStopAtLevel=1", "-cp", filepath.Join(in.jars, "*")}, args...)...), nil
 }
 
-// FindJava returns the java program, or a NoJavaError.
-func FindJava() (string, error) {
-	name := "java"
-	if home := os.Getenv("JAVA_HOME"); home != "" {
-		name = filepath.Join(home, "bin", "java")
+// FindJava returns the java program, which it fetches if necessary, or a NoJavaError.
+func FindJava(ctx context.Context, log func(string, ...any)) (string, error) {
+	cache, err := fetch.Open(proc.Self(), log)
+	if err != nil {
+		return "", err
 	}
-	path, err := exec.LookPath(name)
+	path, err := cache.Java(ctx)
 	if err != nil {
 		return "", &NoJavaError{Err: err}
 	}
