@@ -32,7 +32,7 @@ func startServer(t *testing.T, major int, settings map[string]string) *pgserver.
 // database makes a database and gives a connection to it.
 func database(t *testing.T, srv *pgserver.Server, name string) *pgx.Conn {
 	t.Helper()
-	exec(t, connect(t, srv.DSN("postgres")), "create database "+pg.QuoteIdent(name))
+	exec(t, connect(t, srv.DSN("postgres")), "create database "+pg.QuoteIdent(name)+srv.CopyStrategy())
 	return connect(t, srv.DSN(name))
 }
 

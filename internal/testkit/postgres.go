@@ -228,8 +228,8 @@ func (p *PG) NewDB(t testing.TB) string {
 	ctx, cancel := stopContext()
 	defer cancel()
 	create := "create database " + pgx.Identifier{name}.Sanitize()
-	if p.Server != nil && p.major >= 15 {
-		create += " strategy file_copy" // as older versions do: without fsync, it costs half as much
+	if p.Server != nil {
+		create += p.Server.CopyStrategy()
 	}
 	if err := p.exec(ctx, create); err != nil {
 		t.Fatalf("create database %q: %v", name, err)

@@ -54,6 +54,7 @@ func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
 func TestFromDumps(t *testing.T) {
 	t.Parallel()
 	eachCase(t, func(t *testing.T, old release, least bool) {
+		t.Parallel()
 		s := newSite(t, least)
 		s.restore(old)
 		s.carryOn(old, least)

@@ -54,7 +54,7 @@ func (s setup) exec(t *testing.T, database string, statements ...string) {
 // database makes a database.
 func (s setup) database(t *testing.T, name string, statements ...string) {
 	t.Helper()
-	s.exec(t, "postgres", "create database "+name)
+	s.exec(t, "postgres", "create database "+name+s.srv.CopyStrategy())
 	s.exec(t, name, statements...)
 }
 

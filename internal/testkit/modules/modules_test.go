@@ -3,6 +3,7 @@
 package modules
 
 import (
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -10,18 +11,22 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 const root = "../../.."
 
+func TestMain(m *testing.M) { testkit.Main(m) }
+
 // TestModules runs the tests of the modules below this one, which "go test
 // ./..." leaves out. They are apart so that a service only gets the dependencies of the
-// ones that it uses. One command tests them one after the other, because other tests run
-// at the same time.
+// ones that it uses. One command tests them one after the other, because they share
+// their servers.
 func TestModules(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
+	env := append(os.Environ(), "WALPOST_TEST_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
+	if !tier.Enabled() { // tier 2 needs several versions of PostgreSQL
+		env = append(env, "WALPOST_TEST_DSN="+testkit.Postgres(t, 0).DSN("postgres"))
 	}
 	testkit.DependOn(t, root, "outbox", "docs/examples")
 	out, err := exec.Command("go", "list", "-m").Output() // of the workspace
@@ -35,8 +40,9 @@ func TestModules(t *testing.T) {
 	if len(below) < 5 {
 		t.Fatalf("only %v: go.work does not name them all, or is off", below)
 	}
-	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"test", "-count=1", "-p=1"}, testkit.RaceFlag(), below)...)
+	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"test", "-count=1", "-p=1", "-vet=off"}, testkit.RaceFlag(), below)...)
 	cmd.Dir = root
+	cmd.Env = env
 	if out, err = cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go test: %v\n%s", err, out)
 	}

@@ -146,6 +146,15 @@ func (s *Server) Version() string { return s.binaries.Version }
 // Major returns the major version.
 func (s *Server) Major() int { return s.binaries.Major }
 
+// CopyStrategy returns the clause that makes "create database" copy files, as versions before 15 always do.
+// Without fsync, that costs half as much as the default.
+func (s *Server) CopyStrategy() string {
+	if s.Major() < 15 {
+		return ""
+	}
+	return " strategy file_copy"
+}
+
 // Port returns the TCP port on 127.0.0.1.
 func (s *Server) Port() int { return s.port }
 
