@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	service "github.com/walpost/walpost/outbox"
 )
 
@@ -110,6 +111,7 @@ func (a *application) awaitEffects(want int64) {
 // in the order of each aggregate, although the relay and the consumers are killed
 // in the middle.
 func TestApplication(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	a := newApplication(t)
 	relay := a.start()

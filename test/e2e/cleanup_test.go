@@ -56,6 +56,7 @@ func (o *outbox) awaitDeletable(rows int) {
 // the relay still fills the gap by itself, and the proof that nothing is missing covers the rows
 // that are gone.
 func TestCleanup(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -318,6 +319,7 @@ func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {
 // TestI9CleanupWithoutARelay: no relay runs that could tell of a deleted topic. The command asks Kafka itself, and each
 // of its hints leads to a cleanup that deletes the rows.
 func TestI9CleanupWithoutARelay(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	for _, name := range []string{"order", "cart", "tick"} {

@@ -233,6 +233,7 @@ func TestDebeziumTakeoverTerminates(t *testing.T) {
 // walpost's checkpoint tells where to begin to look for what that has published. A topic of another service,
 // which Debezium could have written, is not in it.
 func TestDebeziumTakeoverAgain(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("order")

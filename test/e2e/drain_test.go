@@ -11,6 +11,7 @@ import (
 
 // TestDrain: walpost drain ends when Kafka has everything, whether a relay runs or not.
 func TestDrain(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

@@ -14,6 +14,7 @@ import (
 // TestI9DatabaseFromADump: the checkpoint came with a dump, and the transaction ids of
 // the new server begin again: every row may be the one that is missing.
 func TestI9DatabaseFromADump(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, lower := range []bool{true, false} {

@@ -17,6 +17,7 @@ import (
 // TestGapComesFirst: the table leaves the publication and comes back. The missing events are
 // published before later ones, also when no relay was running meanwhile.
 func TestGapComesFirst(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1})

@@ -56,6 +56,7 @@ func TestI9SlotOfInit(t *testing.T) {
 // TestI9SlotGoneIsAGap: a slot that was created again by hand does not hide that events were
 // published from the old one.
 func TestI9SlotGoneIsAGap(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, by := range []string{"hand", "hand under a running relay"} {

@@ -32,6 +32,7 @@ func TestI9TableGoneUnpublished(t *testing.T) {
 // TestI9RowsThatAreGone: what the table cannot give stays a gap, until an operator has
 // looked.
 func TestI9RowsThatAreGone(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		// One row that was forgotten does not stand for the others, and neither do those that
@@ -186,6 +187,7 @@ func TestI9Rewritten(t *testing.T) {
 // TestI9TableNotConfigured: a new outbox table is published, and the relay learns of it
 // later. What it has skipped meanwhile is published when it does.
 func TestI9TableNotConfigured(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

@@ -13,6 +13,7 @@ import (
 // TestI9ServerRestoredUnderTheRelay: the disk of the server is set back while the
 // relay runs, and the WAL grows past the relay's position before it can connect again.
 func TestI9ServerRestoredUnderTheRelay(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		direct, server := privateOutbox(t, pgserver.Options{Major: major})
@@ -53,6 +54,7 @@ func TestI9ServerRestoredUnderTheRelay(t *testing.T) {
 // TestI9PublicationToggled: a publication that was changed and changed back between
 // two looks, and while no relay was there.
 func TestI9PublicationToggled(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, away := range []bool{false, true} {

@@ -16,6 +16,7 @@ func (o *outbox) openGaps() []int64 {
 
 // TestI9GiveUpOneGap: several gaps are open, and an operator gives up one of them, as status says. The others stay.
 func TestI9GiveUpOneGap(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables) values

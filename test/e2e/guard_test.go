@@ -13,6 +13,7 @@ import (
 // TestGuardReleases: no relay runs, and the slot holds back more WAL than it may. It is let go,
 // and the next relay publishes from the table what it had.
 func TestGuardReleases(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	o.createTopic("order")

@@ -155,6 +155,7 @@ func TestTopicIDTellsOfALoss(t *testing.T) {
 
 // TestI9TopicIDWhileRunning: the same while a relay runs that cannot look for its last batch. Here retention has removed that offset.
 func TestI9TopicIDWhileRunning(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen()

@@ -91,6 +91,7 @@ func TestI9MovedToAnotherKafka(t *testing.T) {
 // the slot. With our configuration, status tells of it, and no command makes it publish to our brokers.
 // It fills the gap in its own cluster, and is stopped. Then our relay shows which events went elsewhere.
 func TestI9RelayWithOtherBrokers(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o, r, _ := beforeAnotherKafka(t)
 	other := *o

@@ -14,11 +14,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestKafkaSecurity: each listener with what is right for it, and with what is
 // wrong, which is said and mended without a restart where that is possible.
 func TestKafkaSecurity(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, TLS: true, Authorizer: true})
 	otherCA, err := certs.Write(t.TempDir(), kafkaserver.User)

@@ -13,6 +13,7 @@ import (
 // TestMaintenance: announced work explains a delay, and is shown everywhere. It makes nothing
 // ready, and hides no gap.
 func TestMaintenance(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

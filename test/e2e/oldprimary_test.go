@@ -142,6 +142,7 @@ func TestI9TwoStandbysPromoted(t *testing.T) {
 
 // TestI9OnlyTheOldPrimaryAnswers: a proxy leads relay and application to the old primary for a while. The relay never sees both at once.
 func TestI9OnlyTheOldPrimaryAnswers(t *testing.T) {
+	tier.Long(t, tier.Core)
 	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
 		behind, line := c.onNew.viaProxy()
 		r := behind.start("--source", c.source, "--poll-interval", "200ms")

@@ -77,6 +77,7 @@ func TestRelayEndsNoHold(t *testing.T) {
 // TestOperatorLog: what an operator does is written down before it, and its outcome after
 // it. A role that may not write it can work all the same, but give nothing up.
 func TestOperatorLog(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	r := o.start("--quarantine-in-a-row", "0")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -44,6 +45,7 @@ func (o *outbox) line(e event) string {
 // TestPeek: the next events are shown with what each waits for, beside a relay that runs
 // and without one, and nothing is consumed.
 func TestPeek(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

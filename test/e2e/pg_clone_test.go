@@ -26,6 +26,7 @@ func (o *outbox) copied(server *pgserver.Server) *outbox {
 // TestCloneDoesNotStopProduction: a copy of the disk is used as staging, with the same
 // Kafka and topics of its own.
 func TestCloneDoesNotStopProduction(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.createTopic("order")

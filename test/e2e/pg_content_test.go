@@ -43,6 +43,7 @@ const goldenID = "0190d5b8-1c2d-7e3f-8a4b-5c6d7e8f9a0b"
 // TestRecordOfTheOwnTable: every byte of a record of the table that init makes,
 // all its columns set, text of many scripts in each.
 func TestRecordOfTheOwnTable(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -181,6 +182,7 @@ postgres:
 // TestMappedTables: tables of any shape, named in a file, with headers, record
 // time and partition from columns.
 func TestMappedTables(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())

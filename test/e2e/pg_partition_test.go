@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPartitionedOutbox: in both ways to publish partitions, with partitions of
 // another column order, new ones while it runs, and ones that go before their
 // rows are read.
 func TestPartitionedOutbox(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, viaRoot := range []bool{true, false} {

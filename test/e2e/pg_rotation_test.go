@@ -16,6 +16,7 @@ import (
 // TestRotatedPassword: role and password are replaced while the relay runs, in the file of
 // the DSN or in libpq's password file, and then all connections are cut.
 func TestRotatedPassword(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: 18, FsyncOff: true, Password: "s3cret"})
 	for name, at := range map[string]string{"--dsn-file": "dsn", "PGPASSFILE": "passfile"} {

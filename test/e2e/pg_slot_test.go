@@ -51,6 +51,7 @@ func TestSlotMissing(t *testing.T) {
 // TestSlotLost: the server took the WAL that the slot needed, while the relay
 // was away and while it waited for Kafka.
 func TestSlotLost(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, running := range []bool{false, true} {

@@ -137,6 +137,7 @@ func TestI9ChangedEventsLost(t *testing.T) {
 
 // TestReplaceSaysWhatIsOdd: the file was cut off, and the new key is held.
 func TestReplaceSaysWhatIsOdd(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})

@@ -14,6 +14,7 @@ import (
 // schema was dropped, init says that events may be missing, and recover publishes them from the
 // table while the relay goes on.
 func TestI9QuarantineLost(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

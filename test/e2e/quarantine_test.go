@@ -106,6 +106,7 @@ func TestQuarantine(t *testing.T) {
 // after a while, the slot moves on, and they are published in order, by themselves, when
 // the topic is made.
 func TestQuarantineMissingTopic(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -235,6 +236,7 @@ func TestQuarantineStop(t *testing.T) {
 // TestQuarantineRow: a row that makes no event is set aside, with the later ones of its
 // aggregate. Corrected settings, a replacement or a reason to give it up let them go on.
 func TestQuarantineRow(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

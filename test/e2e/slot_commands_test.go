@@ -19,6 +19,7 @@ func (o *outbox) wantGivenUp(reason, because string) {
 // TestSlotAdvance: walpost slot advance gives no event up by mistake. What an operator
 // gives up is no gap afterwards, and everything later arrives.
 func TestSlotAdvance(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -84,6 +85,7 @@ func TestSlotDropWithPatroni(t *testing.T) {
 // TestSlotDrop: the same for a slot that is dropped. What is written until there is a new
 // one is a gap.
 func TestSlotDrop(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

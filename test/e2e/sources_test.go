@@ -20,7 +20,7 @@ import (
 // not know which source they have.
 func TestSources(t *testing.T) {
 	t.Parallel()
-	everySource := []string{"keys and payloads", "late commit", "refused event"} // in tier 1; the others only for the slot
+	inTier1 := []string{"slot: keys and payloads", "slot: rollbacks", "poll: late commit", "message: keys and payloads"}
 	for name, run := range map[string]func(t *testing.T, source string){
 		"keys and payloads":     sourceContent,
 		"rollbacks":             sourceRollbacks,
@@ -33,7 +33,7 @@ func TestSources(t *testing.T) {
 	} {
 		for _, source := range []string{"slot", "poll", "message"} {
 			t.Run(source+": "+name, func(t *testing.T) {
-				if !slices.Contains(everySource, name) && source != "slot" {
+				if !slices.Contains(inTier1, source+": "+name) {
 					tier.Long(t, tier.Sources)
 				}
 				t.Parallel()

@@ -11,6 +11,7 @@ import (
 
 // TestStatusFromElsewhere: what the relay has noted in the database tells that events wait, where it cannot be asked.
 func TestStatusFromElsewhere(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

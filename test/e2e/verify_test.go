@@ -287,6 +287,7 @@ func TestVerifyNamesTheOldestFirst(t *testing.T) {
 // TestVerifyDeletedRows: where nothing can tell whether the events of deleted rows are in Kafka, that
 // is what verify says, with the window that can. In that one it finds those that were lost.
 func TestVerifyDeletedRows(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
