@@ -66,7 +66,7 @@ func (s *Server) startOnce(ctx context.Context) error {
 	log := s.path("postgres.log")
 	before := size(log)
 	env := proc.Env()
-	if s.opts.Small {
+	if s.opts.Small || s.opts.FsyncOff {
 		// Otherwise glibc returns memory to the kernel after each statement, and faults it in again for the next.
 		env = append(env, "MALLOC_TRIM_THRESHOLD_=67108864", "MALLOC_MMAP_THRESHOLD_=33554432", "MALLOC_TOP_PAD_=4194304")
 	}
