@@ -10,7 +10,7 @@
 //   - the environment: WALPOST_TEST_DSN (a superuser's), WALPOST_TEST_BROKERS
 //     (host:port, separated by commas); shared servers only
 //   - the machine: installed PostgreSQL binaries of the wanted major version
-//   - conda-forge, where there is micromamba: PostgreSQL
+//   - conda-forge, where there is micromamba: PostgreSQL, and a JDK and Maven if they are missing
 //   - Maven artifacts: PostgreSQL 14 to 19, Kafka
 //   - containers, where a Docker engine answers; shared servers only
 //
