@@ -43,7 +43,9 @@ process, so it needs none of its own.`,
 				return err
 			}
 			if a.JSON() {
-				return cli.WriteJSON(a.Stdout, map[string]string{"result": result})
+				return cli.WriteJSON(a.Stdout, struct {
+					Result string `json:"result"`
+				}{result})
 			}
 			_, err = fmt.Fprintln(a.Stdout, result)
 			return err

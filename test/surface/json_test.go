@@ -33,6 +33,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.printSQL":                            "init --print",
 	"internal/command/initcmd proposeMapping":             "init (proposed mapping)",
 	"cmd/walpost app.printKafkaOnly":                      "kafka-only",
+	"cmd/walpost newProbeCommand":                         "probe",
 	"cmd/walpost app.printPeeked":                         "peek",
 	"internal/command/quarantinecmd Selected.exportEvent": "quarantine export",
 	"cmd/walpost app.listQuarantine":                      "quarantine list",
