@@ -53,12 +53,21 @@ func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
 
 func TestFromDumps(t *testing.T) {
 	t.Parallel()
-	eachCase(t, func(t *testing.T, old release, least bool) {
-		t.Parallel()
-		s := newSite(t, least)
-		s.restore(old)
-		s.carryOn(old, least)
-	})
+	for _, old := range releases {
+		t.Run(old.commit, func(t *testing.T) {
+			t.Parallel()
+			fromDump := func(t *testing.T, least bool) {
+				s := newSite(t, least)
+				s.restore(old)
+				s.carryOn(old, least)
+			}
+			// Two databases from one dump are clones, whose relays must not run at the same time.
+			t.Run("least_privileges", func(t *testing.T) { fromDump(t, true) })
+			if old.outdated { // the role decides who upgrades the tables
+				t.Run("superuser", func(t *testing.T) { fromDump(t, false) })
+			}
+		})
+	}
 }
 
 func TestFromBinaries(t *testing.T) {
