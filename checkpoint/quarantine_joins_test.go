@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 const manyEvents = 6000
@@ -109,6 +110,7 @@ func explained(t *testing.T, dsn string, most float64) *pgx.ConnConfig {
 // TestNoStatementIsQuadratic: all that a relay and an operator do with many events looks at each only a few times. A start that cannot read the quarantine
 // in time publishes nothing.
 func TestNoStatementIsQuadratic(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	withWrongStatistics(t, func(q *quarantine) {
 		t, ctx := q.T, q.Context()

@@ -11,11 +11,13 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestReleaseOfMany: a topic that was missing for long has many events of one key. They are
 // released within the time that a statement may take, and those after a refused one wait.
 func TestReleaseOfMany(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	dsn := withTables(t)
 	s := newStore(t, dsn, "orders")

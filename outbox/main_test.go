@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -15,6 +16,14 @@ import (
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
+
+// inTier2 skips a test unless tier 2 of the repository's tests is enabled. The shard core runs this whole package.
+func inTier2(t *testing.T) {
+	t.Helper()
+	if os.Getenv("WALPOST_TEST_LONG") == "" {
+		t.Skip(`tier 2: run ".ci/run long core", or set WALPOST_TEST_LONG=1`)
+	}
+}
 
 // pool is a small Beginner for several goroutines.
 type pool struct {

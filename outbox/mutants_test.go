@@ -49,6 +49,7 @@ var (
 
 // O12: each of the checks above fails when its guarantee is broken.
 func TestO12BrokenConsumersAreNoticed(t *testing.T) {
+	inTier2(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		check   invariant
@@ -77,6 +78,7 @@ func TestO12BrokenConsumersAreNoticed(t *testing.T) {
 
 // The same in every isolation level, and in the modes that poolers need.
 func TestIsolationLevelsAndModes(t *testing.T) {
+	inTier2(t)
 	t.Parallel()
 	for _, level := range []pgx.TxIsoLevel{pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable} {
 		for name, check := range map[string]invariant{"O6": invariantO6, "O7": invariantO7, "O11": invariantO11} {

@@ -123,6 +123,9 @@ func TestFaultsAtEachPointOfTheWire(t *testing.T) {
 	} {
 		for how, cancels := range map[string]bool{"connection lost": false, "context cancelled": true} {
 			t.Run(name+", "+how, func(t *testing.T) {
+				if name != "applied" {
+					inTier2(t)
+				}
 				t.Parallel()
 				b := setup(t)
 				for at := 1; ; at++ {

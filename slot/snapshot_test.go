@@ -388,6 +388,7 @@ func TestSnapshotOrderRestored(t *testing.T) {
 // under a lock of its row, come in their order, whatever room the heap had. Where
 // only transaction ids tell, that holds for writers that lock before they write.
 func TestSnapshotOrderOfWriters(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	const rowLock, advisoryLock = "select from aggregate where id = $1 for update", "select pg_advisory_xact_lock($1)"
 	for name, test := range map[string]struct {

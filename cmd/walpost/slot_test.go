@@ -6,11 +6,13 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSlotDroppedInSQL: a slot was renamed, and the old one dropped with PostgreSQL's own function. It leaves an event in quarantine that
 // no relay publishes. That is said, with the commands that give it to the new slot.
 func TestSlotDroppedInSQL(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	r := newPlanRig(t)
 	expect := func(code int, want string, args ...string) {

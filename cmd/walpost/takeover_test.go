@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 var updatePlans = flag.Bool("update-plans", false, "write testdata/takeover/*.golden")
@@ -187,6 +188,7 @@ func steady(s string) string {
 }
 
 func TestTakeoverPlan(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	r := newPlanRig(t)
 	const ofOutbox = " for table outbox with (publish = 'insert')"

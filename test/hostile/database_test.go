@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -103,6 +104,7 @@ func TestPlantedTrigger(t *testing.T) {
 // TestForgedTopic: an intruder with the relay's role writes events into the quarantine, and runs into
 // walpost.replay. They name topics to which no event of the outbox may go.
 func TestForgedTopic(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)

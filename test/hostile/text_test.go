@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestEscapesReachNoTerminal: rows that are set aside have commands to a terminal in their id, topic, headers and payload.
 // The log, the admin port and the commands show them as text.
 func TestEscapesReachNoTerminal(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	const evil, commands = "\x1b]0;owned\a\u009b31m\u202e", "\x1b\a\u009b\u202e"
 	r := newRig(t)
@@ -52,6 +54,7 @@ func TestEscapesReachNoTerminal(t *testing.T) {
 
 // TestForgedHeaders: in a table that takes anything, the column headers repeats what other columns and the relay say.
 func TestForgedHeaders(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	r := newRig(t)
 	r.dropChecks()

@@ -96,7 +96,7 @@ func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) m
 		n = 40
 	}
 	if testing.Short() {
-		n = 33
+		n = min(n, 20)
 	}
 	if *flagSchedules > 0 {
 		n = *flagSchedules

@@ -169,6 +169,7 @@ func TestBackendHangs(t *testing.T) {
 // TestNobodyReadsOn: while Kafka is away, the relay does not take the rest of a large answer. The server does not keep its transaction open
 // for that, and a migration gets its lock. Afterwards each row comes once.
 func TestNobodyReadsOn(t *testing.T) {
+	tier.Long(t, tier.Core)
 	t.Parallel()
 	for _, marks := range []string{"", "published_at"} {
 		t.Run("marks="+marks, func(t *testing.T) {

@@ -18,7 +18,7 @@ type Shard string
 
 // The shards. Each value is the constant's name in lower case.
 const (
-	Core       Shard = "core"       // one end-to-end test of each command and each reason for a gap
+	Core       Shard = "core"       // each command and each reason for a gap from end to end, and the largest SQL-level tests
 	Gaps       Shard = "gaps"       // lost, advanced and foreign slots, changed publications and tables, backfill
 	Postgres   Shard = "postgres"   // DDL, restarts, privileges and faults of one server
 	Failover   Shard = "failover"   // standbys, promotions, clones, restores and upgrades
