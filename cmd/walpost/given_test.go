@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -63,5 +64,17 @@ func TestPrintedCommands(t *testing.T) {
 		if !strings.Contains(log.String(), `"hint":`+strconv.Quote(test.want)) {
 			t.Errorf("%v: the log says %s", test.flags, &log)
 		}
+	}
+}
+
+// TestInitKeepsThePatternInItsNextCommand checks that the printed command also covers later tenants.
+func TestInitKeepsThePatternInItsNextCommand(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, `create schema shop_a; create table shop_a.box
+		(event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb)`)
+	got := execute(t, []string{"WALPOST_DSN=" + dsn}, "init", "--table", "shop_*.box")
+	if _, next, _ := strings.Cut(got.stdout, "next: "); got.code != 0 || !strings.Contains(next, "--table 'shop_*.box'") {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -46,7 +46,7 @@ func newInitCommand(a *app) *cobra.Command {
 PostgreSQL retains WAL until the relay confirms it. It is safe to run init again,
 which also upgrades the tables of an earlier version.
 
-The role must own the outbox tables and have REPLICATION and CREATE on the database.
+The role must own the outbox tables and have CREATE on the database; a new slot needs REPLICATION.
 Alternatively, give the output of --print to your DBA.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost init --grant-relay walpost_relay --grant-writer shop_app
@@ -145,7 +145,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return err
 	}
-	return a.printSetup(result, granted, followUp(cmd, cfg))
+	return a.printSetup(result, granted, a.followUp(cfg))
 }
 
 func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
@@ -216,8 +216,8 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 }
 
 // followUp is the command that comes next, with the flags that init was given.
-func followUp(cmd *cobra.Command, cfg *config.Config) string {
-	next := "walpost run" + givenTo(cmd, cfg).missing("")
+func (a *app) followUp(cfg *config.Config) string {
+	next := a.WithFlags("walpost run")
 	if len(cfg.Kafka.Brokers) == 0 && cfg.Sink == config.SinkKafka {
 		next += " --brokers HOST:9092"
 	}
