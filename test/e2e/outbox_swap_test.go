@@ -173,7 +173,12 @@ func TestCopiedRows(t *testing.T) {
 		o.insertMany("order", 11, 5, 3)
 		r.awaitReason("publication")
 		o.statements(publish)
-		o.heals(r, "publication_changed")
+		// Kafka has deleted records as young as the missing rows, so the operator decides.
+		testkit.Await(t, "a gap that is left to the operator", func() bool {
+			return query[bool](o, `select exists (select from walpost.gap where slot = $1 and problem <> '')`, o.slot)
+		})
+		o.must("recover", "--from", "all", "--wait", "2m")
+		r.awaitReady()
 		r.stop()
 		o.noneTwice("order", 5)
 	})
