@@ -3,7 +3,7 @@ package config
 import "slices"
 
 // LoadAdminListen returns admin.listen as Load finds it, or "" if the listener is off. It checks no other
-// setting, so that a health check does not fail on a mistake that the running relay has never read.
+// setting. A mistake in the file is an error only if no source sets the address, because it may hide the key.
 func LoadAdminListen(src Sources) (string, error) {
 	const name = "admin.listen"
 	l := newLoader(src)
