@@ -95,6 +95,9 @@ func (o *outbox) run(args ...string) (stdout, stderr string, code int) {
 // runPlain runs a command of the binary, without the outbox's own flags.
 func (o *outbox) runPlain(args ...string) (stdout, stderr string, code int) {
 	o.t.Helper()
+	if len(args) > 0 && args[0] == "run" { // another test may have the default port; a later flag wins
+		args = slices.Concat([]string{"run", "--admin-listen", "127.0.0.1:0"}, args[1:])
+	}
 	ran, err := runner.Command(testkit.Context(o.t), binary(o.t, false), nil, args...)
 	if ran.Code < 0 {
 		o.t.Fatal(err)
