@@ -23,8 +23,9 @@ type connections struct {
 func (c *connections) state(conn net.Conn, s http.ConnState) {
 	var oldest net.Conn
 	c.mu.Lock()
+	evicted := s != http.StateNew && !slices.Contains(c.open, conn) // if it came back, it would evict the next one
 	c.open = slices.DeleteFunc(c.open, func(other net.Conn) bool { return other == conn })
-	if s != http.StateClosed && s != http.StateHijacked {
+	if !evicted && s != http.StateClosed && s != http.StateHijacked {
 		c.open = append(c.open, conn)
 	}
 	if len(c.open) > mostConnections {

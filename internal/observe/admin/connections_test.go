@@ -20,10 +20,10 @@ func TestFloodEndsItsOwnConnections(t *testing.T) {
 	t.Parallel()
 	var c connections
 	probe, first := &connFrom{host: "192.0.2.1"}, &connFrom{host: "192.0.2.2"}
-	c.state(probe, http.StateActive)
-	c.state(first, http.StateActive)
+	c.state(probe, http.StateNew)
+	c.state(first, http.StateNew)
 	for range 10 * mostConnections {
-		c.state(&connFrom{host: first.host}, http.StateActive)
+		c.state(&connFrom{host: first.host}, http.StateNew)
 	}
 	if probe.closed || !first.closed || len(c.open) != mostConnections {
 		t.Errorf("the probe is closed: %t; the flood's first connection: %t; %d are open", probe.closed, first.closed, len(c.open))

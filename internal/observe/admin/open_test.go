@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,22 @@ func TestManyConnections(t *testing.T) {
 		t.Error("the oldest connection was answered")
 	} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
 		t.Error("the oldest connection is still open")
+	}
+}
+
+// TestEvictedConnectionStaysOut covers a connection with half a request, which net/http reports as active after it was closed.
+func TestEvictedConnectionStaysOut(t *testing.T) {
+	t.Parallel()
+	var c connections
+	var all []net.Conn
+	for range mostConnections + 1 {
+		conn, _ := net.Pipe()
+		all = append(all, conn)
+		c.state(conn, http.StateNew)
+	}
+	c.state(all[0], http.StateActive)
+	if !slices.Equal(c.open, all[1:]) {
+		t.Error("the evicted connection has displaced an open one")
 	}
 }
 
