@@ -6,9 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,10 +16,8 @@ import (
 
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -133,21 +128,12 @@ func testKeys() []string {
 // javaPartitions runs the Java producer.
 func javaPartitions(t *testing.T, keys []string, args ...string) []int {
 	t.Helper()
-	cache, err := fetch.Open(proc.Self(), t.Logf)
-	must.OK(t, err)
-	pom, err := os.ReadFile("../../internal/testkit/kafkaserver/pom.xml")
-	must.OK(t, err)
-	jars, err := cache.Jars(testkit.Context(t), "kafka-"+kafkaserver.Version, pom)
-	must.OK(t, err)
-	java, err := cache.Java(testkit.Context(t))
-	must.OK(t, err)
 	var in, out, errOut bytes.Buffer
 	for _, key := range keys {
 		fmt.Fprintln(&in, base64.StdEncoding.EncodeToString([]byte(key)))
 	}
-	cmd := exec.CommandContext(testkit.Context(t), java, append([]string{
-		"-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", filepath.Join(jars, "*"), "testdata/Partitions.java",
-	}, args...)...)
+	cmd, err := kafkaserver.JavaClient(testkit.Context(t), t.Logf, append([]string{"-XX:-UsePerfData", "testdata/Partitions.java"}, args...)...)
+	must.OK(t, err)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = &in, &out, &errOut
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("the Java producer: %v\n%s", err, &errOut)
