@@ -2,6 +2,12 @@ version: "2"
 
 linters:
   default: standard
+  enable: [forbidigo]
+  settings:
+    forbidigo:
+      forbid:
+        - pattern: ^testing\.AllocsPerRun$
+          msg: use allocs.PerRun, since the count varies under the race detector
 
 issues:
   # Only lines that changed after this commit are checked.

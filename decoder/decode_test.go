@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -311,7 +312,7 @@ func TestInsertDoesNotAllocate(t *testing.T) {
 	d := setup(t, encBegin(0x100, 0, 1), twoColumns)
 	ins, upd := encInsert(7, "1", "abc"), m('U').u32(7).u8('O').tuple("0", "a").u8('N').tuple("1", "b")
 	other := encMessage(1, 1, "outbox", "x")
-	got := testing.AllocsPerRun(100, func() {
+	got := allocs.PerRun(100, func() {
 		for _, in := range []msg{ins, upd, other} {
 			if _, err := d.Decode(testLSN, in); err != nil {
 				t.Fatal(err)
@@ -330,7 +331,7 @@ func TestTransactionDoesNotAllocate(t *testing.T) {
 		decode(t, d, b)
 	}
 	tx := []msg{in[0], in[2], in[3], in[4]}
-	got := testing.AllocsPerRun(100, func() {
+	got := allocs.PerRun(100, func() {
 		for _, b := range tx {
 			if _, err := d.Decode(testLSN, b); err != nil {
 				t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	fake "github.com/walpost/walpost/internal/testkit/registry"
 	"github.com/walpost/walpost/sink"
@@ -175,7 +176,7 @@ func TestRecordsDoNotAllocate(t *testing.T) { //nolint:paralleltest // it counts
 			schemas.Close()
 			// AllocsPerRun counts the whole process, so the goroutines of the registry and its client must have exited.
 			synctest.Wait()
-			if n := testing.AllocsPerRun(10, func() {
+			if n := allocs.PerRun(10, func() {
 				for range rows {
 					next()
 				}

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/race"
 	fake "github.com/walpost/walpost/internal/testkit/registry"
 	"github.com/walpost/walpost/sink"
 )
@@ -78,7 +78,7 @@ func translate(t *testing.T, name string, p *plan, aggregateType, payload string
 
 // TestAllocationIsBounded: no row makes a translator allocate more than the documented limit.
 func TestAllocationIsBounded(t *testing.T) { //nolint:paralleltest // it counts allocations
-	if testkit.Race {
+	if race.Enabled {
 		t.Skip("it measures memory in one goroutine, which the race detector only slows down")
 	}
 	schemas := fake.Start(nil)
@@ -150,7 +150,7 @@ func TestEachStageIsCharged(t *testing.T) { //nolint:paralleltest // it counts a
 
 // TestCachesAreBounded: rows that each bring a new schema or routing value do not stay in memory.
 func TestCachesAreBounded(t *testing.T) { //nolint:paralleltest // it measures the heap
-	if testkit.Race {
+	if race.Enabled {
 		t.Skip("it measures memory in one goroutine, which the race detector only slows down")
 	}
 	heap := func() int64 {

@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/quarantine"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
@@ -64,7 +65,7 @@ func BenchmarkEvent(b *testing.B) {
 func TestEventAllocatesNothing(t *testing.T) {
 	next := loop(t, true)
 	next()
-	if n := testing.AllocsPerRun(10, func() {
+	if n := allocs.PerRun(10, func() {
 		for range 1000 {
 			next()
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/race"
 )
 
 const module = "github.com/walpost/walpost/"
@@ -93,7 +94,7 @@ func copyOfBuild(ctx context.Context, path, pkg string, flags []string) error {
 
 // RaceFlag is -race for what is built or tested for tests that have it.
 func RaceFlag() []string {
-	if Race {
+	if race.Enabled {
 		return []string{"-race"}
 	}
 	return nil

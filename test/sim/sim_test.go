@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/race"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -82,7 +83,7 @@ func TestManySeeds(t *testing.T) {
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
 	maps.Copy(sprung, schedules(t, "TestIncidents", 600, drawIncidents))
 	for _, trap := range slices.Concat(traps, gapTraps) {
-		if sprung[trap] == 0 && !raceEnabled && *flagSchedules == 0 {
+		if sprung[trap] == 0 && !race.Enabled && *flagSchedules == 0 {
 			t.Errorf("nothing was killed when %q %s", trap.call, trap.at)
 		}
 	}
@@ -92,7 +93,7 @@ func TestManySeeds(t *testing.T) {
 // schedules plays the plans of that many seeds, and counts the traps in which a process was
 // killed.
 func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) map[trap]int {
-	if raceEnabled {
+	if race.Enabled {
 		n = 40
 	}
 	if testing.Short() {

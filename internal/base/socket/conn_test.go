@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -179,7 +180,7 @@ func TestReadsAndWritesDoNotAllocate(t *testing.T) { //nolint:paralleltest // it
 	a, b := pair(t, "tcp")
 	from, to := Wrap(a), Wrap(b)
 	message := make([]byte, 100)
-	if n := testing.AllocsPerRun(100, func() {
+	if n := allocs.PerRun(100, func() {
 		_, _ = from.Write(message)
 		_, _ = io.ReadFull(to, message)
 	}); n > 0 {

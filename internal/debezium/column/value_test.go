@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -71,7 +72,7 @@ func TestValueDoesNotAllocate(t *testing.T) {
 		c := make1(t, test.info, column.Modes{})
 		s := &column.Scratch{}
 		in := []byte(test.text)
-		if n := testing.AllocsPerRun(100, func() {
+		if n := allocs.PerRun(100, func() {
 			s.Reset()
 			if _, err := c.Value(s, in, false); err != nil {
 				t.Error(err)

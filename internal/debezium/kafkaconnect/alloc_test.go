@@ -1,6 +1,10 @@
 package kafkaconnect
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/allocs"
+)
 
 var plainText = []byte("a \"b\" \\ c; é 😀")
 
@@ -34,7 +38,7 @@ func TestNoAllocation(t *testing.T) {
 		{"binary+plain", text, str},
 	} {
 		c := converter(t, test.setup)
-		if n := testing.AllocsPerRun(100, func() {
+		if n := allocs.PerRun(100, func() {
 			if _, _, err := c.Convert(buffer, test.schema, test.value); err != nil {
 				t.Fatal(err)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/hamba/avro/v2"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/registry"
 )
@@ -82,7 +83,7 @@ func TestConfluent(t *testing.T) {
 	}
 	before := r.Requests()
 	buf, value := make([]byte, 0, 64), text("y")
-	allocations := testing.AllocsPerRun(100, func() { _, _, _ = c.Convert(buf, document, value) })
+	allocations := allocs.PerRun(100, func() { _, _, _ = c.Convert(buf, document, value) })
 	if r.Requests() != before || allocations > 0 {
 		t.Errorf("a known schema costs %d requests and %.0f allocations", r.Requests()-before, allocations)
 	}

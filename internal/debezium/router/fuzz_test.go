@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
 // The default configuration with StringConverter costs nothing per row.
@@ -18,7 +19,7 @@ func TestRecordDoesNotAllocate(t *testing.T) { //nolint:paralleltest // it count
 	insert := b.change(decoder.KindInsert, nil, usualRow())
 	moved := b.change(decoder.KindUpdate, onlyKey(firstID), keyed(secondID, `{"a": 1}`))
 	for name, c := range map[string]*decoder.Change{"insert": insert, "update": moved} {
-		if n := testing.AllocsPerRun(200, func() {
+		if n := allocs.PerRun(200, func() {
 			if outcome, err := b.plan.Record(c, &b.rec); outcome != router.Published || err != nil {
 				t.Fatal(outcome, err)
 			}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
 func TestTraceColumn(t *testing.T) {
@@ -18,7 +19,7 @@ func TestTraceColumn(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		c := b.change(decoder.KindInsert, nil, row)
-		if n := testing.AllocsPerRun(20, func() { _, _ = b.plan.Record(c, &b.rec) }); n != 0 {
+		if n := allocs.PerRun(20, func() { _, _ = b.plan.Record(c, &b.rec) }); n != 0 {
 			t.Errorf("%v allocations per event", n)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
 // The vectors are those of Kafka's own UtilsTest.
@@ -80,7 +82,7 @@ func TestPartitionersAgreeWithKafkaJS(t *testing.T) {
 func TestPartitionersDoNotAllocate(t *testing.T) {
 	key := []byte("order-1")
 	for _, p := range Partitioners {
-		if n := testing.AllocsPerRun(100, func() { p.Partition(key, 12) }); n > 0 {
+		if n := allocs.PerRun(100, func() { p.Partition(key, 12) }); n > 0 {
 			t.Errorf("%s: %v allocations", p, n)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
 // event returns the event with a name such as "a1": the key is the letter, and the id is the whole name.
@@ -83,7 +84,7 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 		index.Add(digest("a1"))
 	}
 	m, c := NewMatcher(index, 9, false), Candidate{Content: event("a1")}
-	if n := testing.AllocsPerRun(100, func() { m.Match(&c) }); n != 0 {
+	if n := allocs.PerRun(100, func() { m.Match(&c) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

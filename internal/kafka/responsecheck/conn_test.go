@@ -18,6 +18,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/saslauthenticate"
 	"github.com/segmentio/kafka-go/protocol/saslhandshake"
 
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -146,7 +147,7 @@ func TestNoGarbage(t *testing.T) {
 	b := &broker{pieces: 1000}
 	c := Wrap(b, "kafka")
 	read := make([]byte, 4096)
-	if n := testing.AllocsPerRun(1000, func() {
+	if n := allocs.PerRun(1000, func() {
 		b.answer = answer.Bytes()
 		_, _ = c.Write(request.Bytes())
 		if n, err := c.Read(read); n != answer.Len() {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -47,7 +48,7 @@ func TestDerivedHeaders(t *testing.T) {
 		c.table.Table, c.table.Columns = "sent", Columns{ID: "id", Payload: "payload"}
 		rel, change := setup(with([]column{{"id", oidInt8, "7"}, {"payload", oidText, " {}\n"}}, c.columns...)...)
 		p, ev := plan(t, c.table, rel), new(Event)
-		if n := testing.AllocsPerRun(20, func() { must.OK(t, p.Event(change, ev)) }); n != 0 {
+		if n := allocs.PerRun(20, func() { must.OK(t, p.Event(change, ev)) }); n != 0 {
 			t.Errorf("%s: %v allocations per event", name, n)
 		}
 		var headers []string

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -67,7 +68,7 @@ func TestForeignTables(t *testing.T) {
 				}
 				continue
 			}
-			if n := testing.AllocsPerRun(20, func() { must.OK(t, p.Event(change, &ev)) }); n != 0 {
+			if n := allocs.PerRun(20, func() { must.OK(t, p.Event(change, &ev)) }); n != 0 {
 				t.Errorf("%s: %v allocations per event", c.name, n)
 			}
 			var placed Event
@@ -100,7 +101,7 @@ func TestHeaderValues(t *testing.T) {
 	rel, change := setup(seedRow(column{"tenant_id", oidText, "other"})...)
 	rel.Namespace = "shop_7"
 	p, ev := plan(t, table, rel), new(Event)
-	if n := testing.AllocsPerRun(20, func() { must.OK(t, p.Event(change, ev)) }); n != 0 {
+	if n := allocs.PerRun(20, func() { must.OK(t, p.Event(change, ev)) }); n != 0 {
 		t.Errorf("%v allocations per event", n)
 	}
 	var tenants []string

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -244,7 +245,7 @@ func TestEventDoesNotAllocate(t *testing.T) {
 		}
 		p := plan(t, table, rel)
 		var ev Event
-		if got := testing.AllocsPerRun(100, func() {
+		if got := allocs.PerRun(100, func() {
 			must.OK(t, p.Event(c, &ev))
 		}); got != 0 {
 			t.Errorf("%s: %v allocations per event, want 0", name, got)

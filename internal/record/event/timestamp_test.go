@@ -3,6 +3,8 @@ package event
 import (
 	"testing"
 	"time"
+
+	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
 func TestRecordTime(t *testing.T) {
@@ -95,7 +97,7 @@ func FuzzParseTimestamp(f *testing.F) {
 
 func TestParseTimestampDoesNotAllocate(t *testing.T) {
 	text := []byte("2026-12-02 05:14:00.123456+05:30")
-	if got := testing.AllocsPerRun(100, func() { recordTime(oidTimestamptz, text) }); got != 0 {
+	if got := allocs.PerRun(100, func() { recordTime(oidTimestamptz, text) }); got != 0 {
 		t.Errorf("%v allocations, want 0", got)
 	}
 }

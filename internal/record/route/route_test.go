@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
@@ -208,7 +209,7 @@ func TestRouteDoesNotAllocate(t *testing.T) {
 	r := router(t, Options{Topic: "<table>.<header:tenant>.<aggregate_type>.<event_type>", Allow: []string{"public.*"}})
 	ev := sample(func(ev *event.Event) { ev.Partition = []byte("12") })
 	var rec sink.Record
-	if got := testing.AllocsPerRun(100, func() {
+	if got := allocs.PerRun(100, func() {
 		must.OK(t, r.Route(ev, &rec))
 	}); got != 0 {
 		t.Errorf("%v allocations per event, want 0", got)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
@@ -19,7 +20,7 @@ func TestFiltersAndMap(t *testing.T) {
 	r, rec := router(t, o), new(sink.Record)
 	for value, want := range map[string]string{`App\OrderLine`: "shop.order_line", "Billing::Invoice": "invoices", "Old": "old.acme"} {
 		ev := ofType(value)
-		n := testing.AllocsPerRun(20, func() { must.OK(t, r.Route(ev, rec)) })
+		n := allocs.PerRun(20, func() { must.OK(t, r.Route(ev, rec)) })
 		if n != 0 || rec.Topic != want || !r.Reaches(want) {
 			t.Errorf("%s: topic %s, want %s; reached: %v; %v allocations", value, rec.Topic, want, r.Reaches(want), n)
 		}

@@ -1,6 +1,0 @@
-//go:build race
-
-package testkit
-
-// Race says that the tests were built with the race detector.
-const Race = true
