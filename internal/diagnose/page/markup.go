@@ -150,7 +150,10 @@ func (v *view) quarantine() g.Node {
 }
 
 func (v *view) gaps() g.Node {
-	if len(v.Gaps) == 0 {
+	switch {
+	case len(v.Gaps) == 0 && v.Unreachable:
+		return note(g.Text("Unknown."))
+	case len(v.Gaps) == 0:
 		return note(g.Text("None detected."))
 	}
 	return h.Ul(g.Map(v.Gaps, func(open gap) g.Node {
