@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -31,8 +30,7 @@ func TestDrills(t *testing.T) {
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})
-	binary := filepath.Join(t.TempDir(), "walpost")
-	testkit.Build(t, binary, "cmd/walpost")
+	binary := testkit.Program(t, "cmd/walpost")
 	conn := testkit.Connect(t, srv.DSN("postgres"))
 	command := func(args ...string) (*exec.Cmd, *bytes.Buffer, *bytes.Buffer) {
 		cmd := exec.Command(binary, append([]string{"drill"}, args...)...)

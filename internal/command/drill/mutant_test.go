@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -114,8 +113,7 @@ func TestBrokenProductIsNoticed(t *testing.T) {
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})
-	binary := filepath.Join(t.TempDir(), "walpost")
-	testkit.Build(t, binary, "cmd/walpost")
+	binary := testkit.Program(t, "cmd/walpost")
 	cfg, err := pg.ParseDSN(srv.DSN("postgres"))
 	must.OK(t, err)
 	loaded, err := config.Load(config.Sources{
