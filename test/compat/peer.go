@@ -10,15 +10,14 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
+	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/registry"
 )
@@ -88,15 +87,7 @@ func javaVersion(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	out, err := exec.CommandContext(ctx, java, "-version").CombinedOutput()
-	if err != nil {
-		return 0, fmt.Errorf("%s -version: %w", java, err)
-	}
-	found := regexp.MustCompile(`version "(\d+)`).FindSubmatch(out)
-	if found == nil {
-		return 0, fmt.Errorf("%s -version says no version: %s", java, out)
-	}
-	return strconv.Atoi(string(found[1]))
+	return fetch.JavaMajor(ctx, java)
 }
 
 func (p *peer) close(ctx context.Context) error {

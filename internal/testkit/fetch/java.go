@@ -63,25 +63,39 @@ func (c *Cache) condaJava(ctx context.Context, missing error) (string, error) {
 	return dir, nil
 }
 
-var javaVersion = regexp.MustCompile(`version "(\d+)`)
-
 // installedJava returns the java program in JAVA_HOME or on PATH. It runs the program, because macOS has a stub.
 func installedJava(ctx context.Context) (string, error) {
 	name := "java"
 	if home := os.Getenv("JAVA_HOME"); home != "" {
 		name = filepath.Join(home, "bin", "java")
 	}
-	cmd := exec.CommandContext(ctx, name, "-version")
-	out, err := cmd.CombinedOutput()
+	java, err := exec.LookPath(name)
 	if err != nil {
-		return "", fmt.Errorf("run %s: %w", name, err)
+		return "", err
 	}
-	if match := javaVersion.FindSubmatch(out); match != nil {
-		if major, err := strconv.Atoi(string(match[1])); err == nil && major >= oldestJava {
-			return cmd.Path, nil
-		}
+	major, err := JavaMajor(ctx, java)
+	if err != nil {
+		return "", err
 	}
-	return "", fmt.Errorf("%s is not Java %d or later", cmd.Path, oldestJava)
+	if major < oldestJava {
+		return "", fmt.Errorf("%s is not Java %d or later", java, oldestJava)
+	}
+	return java, nil
+}
+
+var javaVersion = regexp.MustCompile(`version "(\d+)`)
+
+// JavaMajor returns the major version of a java program.
+func JavaMajor(ctx context.Context, java string) (int, error) {
+	out, err := exec.CommandContext(ctx, java, "-version").CombinedOutput()
+	if err != nil {
+		return 0, fmt.Errorf("run %s: %w", java, err)
+	}
+	match := javaVersion.FindSubmatch(out)
+	if match == nil {
+		return 0, fmt.Errorf("%s prints no version: %s", java, out)
+	}
+	return strconv.Atoi(string(match[1]))
 }
 
 // trustStore returns a Java trust store with the certificates of a PEM file.
