@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,7 @@ func TestFallbackAndReturnToStreaming(t *testing.T) {
 		b := setup(t)
 		var asked []bool // whether each session wanted streaming
 		b.relay.opt.Source.Streaming = true
+		b.relay.opt.Source.CheckCatalog = func() error { return nil }
 		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 			stream, err := b.open(ctx, begin, expected)
 			b.mu.Lock()
@@ -63,4 +65,11 @@ func TestFallbackAndReturnToStreaming(t *testing.T) {
 			b.mu.Unlock()
 		}
 	})
+}
+
+func TestStreamingRequiresCatalogCheck(t *testing.T) {
+	t.Parallel()
+	if _, err := New(Options{Source: Source{Streaming: true}}); !errors.Is(err, errNoCatalogCheck) {
+		t.Errorf("got %v, want %v", err, errNoCatalogCheck)
+	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -112,11 +113,19 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 	}
 	name := "walpost/" + opt.slot + "/discard"
 	tables := []slot.Table{opt.table}
+	monitor := slot.NewMonitor(slot.MonitorOptions{
+		Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Log: log,
+	})
 	r, err := relay.New(relay.Options{
 		SlotName: opt.slot,
 		Instance: "discard",
 		Source: relay.Source{
 			Streaming: true,
+			CheckCatalog: func() error {
+				return pg.Borrow(ctx, monitor, func(ctx context.Context, conn *pgx.Conn) error {
+					return source.CheckCatalog(ctx, conn, opt.slot, opt.publication)
+				})
+			},
 			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
@@ -128,13 +137,10 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 				return s, nil
 			},
 			NewMonitor: func(watcher relay.Watcher) relay.Monitor {
-				m := slot.NewMonitor(slot.MonitorOptions{
-					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Log: log,
-				})
-				m.OnPublicationBroken(watcher.Broken)
-				m.OnPublicationChanged(watcher.Changed)
-				m.OnServerShutdown(watcher.Shutdown)
-				return m
+				monitor.OnPublicationBroken(watcher.Broken)
+				monitor.OnPublicationChanged(watcher.Changed)
+				monitor.OnServerShutdown(watcher.Shutdown)
+				return monitor
 			},
 		},
 		NewSink:    func(acked func([]sink.Ack)) (sink.Sink, error) { return newDiscard(acked, count), nil },
