@@ -44,15 +44,24 @@ func compare(was, is *Report) []comparison {
 		}
 		list = append(list, c)
 	}
-	more("discarding sink / fastest reader", was.Ratios.Discard, is.Ratios.Discard, 0.7)
-	more("Kafka / fastest reader", was.Ratios.Kafka, is.Ratios.Kafka, 0.6)
-	more("single-row transactions, discarding sink / fastest reader", was.Ratios.SingleDiscard, is.Ratios.SingleDiscard, 0.7)
-	more("single-row transactions, Kafka / fastest reader", was.Ratios.SingleKafka, is.Ratios.SingleKafka, 0.6)
+	reader, before, after := "fastest reader", was.Ratios, is.Ratios
+	if before.Kafka == nil && before.SingleKafka == nil { // the baseline has no ratios against the limit
+		reader, before, after = byReceiver, before.toReceiver(), after.toReceiver()
+	}
+	more("discarding sink / "+reader, before.Discard, after.Discard, 0.7)
+	more("Kafka / "+reader, before.Kafka, after.Kafka, 0.6)
+	more("single-row transactions, discarding sink / "+reader, before.SingleDiscard, after.SingleDiscard, 0.7)
+	more("single-row transactions, Kafka / "+reader, before.SingleKafka, after.SingleKafka, 0.6)
 	less("allocations per event", was.Walpost.Allocs, is.Walpost.Allocs, 1.25, 0.15)
 	less("CPU µs per event", was.Walpost.CPUMicros, is.Walpost.CPUMicros, 1.5, 0.5)
 	less("peak RSS MB", was.Walpost.PeakRSSMB, is.Walpost.PeakRSSMB, 1.1, 1)
 	less("peak RSS MB, one large transaction", was.Walpost.BigRSSMB, is.Walpost.BigRSSMB, 1.1, 1)
 	return list
+}
+
+// toReceiver returns the ratios against pg_recvlogical in place of those against the limit.
+func (r Ratios) toReceiver() Ratios {
+	return Ratios{Discard: r.DiscardToReceiver, Kafka: r.KafkaToReceiver, SingleDiscard: r.SingleDiscardToReceiver, SingleKafka: r.SingleKafkaToReceiver}
 }
 
 func printComparison(w io.Writer, list []comparison) error {

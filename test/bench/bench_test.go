@@ -386,3 +386,20 @@ func TestFlags(t *testing.T) {
 		}
 	}
 }
+
+// TestBaselineWithoutLimit checks that rates are also compared with a baseline whose only reader was pg_recvlogical.
+func TestBaselineWithoutLimit(t *testing.T) {
+	t.Parallel()
+	one := new(1.0)
+	baseline := &Report{Ratios: Ratios{DiscardToReceiver: one, KafkaToReceiver: one, SingleDiscardToReceiver: one, SingleKafkaToReceiver: one}}
+	for seconds, want := range map[float64]int{1: 0, 3: 4} {
+		var drains []Drain
+		for _, phase := range []string{phaseBacklog, phaseSingle} {
+			drains = append(drains, drainOf(phase, byReceiver, 0, 1), drainOf(phase, byDiscard, 0, seconds), drainOf(phase, byKafka, 0, seconds))
+		}
+		worse := slices.DeleteFunc(compare(baseline, newReport(Machine{}, drains, nil, nil)), func(c comparison) bool { return !c.worse() })
+		if len(worse) != want {
+			t.Errorf("drains of %v s: %d rates are worse, want %d", seconds, len(worse), want)
+		}
+	}
+}

@@ -53,7 +53,7 @@ type Ratios struct {
 	SingleDiscard *float64 `json:"single_discard_vs_limit"`
 	SingleKafka   *float64 `json:"single_kafka_vs_limit"`
 
-	// These ratios against pg_recvlogical are only stored, for comparison with results that have no other reader.
+	// These ratios against pg_recvlogical are for comparison with results that have no other reader.
 	DiscardToReceiver       *float64 `json:"discard_vs_pg_recvlogical"`
 	KafkaToReceiver         *float64 `json:"kafka_vs_pg_recvlogical"`
 	SingleDiscardToReceiver *float64 `json:"single_discard_vs_pg_recvlogical"`
