@@ -31,7 +31,13 @@ type release struct {
 	grants   bool // init has --grant-relay
 }
 
-var releases = []release{{commit: "aa63580", outdated: true}, {commit: "855be634"}, {commit: "514e3bdd", grants: true}, {commit: "fdacea36", grants: true}}
+var releases = []release{
+	{commit: "aa63580", outdated: true},
+	{commit: "855be634"},
+	{commit: "514e3bdd", grants: true},
+	{commit: "fdacea36", grants: true},
+	{commit: "370c253e", grants: true},
+}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
