@@ -155,6 +155,7 @@ func TestIsPassing(t *testing.T) {
 		"crash":                {state("57P02"), true},
 		"starting":             {state("57P03"), true},
 		"too many connections": {state("53300"), true},
+		"idle in transaction":  {state("25P03"), true},
 		"slots used up":        {state("53400"), false},
 		"active slot":          {state("55006"), true},
 		"connection failure":   {state("08006"), true},

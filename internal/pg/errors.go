@@ -86,6 +86,8 @@ var passingStates = map[string]bool{
 	pgerrcode.CrashShutdown:         true,
 	pgerrcode.CannotConnectNow:      true,
 	pgerrcode.IdleSessionTimeout:    true,
+
+	pgerrcode.IdleInTransactionSessionTimeout: true,
 }
 
 // IsPassing says whether err goes away by itself: trying again is right, and
