@@ -208,7 +208,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	if result.Older > 0 { // only the operator knows whether another tool has published them
+	if result.Older > 0 || result.Undecided { // only the operator knows whether another tool has published them
 		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next + " --snapshot none"
 	}
 	_, err := fmt.Fprintf(a.Stdout, "next: %s\n", next)

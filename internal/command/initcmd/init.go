@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
@@ -97,12 +98,24 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	_ = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { // the set-up is done, so a failed connection is no error
 		warnAfterSetup(ctx, s, opt, result)
 		reportTopics(ctx, s)
+		result.Undecided = opt.NoteOlder && !opt.Switches && awaitsFirstDecision(ctx, s)
 		return nil
 	})
 	if a.Connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
 	return result, granted, nil
+}
+
+// awaitsFirstDecision reports whether older rows are undecided and no relay has started. It is false if the checkpoint
+// cannot be read.
+func awaitsFirstDecision(ctx context.Context, s *command.Session) bool {
+	name := checkpoint.Shares(s.Config.Postgres.Slot, s.Config.Postgres.Shares)[0]
+	if undecided, err := checkpoint.Undecided(ctx, s.Conn, name); err != nil || !undecided {
+		return false
+	}
+	stored, err := checkpoint.Read(ctx, s.Conn, name)
+	return err == nil && stored != nil && stored.Epoch == 0
 }
 
 // addMatched returns the change that adds the tables which a pattern has matched to an existing publication, or nil.

@@ -63,6 +63,19 @@ func (d *database) checkSource(ctx context.Context) {
 	}
 }
 
+// checkOlderRows warns of rows from before the slot or cursor, unless the configuration decides on them.
+func (d *database) checkOlderRows(ctx context.Context) {
+	if d.stored == nil || d.snapshots() || d.cfg.Origin("postgres.snapshot") != "default" {
+		return
+	}
+	undecided, err := checkpoint.Undecided(ctx, d.conn, d.firstShare())
+	if err != nil {
+		d.facts.OwnTables.CheckOutcome = d.unlessDenied(err)
+	} else if undecided {
+		d.facts.OlderRows = health.UndecidedRows(d.facts.Source, d.stored.Epoch == 0)
+	}
+}
+
 func (d *database) checkCursor(ctx context.Context, o *health.CheckObject) {
 	switch {
 	case d.facts.OwnTables.NeverCreated:

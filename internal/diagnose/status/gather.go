@@ -152,6 +152,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	if f.Clone, f.HadSlot = relay.InDoubt(left), left != nil || len(f.Failed) > 0; left.Known() {
 		f.LastActive = left.SavedAt
 	}
+	f.Unstarted = left != nil && left.Epoch == 0
 	each.Err = g.source().Gather(ctx, conn, source.StatusQuery{
 		Hosts: at, Application: g.application(), Tables: g.Tables, Select: g.Select, IDColumn: g.IDColumn, Connector: g.Connector,
 	}, f)

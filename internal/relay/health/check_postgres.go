@@ -78,6 +78,7 @@ type CheckPostgresFacts struct {
 
 	OwnTables CheckObject
 	Objects   []CheckObject // what the source consists of
+	OlderRows error         // rows from before the source await a decision
 }
 
 const (
@@ -118,6 +119,9 @@ func CheckPostgres(f CheckPostgresFacts) CheckReport {
 	f.checkObject(w.item("walpost_tables", ""), f.OwnTables)
 	for _, o := range f.Objects {
 		f.checkObject(w.item(string(o.Kind), o.Subject), o)
+	}
+	if f.OlderRows != nil {
+		w.item(OlderRows.String(), "").problem(Warn, f.OlderRows)
 	}
 	return w.CheckReport
 }

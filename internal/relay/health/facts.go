@@ -54,6 +54,7 @@ type Facts struct {
 	Exposed       map[int64]Exposure            // by gap
 	GapsDenied    error                         // the role cannot read the gaps
 	Older         bool                          // rows from before the slot await the operator's decision
+	Unstarted     bool                          // no relay has claimed the checkpoint yet
 	Quarantine    *checkpoint.QuarantineSummary // nil: there is none
 	Stranded      []*slot.Error                 // quarantined events of other slots that have no relay
 	DeletedTopics []string

@@ -160,8 +160,7 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 		l.add(f.gapFinding(g, *l))
 	}
 	if f.Older {
-		than, hint := f.Source.olderRows()
-		l.add(finding(OlderRows, "the outbox has rows that are older than the "+than+": they may be missing in Kafka, and no decision to publish or skip them is recorded", hint))
+		l.add(f.olderRowsFinding())
 	}
 	if f.Source.relayExplainsQuarantine(f) {
 		l.merge(reported) // no other hint for these events helps
@@ -270,6 +269,8 @@ func (f *Facts) noRelay() Finding {
 	text, hint := f.Source.inactive(f, hint)
 	found := finding(code, text, hint)
 	switch running := f.Relay != nil || len(f.Instances) > 0; {
+	case !running && f.Older: // a plain start would publish newer events before these rows
+		found.advise(f.olderRowsFinding().Hint)
 	case !running:
 		found.run(f.Source.runCommand())
 	case f.backfills():

@@ -107,6 +107,8 @@ type Result struct {
 	// Older are rows that a slot which was made does not bring either, where nothing was
 	// ever published: at most one more than MostOlder, since they are counted.
 	Older int
+	// Undecided is true if the older rows that init has recorded, in this run or an earlier one, await the first relay.
+	Undecided bool
 	// Marked says that rows have marks, and that walpost's tables know of no relay that has set them.
 	Marked bool
 }

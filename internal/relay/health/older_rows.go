@@ -1,0 +1,22 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/walpost/walpost/internal/base/problem"
+)
+
+// UndecidedRows describes outbox rows that predate the slot or cursor and await the operator's decision. unstarted is
+// true before the first relay has started, when a snapshot still keeps the events in order.
+func UndecidedRows(source Source, unstarted bool) error {
+	noun, hint := source.olderRows()
+	if unstarted {
+		hint = fmt.Sprintf(`start "%[1]s --snapshot initial" to publish the older rows first, or "%[1]s --snapshot none" to skip them`, source.runCommand())
+	}
+	return problem.New("the outbox has rows that are older than the "+noun+": they may be missing in Kafka, and no decision to publish or skip them is recorded", hint)
+}
+
+// olderRowsFinding returns the finding for Facts.Older.
+func (f *Facts) olderRowsFinding() Finding {
+	return FindingOf(OlderRows, UndecidedRows(f.Source, f.Unstarted && !f.active()))
+}
