@@ -95,7 +95,7 @@ func (cursorSource) CheckServer(ctx context.Context, conn *pgx.Conn, _ *pgx.Conn
 }
 
 func (slotSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
-	return setup.DefaultPartitions(ctx, conn, tables)
+	return setup.PartitionWarnings(ctx, conn, tables)
 }
 
 func (c cursorSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {

@@ -34,36 +34,56 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 	if err != nil {
 		return warnings, failed("check the partition keys of the outbox", err)
 	}
-	defaults, err := DefaultPartitions(ctx, conn, opt.Tables)
-	return slices.Concat(warnings, moving, defaults), err
+	partitions, err := PartitionWarnings(ctx, conn, opt.Tables)
+	return slices.Concat(warnings, moving, partitions), err
 }
 
-// defaultPartitionsSQL lists the default partitions that are outbox tables or belong to one. A cast to regclass
-// would need USAGE on the schema.
-const defaultPartitionsSQL = `
-select distinct format('%I.%I', n.nspname, c.relname)
-  from unnest($1::text[]) t, parse_ident(t) part,
-       pg_partition_tree((select oid from pg_class where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name)))
-  join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
- order by 1`
+// partitionRisksSQL returns the outbox's default partitions, and whether it is partitioned on PostgreSQL 14. A cast to
+// regclass would need USAGE on the schema.
+const partitionRisksSQL = `
+with tree as (
+  select relid from unnest($1::text[]) t, parse_ident(t) part,
+         pg_partition_tree((select oid from pg_class where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name))))
+select array(select distinct format('%I.%I', n.nspname, c.relname)
+               from tree join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
+              order by 1),
+       current_setting('server_version_num')::int < 150000 and exists (select from tree)`
 
-// DefaultPartitions returns one warning if the outbox has default partitions. Rows leave one only by a delete and an
+// attachWarning describes a defect of PostgreSQL 14: ATTACH PARTITION does not clear the walsender's cached decision
+// that a table is not published.
+var attachWarning = &slot.Error{
+	Kind: slot.ErrTable,
+	Text: "the outbox is partitioned, and on PostgreSQL 14 a table that receives rows and is then attached as a partition " +
+		"loses all its new events until the relay reconnects; no gap is reported",
+	HintText: "create partitions with CREATE TABLE ... PARTITION OF, or attach them before their first row: see docs/reference/limits.md#attached-partitions-on-postgresql-14",
+}
+
+// PartitionWarnings returns the ways in which logical decoding can lose or repeat the events of a partitioned outbox.
+func PartitionWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (warnings []*slot.Error, err error) {
+	var defaults []string
+	var attachLoses bool
+	if err := conn.QueryRow(ctx, partitionRisksSQL, selection.QuoteEach(tables)).Scan(&defaults, &attachLoses); err != nil {
+		return nil, failed("check the partitions of the outbox", err)
+	}
+	if len(defaults) > 0 {
+		warnings = append(warnings, defaultPartitionWarning(defaults))
+	}
+	if attachLoses {
+		warnings = append(warnings, attachWarning)
+	}
+	return warnings, nil
+}
+
+// defaultPartitionWarning returns one warning for all default partitions. Rows leave one only by a delete and an
 // insert, and logical decoding cannot distinguish that insert from a new event.
-func DefaultPartitions(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
-	var names []string
-	if err := conn.QueryRow(ctx, "select array("+defaultPartitionsSQL+")", selection.QuoteEach(tables)).Scan(&names); err != nil {
-		return nil, failed("check the outbox for default partitions", err)
-	}
-	if len(names) == 0 {
-		return nil, nil
-	}
+func defaultPartitionWarning(names []string) *slot.Error {
 	name := names[0]
 	if len(names) > 1 {
 		name += fmt.Sprintf(" (and %d more)", len(names)-1)
 	}
-	return []*slot.Error{{
+	return &slot.Error{
 		Kind:     slot.ErrTable,
 		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
 		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
-	}}, nil
+	}
 }

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,11 +65,35 @@ func TestRowMovement(t *testing.T) {
 				for name := range strings.FieldsSeq(c.tables) {
 					opt.Tables = append(opt.Tables, slot.Table{Schema: "public", Name: name})
 				}
-				if _, got := review(t, conn, opt, Unchanged); len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
+				_, got := review(t, conn, opt, Unchanged)
+				got = slices.DeleteFunc(got, func(w *slot.Error) bool { return w == attachWarning })
+				if len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
 					t.Errorf("%+v: %v", c, got)
 				}
 			}
 		})
+	}
+}
+
+// TestAttachWarning checks that only a partitioned outbox with a slot on PostgreSQL 14 gets the warning.
+func TestAttachWarning(t *testing.T) {
+	t.Parallel()
+	for _, major := range testkit.Majors(t) {
+		conn := testkit.Connect(t, testkit.Postgres(t, major).NewDB(t))
+		testkit.ExecOn(t, conn, `create table plain (id int); create table parted (id int) partition by hash (id)`)
+		for _, c := range []struct {
+			table       string
+			polls, want bool
+		}{
+			{table: "parted", want: major == 14},
+			{table: "parted", polls: true},
+			{table: "plain"},
+		} {
+			_, got := review(t, conn, Options{Tables: []slot.Table{{Schema: "public", Name: c.table}}, Polls: c.polls}, Unchanged)
+			if slices.Contains(got, attachWarning) != c.want {
+				t.Errorf("PostgreSQL %d, %+v: %v", major, c, got)
+			}
+		}
 	}
 }
 
@@ -108,7 +133,7 @@ func TestDefaultPrivileges(t *testing.T) {
 
 		s.exec(t, "postgres", `create table own (id int) partition by hash (id);
 			create table own_0 partition of own for values with (modulus 1, remainder 0); grant select on walpost.checkpoint to anon`)
-		opt := Options{Tables: []slot.Table{{Schema: "public", Name: "own"}}}
+		opt := Options{Tables: []slot.Table{{Schema: "public", Name: "own"}}, Polls: true} // no warnings about partitions
 		note, warnings := review(t, conn, opt, Unchanged)
 		const want = "public.own, public.own_0 and the tables of schema walpost are granted to PUBLIC, anon, authenticated"
 		if note != `default privileges give access to "Shop"` || len(warnings) != 1 || !strings.Contains(warnings[0].Text, want) {
