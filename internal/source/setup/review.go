@@ -27,6 +27,13 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 	if exposed != nil {
 		warnings = append(warnings, exposed)
 	}
+	undumpable, err := dumpWarning(ctx, conn, opt.Tables)
+	if err != nil {
+		return warnings, failed("check the privileges on the schema walpost", err)
+	}
+	if undumpable != nil {
+		warnings = append(warnings, undumpable)
+	}
 	if opt.Polls { // a row that moves keeps its transaction id and its mark
 		return warnings, nil
 	}
