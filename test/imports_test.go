@@ -70,7 +70,7 @@ var mayImport = map[string][]string{
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/initcmd": {
-		"internal/source/readers",
+		"internal/debezium/start", "internal/source/readers",
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
 		"internal/record/selection", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
 	},

@@ -54,3 +54,26 @@ func TestInitWithAConnector(t *testing.T) {
 		t.Errorf("recover --plan: exit code %d: %s", code, output)
 	}
 }
+
+// TestInitWarnsOfNarrowing checks that init warns only where its publication covers less than Debezium's.
+func TestInitWarnsOfNarrowing(t *testing.T) {
+	t.Parallel()
+	const converter = "org.apache.kafka.connect.storage.StringConverter"
+	for _, c := range []struct {
+		mode, before string
+		warns        bool
+	}{
+		{mode: "all_tables", warns: true},
+		{mode: "all_tables", before: "create publication p for all tables with (publish = 'insert')"},
+		{mode: "filtered"},
+	} {
+		dsn := testkit.Postgres(t, 0).NewDB(t)
+		testkit.Exec(t, dsn, "create table outbox (id uuid primary key, aggregatetype text, aggregateid text, type text, payload jsonb)", c.before)
+		file := takeoverFile(t, "publication.autocreate.mode", c.mode, "publication.name", "p", "slot.name", testkit.Unique("narrowed"),
+			"table.include.list", "public.outbox", "key.converter", converter, "value.converter", converter)
+		got := execute(t, []string{"WALPOST_DSN=" + dsn}, "init", "--debezium", file)
+		if got.code != 0 || strings.Contains(got.stderr, "debezium.md#tables-created-later") != c.warns {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}

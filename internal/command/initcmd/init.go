@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -138,6 +139,7 @@ func addMatched(ctx context.Context, a *command.App, cfg *config.Config) (change
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
 func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, result *setup.Result) {
 	warnOfColumns(ctx, s, opt.Tables)
+	warnOfNarrowing(ctx, s)
 	warnings, err := setup.Review(ctx, s.Conn, opt, result)
 	for _, w := range slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)) {
 		s.Warn(w.Text, w.HintText)
@@ -150,6 +152,21 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, 
 	}
 	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
 		tellPublicationIsBack(ctx, s)
+	}
+}
+
+// warnOfNarrowing warns if a connector's publication covers fewer tables than Debezium's would.
+func warnOfNarrowing(ctx context.Context, s *command.Session) {
+	if s.Connector == nil {
+		return
+	}
+	if narrowed, err := start.IsNarrowed(ctx, s.Conn, s.Connector); err != nil {
+		s.Warn("could not check the publication: "+err.Error(), "run init again")
+	} else if narrowed {
+		s.Warn(fmt.Sprintf("publication %q covers only the selected tables, whereas Debezium's would cover all tables: "+
+			"a new or recreated outbox loses the events whose rows are deleted before the relay adds it", s.Connector.PublicationName),
+			"if the application recreates its outbox and deletes its rows, have a superuser create a publication FOR ALL TABLES, "+
+				"and set publication.name to it: see docs/reference/debezium.md#tables-created-later")
 	}
 }
 

@@ -76,6 +76,19 @@ func mayExtend(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, 
 	return may, nil
 }
 
+// IsNarrowed reports whether the connector asks for a publication of all tables, and has one that walpost created for
+// only the selected tables.
+func IsNarrowed(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (bool, error) {
+	if spec.PublicationAutocreate != "all_tables" {
+		return false, nil
+	}
+	p, err := slot.FindPublication(ctx, conn, spec.PublicationName)
+	if err != nil || p == nil {
+		return false, err
+	}
+	return mayExtend(ctx, conn, spec, p)
+}
+
 func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) ([]Step, error) {
 	name := spec.PublicationName
 	operations, limit, err := operations(ctx, conn, spec, tables, deletes)
