@@ -11,6 +11,27 @@ import (
 
 // FindTables is FindTable for any number of tables. The result lacks those that do not exist.
 func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]*Definition, error) {
+	defs, err := DescribeTables(ctx, conn, tables)
+	if err != nil || len(defs) == 0 {
+		return nil, err
+	}
+	if err := checkSelected(ctx, conn, tables...); err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		if defs[t] == nil || pg.IsSelected(conn, t.Schema, t.Name) {
+			continue
+		}
+		if err := pg.MayRead(ctx, conn, t.quoted()); err != nil {
+			return nil, err
+		}
+	}
+	return defs, nil
+}
+
+// DescribeTables is FindTables for a caller that reads no rows: it does not check whether a table could run another
+// role's code.
+func DescribeTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]*Definition, error) {
 	defs, err := findTables(ctx, conn, tables)
 	if err != nil || len(defs) == 0 {
 		return nil, err
@@ -18,14 +39,8 @@ func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]
 	if err := readColumns(ctx, conn, defs, ""); err != nil {
 		return nil, err
 	}
-	if err := checkSelected(ctx, conn, tables...); err != nil {
-		return nil, err
-	}
 	byName := make(map[Table]*Definition, len(defs))
 	for _, def := range defs {
-		if err := pg.MayRead(pg.SkipSelected(ctx), conn, def.quoted()); err != nil {
-			return nil, err
-		}
 		byName[def.Table] = def
 	}
 	return byName, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source"
@@ -24,6 +25,7 @@ type app struct {
 
 	warned bool // load has said the warnings
 	waits  *waits
+	owners pg.OwnerCheck
 
 	page admin.Page // of the relay that this process runs; nil: none
 }
@@ -45,6 +47,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		return nil, err
 	}
 	cfg.Postgres.ByLists = a.SelectsByLists(cfg)
+	cfg.Postgres.Owners = a.owners
 	a.CompleteHint, a.Arguments = givenTo(cmd, cfg).withFlags, arguments(cmd)
 	if err := checkSupported(cmd, cfg); err != nil {
 		return nil, err

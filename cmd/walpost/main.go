@@ -12,6 +12,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"sync"
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/failpoint"
@@ -34,7 +35,8 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a := &app{App: command.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
-	cmd, err := root.ExecuteContextC(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
+	a.owners.Passed = new(sync.Map)
+	cmd, err := root.ExecuteContextC(pg.OnWait(ctx, a.tellWait))
 	cli.PrintError(stderr, err, a.WithFlags)
 	if err != nil && cmd.Name() == "probe" {
 		return cli.Failure // Docker reserves exit code 2 of a health check

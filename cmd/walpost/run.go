@@ -47,11 +47,11 @@ second signal stops it at once; the rest is published at the next start.`,
 }
 
 func (a *app) run(cmd *cobra.Command) error {
+	a.owners = pg.OwnerCheck{TrustsNamed: true}
 	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}
-	cmd.SetContext(pg.CheckingOwners(cmd.Context(), false))
 	return a.relay(cmd.Context(), cfg, nil)
 }
 

@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"time"
+
+	"github.com/walpost/walpost/internal/pg"
+)
 
 // Masked is shown in the place of a secret.
 const Masked = "********"
@@ -109,6 +113,8 @@ type Postgres struct {
 	Shares          int // with MarkColumn: into how many parts the aggregates are divided
 	// ByLists says that a connector's lists select the tables without naming them all. The command sets it.
 	ByLists bool
+	// Owners is the check that precedes each read of an outbox table. The command sets it.
+	Owners pg.OwnerCheck
 	// InFile are the file's entries, if a flag or a variable has replaced them in Tables.
 	InFile []Table
 }

@@ -7,12 +7,39 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
-type checksOwners struct{}
+// OwnerCheck says how a connection checks that a table runs no code of a less trusted role. The zero value checks every
+// table before each read.
+type OwnerCheck struct {
+	// TrustsNamed exempts the tables that the configuration names in full. "walpost run" sets it, because their owner
+	// could otherwise stop delivery.
+	TrustsNamed bool
+	// Passed has the time at which CheckMany found each table plain. Without it, CheckMany does nothing.
+	Passed *sync.Map
 
-// readable has the tables that CheckMany has found plain, with the time of that check.
-type readable struct{ sync.Map }
+	selects func(schema, name string) bool
+}
+
+const ownerCheckKey = "walpost.owner_check"
+
+// SetOwnerCheck applies check to all connections of cfg. selects reports whether only a pattern selects a table.
+func SetOwnerCheck(cfg *pgx.ConnConfig, check OwnerCheck, selects func(schema, name string) bool) {
+	check.selects = selects
+	cfg.AfterConnect = func(_ context.Context, conn *pgconn.PgConn) error {
+		conn.CustomData()[ownerCheckKey] = check
+		return nil
+	}
+}
+
+// ownerCheckOf returns the check of a connection. One that another program passes to an exported package has none.
+func ownerCheckOf(conn *pgx.Conn) OwnerCheck {
+	if check, set := conn.PgConn().CustomData()[ownerCheckKey]; set {
+		return check.(OwnerCheck)
+	}
+	return OwnerCheck{TrustsNamed: true, selects: func(string, string) bool { return false }}
+}
 
 const (
 	// fewTables are checked one by one, at each use.
@@ -20,15 +47,6 @@ const (
 	// plainFor is how long the result of CheckMany holds.
 	plainFor = time.Minute
 )
-
-// CheckingOwners gives a context in which MayRead checks, or one in which it does not. Commands check: administrators run them.
-// The relay does not, because an owner could stop delivery that way. Selected tables are checked in both: see CheckSelected.
-func CheckingOwners(ctx context.Context, on bool) context.Context {
-	if !on {
-		return context.WithValue(ctx, checksOwners{}, nil)
-	}
-	return context.WithValue(ctx, checksOwners{}, new(readable))
-}
 
 // trustSetting can be set in the DSN, for the role, or for the database. The owner of a table can do none of these.
 const trustSetting = "walpost.trust_table_owners"
@@ -39,23 +57,23 @@ const distrustsSQL = `select exists (select where current_setting('` + trustSett
 // table, which is quoted. It takes no lock: commands read for hours, and vacuum would wait for them.
 func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
 	switch {
-	case wasPlain(ctx, table):
+	case wasPlain(conn, table):
 	case isSelected(conn, table):
 		refused, err := CheckSelected(ctx, conn, []string{table}, false)
 		if refused[table] != nil {
 			return refused[table]
 		}
 		return err
-	case ctx.Value(checksOwners{}) != nil:
+	case !ownerCheckOf(conn).TrustsNamed:
 		return mayRead(ctx, conn, []string{table})
 	}
 	return nil
 }
 
 // wasPlain reports whether CheckMany has found the table plain within plainFor.
-func wasPlain(ctx context.Context, table string) bool {
-	checked, on := ctx.Value(checksOwners{}).(*readable)
-	if !on {
+func wasPlain(conn *pgx.Conn, table string) bool {
+	checked := ownerCheckOf(conn).Passed
+	if checked == nil {
 		return false
 	}
 	at, ok := checked.Load(table)
@@ -65,8 +83,8 @@ func wasPlain(ctx context.Context, table string) bool {
 // CheckMany spares MayRead its check of each table, which takes the server some 50 ms, if one check finds all of them plain.
 // Otherwise MayRead finds the one that is not.
 func CheckMany(ctx context.Context, conn *pgx.Conn, tables []string) {
-	checked, on := ctx.Value(checksOwners{}).(*readable)
-	if !on || len(tables) <= fewTables {
+	checked := ownerCheckOf(conn).Passed
+	if checked == nil || len(tables) <= fewTables {
 		return
 	}
 	named := slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return isSelected(conn, table) })
@@ -75,7 +93,7 @@ func CheckMany(ctx context.Context, conn *pgx.Conn, tables []string) {
 		return
 	}
 	for _, table := range tables {
-		if refused[table] == nil && !wasPlain(ctx, table) {
+		if refused[table] == nil && !wasPlain(conn, table) {
 			checked.Store(table, time.Now())
 		}
 	}

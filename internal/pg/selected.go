@@ -8,41 +8,21 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // Nobody has reviewed a table that a pattern selects, and the relay's role can read every outbox. So the check of Work
 // applies to such a table under every role, and not only under a powerful one.
 
-const selectedKey = "walpost.selected"
-
-// SetSelected tells the connections of cfg which tables a pattern selects.
-func SetSelected(cfg *pgx.ConnConfig, isSelected func(schema, name string) bool) {
-	cfg.AfterConnect = func(_ context.Context, conn *pgconn.PgConn) error {
-		conn.CustomData()[selectedKey] = isSelected
-		return nil
-	}
-}
-
 // isSelected reports whether a pattern selects the table, which is quoted and has its schema.
 func isSelected(conn *pgx.Conn, table string) bool {
-	selected, set := conn.PgConn().CustomData()[selectedKey].(func(schema, name string) bool)
 	schema, rest, _ := CutIdent(table)
 	name, _, _ := CutIdent(strings.TrimPrefix(rest, "."))
-	return set && selected(schema, name)
+	return IsSelected(conn, schema, name)
 }
 
 // IsSelected reports whether walpost knows a table only through a pattern.
 func IsSelected(conn *pgx.Conn, schema, name string) bool {
-	return isSelected(conn, QuoteQualified(schema, name))
-}
-
-type skipsSelected struct{}
-
-// SkipSelected returns a context in which CheckSelected refuses nothing, for a caller that has just checked its tables
-// or reads no rows.
-func SkipSelected(ctx context.Context) context.Context {
-	return context.WithValue(ctx, skipsSelected{}, true)
+	return ownerCheckOf(conn).selects(schema, name)
 }
 
 // selectedRoots replaces roots. It looks the tables up in pg_class, because a cast to regclass fails for a dropped table,
@@ -56,8 +36,8 @@ const selectedHint = "remove that object from the table; or, if you trust that r
 // CheckSelected returns an error for each selected table that could run code of a less trusted role when it is read or,
 // if deletes is set, when its rows are deleted. The names are quoted. It takes no lock.
 func CheckSelected(ctx context.Context, conn *pgx.Conn, tables []string, deletes bool) (map[string]*Error, error) {
-	tables = slices.DeleteFunc(slices.Clone(tables), func(t string) bool { return !isSelected(conn, t) || !deletes && wasPlain(ctx, t) })
-	if len(tables) == 0 || ctx.Value(skipsSelected{}) != nil {
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t string) bool { return !isSelected(conn, t) || !deletes && wasPlain(conn, t) })
+	if len(tables) == 0 {
 		return nil, nil
 	}
 	refused := make(map[string]*Error)

@@ -49,7 +49,7 @@ func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot
 		return nil, nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	defs, err := slot.FindTables(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, tables) // no row is read
+	defs, err := slot.DescribeTables(ctx, conn, tables)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -44,7 +44,7 @@ func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	pg.SetSelected(conn, cfg.Postgres.IsSelected)
+	pg.SetOwnerCheck(conn, cfg.Postgres.Owners, cfg.Postgres.IsSelected)
 	token := cfg.Postgres.Token
 	if token.Source == "" {
 		return conn, nil

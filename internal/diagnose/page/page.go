@@ -95,7 +95,7 @@ func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
 
 // gather gives the facts of the relay or, with shares, of the share that is worst off.
 func (p *Page) gather() (worst *health.Facts) {
-	ctx, cancel := context.WithTimeout(pg.CheckingOwners(context.Background(), false), gatherTime)
+	ctx, cancel := context.WithTimeout(context.Background(), gatherTime)
 	defer cancel()
 	severity := health.Pass
 	for _, s := range *p.latest.Load() {

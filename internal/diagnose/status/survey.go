@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -15,7 +14,7 @@ const surveyTimeout = time.Minute
 // Survey runs the checks of "walpost status" for a running relay, and returns the findings that its state does not show.
 // complete is false if PostgreSQL did not answer.
 func (g Gatherer) Survey(ctx context.Context, current func() admin.Status) (found []health.Finding, complete bool) {
-	ctx, cancel := context.WithTimeout(pg.CheckingOwners(ctx, false), surveyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	before := current()
 	last := before

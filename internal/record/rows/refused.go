@@ -52,6 +52,18 @@ func FindReadable(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (map
 		return nil, nil, err
 	}
 	tables = slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool { return refused[t] != nil })
-	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables)
+	defs, err := describeCheckingNamed(ctx, conn, tables)
 	return defs, refused, err
+}
+
+// describeCheckingNamed returns the definitions of tables, after the owner check of those that the configuration names
+// in full. The caller checks the others, whose refusal concerns them alone.
+func describeCheckingNamed(ctx context.Context, conn *pgx.Conn, names []slot.Table) (map[slot.Table]*slot.Definition, error) {
+	defs, err := slot.DescribeTables(ctx, conn, names)
+	for _, t := range names {
+		if err == nil && defs[t] != nil && !pg.IsSelected(conn, t.Schema, t.Name) {
+			err = pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name))
+		}
+	}
+	return defs, err
 }

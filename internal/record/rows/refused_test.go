@@ -35,7 +35,7 @@ func TestSelectedTablesWithCode(t *testing.T) {
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
 	at.User = relay
-	pg.SetSelected(at, cfg.Postgres.IsSelected)
+	pg.SetOwnerCheck(at, pg.OwnerCheck{TrustsNamed: true}, cfg.Postgres.IsSelected)
 	ctx := t.Context()
 	conn, err := pg.Connect(ctx, at, "test")
 	must.OK(t, err)

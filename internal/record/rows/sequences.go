@@ -16,7 +16,7 @@ import (
 
 // Counted returns the tables whose event ids come from a sequence.
 func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn func(*decoder.Relation) string) (counted []string, err error) {
-	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables) // slot.Sequence checks before it reads
+	defs, err := describeCheckingNamed(ctx, conn, tables) // slot.Sequence checks before it reads
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 	if err != nil {
 		return pg.Describe(err)
 	}
-	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables) // slot.Sequence checks before it reads
+	defs, err := describeCheckingNamed(ctx, conn, tables) // slot.Sequence checks before it reads
 	if err != nil {
 		return err
 	}

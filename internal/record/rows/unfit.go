@@ -9,7 +9,6 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
@@ -20,7 +19,7 @@ import (
 // again, or else those of the most similar outbox table that does. It returns nil if no table fits.
 func FittingLayout(ctx context.Context, conn *pgx.Conn, t *Translation, rel *decoder.Relation) (layout []decoder.Column, err error) {
 	tables := t.Current()
-	defs, err := slot.FindTables(pg.SkipSelected(ctx), conn, tables) // no row is read
+	defs, err := slot.DescribeTables(ctx, conn, tables)
 	mostShared := -1
 	for _, name := range tables {
 		if defs[name] == nil {

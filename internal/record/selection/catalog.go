@@ -107,7 +107,7 @@ func (s *Selector) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layo
 
 // Unfit returns an error for each of the tables that is unlogged or that fits refuses. It reads no rows.
 func Unfit(ctx context.Context, conn *pgx.Conn, tables []slot.Table, fits func(*slot.Definition) error) (map[slot.Table]error, error) {
-	defs, err := slot.FindTables(pg.SkipSelected(pg.CheckingOwners(ctx, false)), conn, tables)
+	defs, err := slot.DescribeTables(ctx, conn, tables)
 	unfit := make(map[slot.Table]error)
 	for name, def := range defs {
 		if err := def.Check(fits); err != nil {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
@@ -171,7 +173,8 @@ func TestWhoIsPowerful(t *testing.T) {
 		"grant pg_read_server_files to ROLE":      true,
 	} {
 		p.exec("begin; " + strings.Replace(sql, "ROLE", group, 1) + "; set local session authorization " + login)
-		err := pg.MayRead(pg.CheckingOwners(t.Context(), true), p.conn, "public.outbox_events")
+		checkOwners(t, p.conn)
+		err := pg.MayRead(t.Context(), p.conn, "public.outbox_events")
 		p.exec("rollback")
 		if pg.IsNotPlain(err) != refused || !refused && err != nil {
 			t.Errorf("%s: want refused %t: %v", sql, refused, err)
@@ -191,13 +194,16 @@ func TestOneOfManyTablesIsNotPlain(t *testing.T) {
 		p.exec("create table " + string(letter) + " (n int)")
 	}
 	p.exec("create type kind as enum (); alter type kind owner to " + owner + "; alter table l add k kind")
-	ctx := pg.CheckingOwners(t.Context(), true)
+	ctx := t.Context()
+	checkOwners(t, p.conn)
 	pg.CheckMany(ctx, p.conn, tables[:11])
 	pg.CheckMany(ctx, p.conn, tables)
 	if err := pg.MayRead(ctx, p.conn, "public.l"); !pg.IsNotPlain(err) {
 		t.Errorf("the last table: %v", err)
 	}
-	if err := pg.MayRead(ctx, nil, "public.k"); err != nil { // it needs no connection
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	if err := pg.MayRead(canceled, p.conn, "public.k"); err != nil { // it needs no statement
 		t.Errorf("a plain table: %v", err)
 	}
 }
@@ -216,4 +222,12 @@ func TestTriggerKeepsRows(t *testing.T) {
 	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.HintText == "" {
 		t.Errorf("%v", err)
 	}
+}
+
+// checkOwners gives an open connection the owner check of a command whose tables are named in full.
+func checkOwners(t *testing.T, conn *pgx.Conn) {
+	t.Helper()
+	cfg := conn.Config()
+	pg.SetOwnerCheck(cfg, pg.OwnerCheck{Passed: new(sync.Map)}, func(string, string) bool { return false })
+	must.OK(t, cfg.AfterConnect(t.Context(), conn.PgConn()))
 }

@@ -97,11 +97,11 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 	} else {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	}
-	def, err := slot.FindTable(pg.SkipSelected(ctx), conn, name) // no row is read
-	if err != nil || def == nil {
+	defs, err := slot.DescribeTables(ctx, conn, []slot.Table{name})
+	if defs[name] == nil {
 		return "", err
 	}
-	return slot.Growing(ctx, conn, def)
+	return slot.Growing(ctx, conn, defs[name])
 }
 
 // missing implements backfill.Rows.

@@ -15,7 +15,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/record/selection"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -110,20 +109,15 @@ func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 	defer func() { db.closeAfter(ctx, err) }()
 	var tables []*slot.Definition
 	names := j.Translation.Current()
-	refused, err := selection.Refusals(ctx, conn, names, false)
+	defs, refused, err := rows.FindReadable(ctx, conn, names)
 	if err != nil {
 		return err
 	}
-	failed := rows.Refused(refused).Err()
+	failed := refused.Err()
 	for _, t := range names {
-		if refused[t] != nil {
-			continue
+		if defs[t] != nil {
+			tables = append(tables, defs[t])
 		}
-		def, err := slot.FindTable(pg.SkipSelected(ctx), conn, t)
-		if def != nil {
-			tables = append(tables, def)
-		}
-		failed = errors.Join(failed, err)
 	}
 	made, err := Sweeper(j.Config, conn).MakePartitions(ctx, tables)
 	if len(made) > 0 {
