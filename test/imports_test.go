@@ -72,7 +72,7 @@ var mayImport = map[string][]string{
 	"internal/command/initcmd": {
 		"internal/debezium/start", "internal/source/readers",
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
-		"internal/record/selection", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
+		"internal/record/tables", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
@@ -86,7 +86,7 @@ var mayImport = map[string][]string{
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
 		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
-		"internal/record/route", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/backfill", "internal/relay/health",
+		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/health",
 		"internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
@@ -116,7 +116,7 @@ var mayImport = map[string][]string{
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
-		"internal/record/route", "internal/record/selection", "sink", "slot",
+		"internal/record/route", "internal/record/tables", "sink", "slot",
 	},
 	"internal/debezium/catalog": {"internal/debezium/column"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
@@ -134,7 +134,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/debezium/start": {
 		"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg",
-		"internal/record/selection", "slot",
+		"internal/record/tables", "slot",
 	},
 	"internal/debezium/takeover":  {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
@@ -143,7 +143,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
 		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
-		"internal/record/rows", "internal/record/selection", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
+		"internal/record/rows", "internal/record/tables", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
 		"internal/source/setup", "internal/source/topology", "slot",
 	},
 	"internal/diagnose/page": {
@@ -182,9 +182,9 @@ var mayImport = map[string][]string{
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
-		"internal/record/route", "internal/record/rowchange", "internal/record/selection", "sink", "slot",
+		"internal/record/route", "internal/record/rowchange", "internal/record/tables", "sink", "slot",
 	},
-	"internal/record/selection": {"internal/pg", "slot"},
+	"internal/record/tables": {"internal/pg", "slot"},
 	"internal/record/tablecheck": {
 		"decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route",
 		"internal/record/rowchange", "internal/record/rows", "slot", "checkpoint",
@@ -192,7 +192,7 @@ var mayImport = map[string][]string{
 
 	"internal/relay": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/selection", "internal/relay/backfill", "internal/relay/continuity",
+		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables", "internal/relay/backfill", "internal/relay/continuity",
 		"internal/relay/health", "internal/relay/quarantine", "internal/pg/streaming", "sink", "slot",
 	},
 	"internal/relay/backfill": {
@@ -222,11 +222,11 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/cleanup": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/selection", "internal/relay", "internal/relay/retention",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/retention",
 		"internal/source/topology", "sink", "slot",
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
-	"internal/source/setup":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/selection", "internal/relay/poll", "outbox", "slot"},
+	"internal/source/setup":   {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
 	},
@@ -255,7 +255,7 @@ var onlyIn = []struct {
 		[]string{
 			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/selection",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},

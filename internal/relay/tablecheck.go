@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/selection"
+	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/record/selection"
+	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/selection"
+	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/record/selection"
+	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"

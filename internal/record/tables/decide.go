@@ -1,4 +1,4 @@
-package selection
+package tables
 
 // Facts describe one table, which is identified by its OID. A Selector knows those of the catalog, and the relay adds
 // those of the table's past.

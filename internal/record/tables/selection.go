@@ -1,7 +1,7 @@
-// Package selection decides what happens to the outbox tables that a configuration selects by pattern: a connector's
+// Package tables decides what happens to the outbox tables that a configuration selects by pattern: a connector's
 // include and exclude lists, or a wildcard in postgres.tables. Decide has the rule. A Selector applies it to the
 // catalog, and adds or reports tables. The relay applies it to what has changed, and records the gaps.
-package selection
+package tables
 
 import (
 	"cmp"
