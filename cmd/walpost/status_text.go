@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -170,9 +170,9 @@ func storeRows(t *cli.Table, f *health.Facts) {
 	if len(f.Deleting) > 0 {
 		t.Row("outbox", "not kept", command.LostSlotText(f.Deleting))
 	}
-	if from, to := wire.Templates(f.TopicChange); from != to {
+	if from, to := startup.Templates(f.TopicChange); from != to {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", from, to, health.Stamp(f.TopicChange.At)))
-		t.Row("", "", wire.TopicHint)
+		t.Row("", "", startup.TopicHint)
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		t.Row("quarantine", health.Plural(q.Events, "event"), fmt.Sprintf("%d blocked by earlier events", q.Behind))

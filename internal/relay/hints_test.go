@@ -19,7 +19,7 @@ const root = "../.."
 func TestEveryKindHasAHint(t *testing.T) {
 	t.Parallel()
 	files, made := token.NewFileSet(), 0
-	for _, dir := range []string{"slot", "checkpoint", "internal/relay", "internal/wire", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/relay/poll"} {
+	for _, dir := range []string{"slot", "checkpoint", "internal/relay", "internal/wire", "internal/source/startup", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/relay/poll"} {
 		must.OK(t, filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

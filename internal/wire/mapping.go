@@ -11,27 +11,6 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// resolvePatterns finds the tables of the patterns in postgres.tables once, because a snapshot or backfill can come before
-// the first session. A connector has done that at its start.
-func (w *wiring) resolvePatterns(ctx context.Context) error {
-	if w.selector == nil || w.opt.Translation != nil || w.patternsResolved {
-		return nil
-	}
-	at := w.hosts.Config()
-	conn, err := w.spare.Connect(ctx, at, w.name)
-	if err != nil {
-		w.servers.Failed(at, err)
-		return err
-	}
-	defer w.spare.Keep(conn, at)
-	matches, err := w.selector(ctx, conn, true)
-	if err == nil && len(w.translation.Current()) == 0 {
-		err = matches.Err
-	}
-	w.patternsResolved = err == nil
-	return err
-}
-
 // fits checks a table when a session starts, and logs its mapping notes once.
 func (w *wiring) fits(def *slot.Definition) error {
 	cfg := w.opt.Config

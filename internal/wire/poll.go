@@ -33,7 +33,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 			w.servers.Failed(at, err)
 			return nil, err
 		}
-		if err := w.noteTopic(ctx); err != nil {
+		if err := w.startup.NoteTopic(ctx); err != nil {
 			s.Abort()
 			return nil, err
 		}

@@ -78,7 +78,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 		w.servers.Failed(at, err)
 		return nil, err // not a typed nil in the interface
 	}
-	if err := w.noteTopic(ctx); err != nil {
+	if err := w.startup.NoteTopic(ctx); err != nil {
 		s.Abort()
 		return nil, err
 	}

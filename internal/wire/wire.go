@@ -2,7 +2,6 @@ package wire
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -16,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
@@ -33,6 +32,9 @@ import (
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/cleanup"
+	"github.com/walpost/walpost/internal/source/routing"
+	"github.com/walpost/walpost/internal/source/shares"
+	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -85,26 +87,24 @@ func New(opt Options) (*Instance, error) {
 	}
 	conn = pg.Renewed(conn, cfg.Reread("postgres.dsn"))
 	if cfg.Postgres.Shares > 1 {
-		i, err := newWorker(opt, conn)
-		if err == nil {
-			i.spans = opt.Spans
-		}
-		return i, err
+		return newWorker(opt, conn)
 	}
 	w, err := newWiring(opt, conn, newInstanceID(), newMetrics(opt, cfg.Postgres.Slot, nil))
 	if err != nil {
 		return nil, err
 	}
 	i := &Instance{run: w.run, snapshot: w.relay.Snapshot, spans: opt.Spans}
-	if cfg.Admin.Listen != "" {
-		if i.admin, err = admin.New(admin.Options{
-			Listen: cfg.Admin.Listen, Snapshot: w.relay.Snapshot, Live: w.relay.Live, Metrics: w.metrics, Log: log, CompleteHint: opt.CompleteHint, WALGuard: w.guarded.Load,
-			Page: opt.Page, TrustLoopback: cfg.Admin.TrustLoopback,
-		}); err != nil {
-			return nil, err
-		}
+	return i.withAdmin(opt, admin.Options{Live: w.relay.Live, Metrics: w.metrics, WALGuard: w.guarded.Load})
+}
+
+// withAdmin adds the admin listener, unless it is turned off.
+func (i *Instance) withAdmin(opt Options, a admin.Options) (_ *Instance, err error) {
+	a.Listen, a.TrustLoopback = opt.Config.Admin.Listen, opt.Config.Admin.TrustLoopback
+	a.Snapshot, a.Log, a.CompleteHint, a.Page = i.snapshot, opt.Log, opt.CompleteHint, opt.Page
+	if a.Listen != "" {
+		i.admin, err = admin.New(a)
 	}
-	return i, nil
+	return i, err
 }
 
 func newInstanceID() string { return strings.ReplaceAll(uuid.NewString(), "-", "")[:12] }
@@ -141,14 +141,14 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		SlotName: cfg.Postgres.Slot,
 		Instance: instance,
 		Source: relay.Source{
-			Locate:           w.locate,
-			Peers:            w.peers,
+			Locate:           w.startup.Locate,
+			Peers:            w.startup.Peers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
 			Messages:         w.opt.Config.Messages(),
 		},
 		Cleanup:        w.cleanup.Overdue,
-		RoutingDiffers: w.routingDiffers,
+		RoutingDiffers: func() error { return w.routing.Differs() },
 		Findings:       w.findings,
 		NewSink:        w.sink,
 		Initial:        w.snapshots.Initial,
@@ -161,7 +161,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Timed:          translation.Timed,
 		Quarantine:     w.quarantine(),
 		Predecessor:    w.snapshots.Predecessor,
-		Narrow:         w.narrow,
+		Narrow:         w.startup.Narrow,
 		Topics:         translation.Topics,
 		CopyDetector:   w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:          w.store,
@@ -192,17 +192,21 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		return nil, err
 	}
 	w.relay = r
+	w.routing = &routing.Watcher{
+		Config: cfg, Translation: translation, Connector: opt.Translation, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: name,
+		Snapshot: r.Snapshot, Changed: w.surveyor.request, Log: log,
+	}
 	return w, nil
 }
 
 // Run relays until intake ends and everything is delivered, or hard ends.
 func (i *Instance) Run(intake, hard context.Context) error {
-	CollectEarly()
+	process.CollectEarly()
 	var group errgroup.Group
 	hard, stop := context.WithCancel(hard)
 	intake, stopIntake := context.WithCancelCause(intake)
 	defer stopIntake(nil)
-	group.Go(func() error { Processors(hard); return nil })
+	group.Go(func() error { process.Processors(hard); return nil })
 	if i.spans != nil {
 		group.Go(func() error { i.spans.Run(hard); return nil })
 	}
@@ -252,7 +256,7 @@ func (w *wiring) run(intake, hard context.Context) error {
 			ctx, stop := context.WithCancel(ctx)
 			defer stop()
 			defer context.AfterFunc(intake, stop)() // a write during shutdown would stay unread in the slot
-			w.watchRouting(ctx)
+			w.routing.Run(ctx)
 		})
 	}
 	if w.opt.Survey != nil && !w.confirmsNothing() {
@@ -295,23 +299,19 @@ type wiring struct {
 	servers     *topology.Follower
 	snapshots   *snapshot.Reader
 	cleanup     *cleanup.Job
+	routing     *routing.Watcher
+	startup     *startup.Checks
 	relay       *relay.Relay
 	slotMonitor *slot.Monitor
 	sourceJobs  []func(context.Context) // run beside the relay
 	kafka       *sink.Kafka             // nil: the sink is another one
 	placement   *placement.Watcher      // nil if kafka is
 
-	surveyor            surveyor
-	stage               atomic.Int32                   // a guard.Stage
-	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
-	otherRouting        atomic.Pointer[problem.Error]  // see compareRouting
-	otherDSN            atomic.Pointer[health.Finding] // see watchDSN
-	migration           atomic.Int32                   // see migrate
-	predecessorsChecked bool
-	onlyReader          bool // at the start, no other slot or cursor had read the tables
-	patternsResolved    bool
-	topicNoted          bool            // the topic template
-	noted               map[string]bool // what the log has said about mappings
+	surveyor surveyor
+	stage    atomic.Int32                   // a guard.Stage
+	guarded  atomic.Pointer[admin.WALGuard] // nil before the first look
+	otherDSN atomic.Pointer[health.Finding] // see watchDSN
+	noted    map[string]bool                // what the log has said about mappings
 }
 
 // buildServices makes the parts that work for the relay. They reach it through closures, because it is made after them.
@@ -326,11 +326,15 @@ func (w *wiring) buildServices() {
 				w.slotMonitor.Move(to)
 			}
 		},
-		BeforeLook: func(ctx context.Context) { w.migrate(ctx, migrationFailed) },
+		BeforeLook: func(ctx context.Context) { w.startup.RetryMigration(ctx) },
 	})
 	w.snapshots = &snapshot.Reader{
 		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
 		ReadOnly: w.confirmsNothing(), Failed: w.servers.Failed, Log: log,
+	}
+	w.startup = &startup.Checks{
+		Config: cfg, Translation: w.translation, Connector: w.opt.Translation != nil, Selector: w.selector, Hosts: w.hosts, Spare: &w.spare,
+		Servers: w.servers, Store: w.store, Snapshots: w.snapshots, Application: w.name, ReadOnly: w.confirmsNothing(), Log: log,
 	}
 	w.cleanup = &cleanup.Job{
 		Config: cfg, Translation: w.translation, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: log,
@@ -358,7 +362,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.kafka = s
+	w.kafka, w.startup.Kafka = s, s
 	if spans := w.opt.Spans; spans != nil {
 		s.OnStored(func(r *sink.Record, offset int64) { spans.Add(r, offset, w.relay.CommitTime) })
 	}
@@ -371,5 +375,5 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 // lateAfter limits how old a record's time is. An event that is sent later than this after its commit gets the time of sending.
 const lateAfter = 10 * time.Second
 
-// ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.
-var ErrStopped = errors.New("shutdown requested")
+// ErrStopped is the cause with which intake ends.
+var ErrStopped = shares.ErrStopped

@@ -22,6 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
@@ -29,7 +30,6 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -97,8 +97,8 @@ func run(args []string) error {
 // relayed runs the product's relay, wired as package wire does it, except for
 // the sink and the admin listener.
 func relayed(ctx context.Context, opt options, count *counter) error {
-	wire.CollectEarly()
-	go wire.Processors(ctx) // ends with the process
+	process.CollectEarly()
+	go process.Processors(ctx) // ends with the process
 	log, err := zap.NewProduction(zap.IncreaseLevel(zap.WarnLevel))
 	if err != nil {
 		return err

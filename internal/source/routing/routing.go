@@ -1,4 +1,4 @@
-package wire
+package routing
 
 import (
 	"cmp"
@@ -9,18 +9,40 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
+
+// Watcher compares the routing of one relay with the recorded one.
+type Watcher struct {
+	Config      *config.Config
+	Translation *rows.Translation
+	Connector   *rows.Translation // nil without a connector's file
+	Hosts       *pg.Hosts
+	Store       *checkpoint.Store
+	Kafka       *sink.Kafka
+	Application string // application_name
+	Snapshot    func() relay.Snapshot
+	Changed     func() // called after a routing is recorded
+	Log         *zap.Logger
+
+	otherRouting atomic.Pointer[problem.Error]
+}
 
 // routing has the probes, settings and partition counts that show where events go. Names and values are stored.
 type routing map[string]string
@@ -47,11 +69,11 @@ func firstValue(value string) string {
 }
 
 // configuredRouting returns the settings, which are all that earlier releases store and compare.
-func (w *wiring) configuredRouting() routing {
-	cfg := w.opt.Config
+func (w *Watcher) configuredRouting() routing {
+	cfg := w.Config
 	r := routing{"kafka.partitioner": cfg.Kafka.Partitioner}
-	if w.opt.Translation != nil {
-		maps.Copy(r, w.opt.Translation.Routing)
+	if w.Connector != nil {
+		maps.Copy(r, w.Connector.Routing)
 		return r
 	}
 	r["topic"] = cfg.Routing()
@@ -68,9 +90,9 @@ func (w *wiring) configuredRouting() routing {
 	return r
 }
 
-// watchRouting records the routing while this instance publishes, and compares it with the recorded one while it is
+// Run records the routing while this instance publishes, and compares it with the recorded one while it is
 // a standby. It begins after the relay's start, and sends no statement while an active relay's routing is unchanged.
-func (w *wiring) watchRouting(ctx context.Context) {
+func (w *Watcher) Run(ctx context.Context) {
 	var (
 		recorded         routing      // nil: not read since this instance became active
 		probed           []slot.Table // the tables at the last record
@@ -79,7 +101,7 @@ func (w *wiring) watchRouting(ctx context.Context) {
 	)
 	for retry.Wait(ctx, time.Second) == nil {
 		var err error
-		switch s := w.relay.Snapshot(); {
+		switch s := w.Snapshot(); {
 		case s.Reason == string(relay.WaitingForSlot):
 			if s.Slot != nil && s.Slot.ActivePID != nil && *s.Slot.ActivePID != holder {
 				holder, waited = *s.Slot.ActivePID, 0
@@ -92,7 +114,7 @@ func (w *wiring) watchRouting(ctx context.Context) {
 		default:
 			w.otherRouting.Store(nil)
 			if waited, failures = 0, failures+1; bits.OnesCount(failures) == 1 {
-				if tables := w.translation.Current(); !slices.Equal(tables, probed) {
+				if tables := w.Translation.Current(); !slices.Equal(tables, probed) {
 					probed = tables
 					recorded = nil
 				}
@@ -102,19 +124,19 @@ func (w *wiring) watchRouting(ctx context.Context) {
 			}
 		}
 		if err != nil {
-			w.opt.Log.Debug("cannot check for a change of routing", zap.Error(err))
+			w.Log.Debug("cannot check for a change of routing", zap.Error(err))
 		}
 	}
 }
 
 // recordRouting writes what recorded lacks, and returns the result. It probes the tables only if recorded is nil.
-func (w *wiring) recordRouting(ctx context.Context, instance string, recorded routing, tables []slot.Table) (_ routing, err error) {
+func (w *Watcher) recordRouting(ctx context.Context, instance string, recorded routing, tables []slot.Table) (_ routing, err error) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
 	current := routing{}
 	var changes []string
 	if recorded == nil {
-		if recorded, err = w.store.Routing(ctx); err != nil {
+		if recorded, err = w.Store.Routing(ctx); err != nil {
 			return nil, err
 		}
 		if current, changes, err = w.probeRouting(ctx, recorded, tables); err != nil {
@@ -123,7 +145,7 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 	}
 	counts := routing{}
 	var unchecked []string
-	for topic, count := range w.kafka.PartitionCounts() {
+	for topic, count := range w.Kafka.PartitionCounts() {
 		counts[countOf+topic] = strconv.Itoa(count)
 		if _, checked := recorded[stored.KeptEventsPrefix+topic]; !checked {
 			recorded[stored.KeptEventsPrefix+topic] = "" // only in memory, so that the next session checks again
@@ -139,19 +161,19 @@ func (w *wiring) recordRouting(ctx context.Context, instance string, recorded ro
 	if len(current) == 0 {
 		return recorded, nil
 	}
-	if err := w.store.LogRouting(ctx, instance, current, append(changes, counts.changesFrom(recorded)...)); err != nil {
+	if err := w.Store.LogRouting(ctx, instance, current, append(changes, counts.changesFrom(recorded)...)); err != nil {
 		return nil, err
 	}
-	w.surveyor.request() // the routing has changed, or there is a new topic
+	w.Changed() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)
 	return recorded, nil
 }
 
 // noteKeptEvents adds the topics that keep their events to r, so that a later switch to compaction is recognized as one.
-func (w *wiring) noteKeptEvents(ctx context.Context, topics []string, r routing) {
+func (w *Watcher) noteKeptEvents(ctx context.Context, topics []string, r routing) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout/2)
 	defer cancel()
-	settings, _ := client.Of(w.kafka).TopicSettings(ctx, topics) // without them, a switch is a ticket and not a page
+	settings, _ := client.Of(w.Kafka).TopicSettings(ctx, topics) // without them, a switch is a ticket and not a page
 	for topic, s := range settings {
 		if !s.Compacts() && !s.ExpiresSoon() {
 			r[stored.KeptEventsPrefix+topic] = "true"
@@ -161,31 +183,31 @@ func (w *wiring) noteKeptEvents(ctx context.Context, topics []string, r routing)
 
 // compareRouting warns if a takeover by this standby would change the routing. The standby stays ready, or a
 // rolling update could never make such a change.
-func (w *wiring) compareRouting(ctx context.Context) error {
+func (w *Watcher) compareRouting(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
-	active, err := w.store.Routing(ctx)
+	active, err := w.Store.Routing(ctx)
 	if err != nil {
 		return err
 	}
-	_, changes, err := w.probeRouting(ctx, active, w.translation.Current())
+	_, changes, err := w.probeRouting(ctx, active, w.Translation.Current())
 	if err != nil {
 		return err
 	}
 	var differs *problem.Error
 	if len(changes) > 0 {
 		differs = &problem.Error{
-			Text:     "a takeover by standby instance " + health.InstanceID(w.name) + " would change " + health.FirstNames(changes),
+			Text:     "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(changes),
 			HintText: `correct that instance's configuration; if the change is intended, announce it with "walpost maintenance start --reason WHY"`,
 		}
 	}
 	if w.otherRouting.Swap(differs) == nil && differs != nil {
-		w.opt.Log.Warn("this standby routes events differently from the active relay", zap.Error(differs), zap.String("hint", differs.HintText))
+		w.Log.Warn("this standby routes events differently from the active relay", zap.Error(differs), zap.String("hint", differs.HintText))
 	}
 	return nil
 }
 
-func (w *wiring) routingDiffers() error {
+func (w *Watcher) Differs() error {
 	if differs := w.otherRouting.Load(); differs != nil {
 		return differs
 	}

@@ -1,4 +1,4 @@
-package wire
+package shares
 
 import (
 	"cmp"
@@ -14,8 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -36,8 +35,8 @@ const (
 	troubleAfter = 5 * time.Second
 )
 
-// worker runs the relays of an instance with several shares.
-type worker struct {
+// Worker runs the relays of an instance with several shares.
+type Worker struct {
 	opt      Options
 	at       *pgx.ConnConfig
 	instance string
@@ -58,7 +57,6 @@ type worker struct {
 // share is one of them, whether its relay runs here or not.
 type share struct {
 	name    string
-	metrics *metrics.Metrics
 	relay   atomic.Pointer[relay.Relay] // nil: none runs
 	leaving atomic.Bool                 // the relay ends, so that another instance gets the share
 
@@ -70,42 +68,32 @@ type share struct {
 	fine   time.Time // when its relay had no trouble last
 }
 
-func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
-	cfg := opt.Config
-	w := &worker{opt: opt, at: at, instance: newInstanceID(), started: time.Now(), names: checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)}
+// Options configure a Worker.
+type Options struct {
+	Config *config.Config
+	Log    *zap.Logger
+	// NewRelay builds the relay of a share, and the function that runs it once.
+	NewRelay func(share string) (r *relay.Relay, run func(intake, hard context.Context) error, err error)
+}
+
+// ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.
+var ErrStopped = errors.New("shutdown requested")
+
+// NewWorker returns a worker, and for each share the function that takes its snapshot. It connects to nothing.
+func NewWorker(opt Options, at *pgx.ConnConfig, instance string, names []string) (*Worker, map[string]func() relay.Snapshot) {
+	w := &Worker{opt: opt, at: at, instance: instance, started: time.Now(), names: names}
 	w.host, _ = os.Hostname() // it is only shown
 	snapshots := make(map[string]func() relay.Snapshot)
-	var first *metrics.Metrics
-	for _, name := range w.names {
-		s := &share{name: name, metrics: newMetrics(opt, name, first)}
-		first, w.shares = cmp.Or(first, s.metrics), append(w.shares, s)
+	for _, name := range names {
+		s := &share{name: name}
+		w.shares = append(w.shares, s)
 		snapshots[name] = func() relay.Snapshot { return w.snapshotOf(s) }
-		admin.Observe(s.metrics, snapshots[name])
 	}
-	if _, err := w.relayOf(w.shares[0]); err != nil { // faults of the configuration show now
-		return nil, err
-	}
-	i := &Instance{run: w.run, snapshot: w.snapshot}
-	if cfg.Admin.Listen == "" {
-		return i, nil
-	}
-	var err error
-	i.admin, err = admin.New(admin.Options{
-		Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, CompleteHint: opt.CompleteHint,
-		Page: opt.Page, TrustLoopback: cfg.Admin.TrustLoopback,
-	})
-	return i, err
+	return w, snapshots
 }
 
-// relayOf makes a new relay: each one runs once.
-func (w *worker) relayOf(s *share) (*wiring, error) {
-	opt := w.opt
-	opt.Config, opt.Log = opt.Config.ForShare(s.name), opt.Log.With(zap.String("share", s.name))
-	return newWiring(opt, w.at, w.instance, s.metrics)
-}
-
-// run starts and stops relays until intake ends, or until one of them ends by itself. Then it waits for all, and gives the first error.
-func (w *worker) run(intake, hard context.Context) (err error) {
+// Run starts and stops relays until intake ends, or until one of them ends by itself. Then it waits for all, and gives the first error.
+func (w *Worker) Run(intake, hard context.Context) (err error) {
 	intake, stopAll := context.WithCancelCause(intake)
 	defer stopAll(nil)
 	type end struct {
@@ -131,19 +119,19 @@ func (w *worker) run(intake, hard context.Context) (err error) {
 			switch runs := s.relay.Load() != nil; {
 			case intake.Err() != nil:
 			case s.wanted && !runs:
-				made, failed := w.relayOf(s)
+				made, run, failed := w.opt.NewRelay(s.name)
 				if failed != nil {
 					err = failed
 					stopAll(ErrStopped)
 					break
 				}
-				made.opt.Log.Info("acquiring a polling share")
+				w.opt.Log.Info("acquiring a polling share", zap.String("share", s.name))
 				own, stop := context.WithCancelCause(intake)
 				s.stop, running = stop, running+1
-				s.relay.Store(made.relay)
+				s.relay.Store(made)
 				go func() {
 					defer stop(nil)
-					ends <- end{s, made.run(own, hard)}
+					ends <- end{s, run(own, hard)}
 				}()
 			case !s.wanted && runs && !s.leaving.Swap(true):
 				w.opt.Log.Info("handing a polling share over to another instance", zap.String("share", s.name))
@@ -167,7 +155,7 @@ func (w *worker) run(intake, hard context.Context) (err error) {
 
 // attend finds out which shares are wanted. A worker that knows nothing of the others wants all: their relays wait for
 // the leases, and say what is wrong with the server.
-func (w *worker) attend(ctx context.Context) {
+func (w *Worker) attend(ctx context.Context) {
 	workers, err := w.ask(ctx)
 	now := time.Now()
 	w.admit(now, workers.Rival, err == nil)
@@ -203,7 +191,7 @@ func (w *worker) attend(ctx context.Context) {
 
 // admit excludes this instance while a rival publishes. A share that moved between the two would have the events of one aggregate in two
 // topics, and in no order. The rival counts as gone after some time of answers without it: after an outage, it may just be slower.
-func (w *worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
+func (w *Worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
 	switch {
 	case !answered:
 		w.alone = time.Time{}
@@ -226,7 +214,7 @@ func (w *worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
 }
 
 // troubles are what status cannot see on another machine. A gap is in the database.
-func (w *worker) troubles(now time.Time) map[string]checkpoint.Trouble {
+func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
 		switch is := w.snapshotOf(s); {
@@ -254,7 +242,7 @@ func (s *share) decide(now time.Time, turn bool, owner, instance string) {
 	s.wanted = turn || now.Before(s.kept)
 }
 
-func (w *worker) ask(ctx context.Context) (workers checkpoint.Workers, err error) {
+func (w *Worker) ask(ctx context.Context) (workers checkpoint.Workers, err error) {
 	if w.conn == nil {
 		name := "walpost/" + w.opt.Config.Postgres.Slot + "/worker"
 		if w.conn, err = pg.Connect(ctx, pg.Newest(ctx, w.at, "", name), name); err != nil {
@@ -272,7 +260,7 @@ func (w *worker) ask(ctx context.Context) (workers checkpoint.Workers, err error
 }
 
 // depart lets the others take over at once. Where that fails, they notice a few seconds later.
-func (w *worker) depart(ctx context.Context) {
+func (w *Worker) depart(ctx context.Context) {
 	if w.conn == nil {
 		return
 	}
@@ -283,7 +271,7 @@ func (w *worker) depart(ctx context.Context) {
 }
 
 // snapshotOf tells of a share. Where it is the turn of another instance, this one is a standby.
-func (w *worker) snapshotOf(s *share) relay.Snapshot {
+func (w *Worker) snapshotOf(s *share) relay.Snapshot {
 	if r := s.relay.Load(); r != nil {
 		return r.Snapshot()
 	}
@@ -297,8 +285,8 @@ func (w *worker) snapshotOf(s *share) relay.Snapshot {
 	return idle
 }
 
-// snapshot is that of the share that is worst off, among those that this instance has to publish.
-func (w *worker) snapshot() relay.Snapshot {
+// Snapshot is that of the share that is worst off, among those that this instance has to publish.
+func (w *Worker) Snapshot() relay.Snapshot {
 	worst, rank := w.snapshotOf(&share{name: w.opt.Config.Postgres.Slot}), 0
 	for _, s := range w.shares {
 		r := s.relay.Load()
@@ -323,7 +311,8 @@ func weight(s relay.Snapshot) int {
 	return 1
 }
 
-func (w *worker) live() (err error) {
+// Live returns the first error of the relays' liveness checks.
+func (w *Worker) Live() (err error) {
 	for _, s := range w.shares {
 		if r := s.relay.Load(); r != nil {
 			err = cmp.Or(err, r.Live())

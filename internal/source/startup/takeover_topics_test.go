@@ -1,4 +1,4 @@
-package wire
+package startup
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 	must.OK(t, err)
 	any := func(string) bool { return true }
 	own.Delivered = &sink.Since{Topics: any}
-	w := &wiring{opt: Options{Config: cfg, Log: zap.NewNop()}, translation: own, hosts: pg.NewHosts(at, name, "walpost/test"), name: "walpost/test"}
+	w := &Checks{Config: cfg, Log: zap.NewNop(), Translation: own, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
 	again := own.Again
 	own.Again = func(ctx context.Context) (route.Translator, error) {
 		own.Again = again
@@ -53,8 +53,8 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 		{true, map[string]bool{"older": true}, true, true, false},
 		{true, nil, true, true, true}, // not known
 	} {
-		w.snapshots = &snapshot.Reader{Named: test.named}
-		is := w.narrow(t.Context(), &sink.Since{Topics: any, All: test.all}).Topics
+		w.Snapshots = &snapshot.Reader{Named: test.named}
+		is := w.Narrow(t.Context(), &sink.Since{Topics: any, All: test.all}).Topics
 		if is("order") != test.order || is("older") != test.older || is("other") != test.other {
 			t.Errorf("%+v: order %t, older %t, other %t", test, is("order"), is("older"), is("other"))
 		}
@@ -74,7 +74,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+name+"_physical')") // it cannot be decoded
 	defer testkit.ExecOn(t, conn, "select pg_drop_replication_slot('"+name+"_physical')")
 	cfg.Postgres.Slot = name + "_physical"
-	if !w.narrow(t.Context(), &sink.Since{Topics: any}).Topics("other") {
+	if !w.Narrow(t.Context(), &sink.Since{Topics: any}).Topics("other") {
 		t.Error("a topic is left out, and it is not known which events come")
 	}
 }

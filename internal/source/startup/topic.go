@@ -1,4 +1,4 @@
-package wire
+package startup
 
 import (
 	"context"
@@ -19,36 +19,36 @@ import (
 // TopicHint is what to do when the topics were changed by mistake.
 const TopicHint = `if the change was unintended, "walpost verify" lists the misrouted events and the "walpost replay" command that republishes them`
 
-// noteTopic tells when the last relay of this slot has published to other topics. That may be meant,
+// NoteTopic tells when the last relay of this slot has published to other topics. That may be meant,
 // so nothing waits for it; where it cannot be noted, the next session tries again.
 //
 // Its error ends the session. A template with a mistake may be taken back while its events are in quarantine, under
 // the wrong names. Later events of their aggregates would pass them (I2).
-func (w *wiring) noteTopic(ctx context.Context) error {
-	if w.topicNoted || w.opt.Translation != nil || w.confirmsNothing() {
+func (c *Checks) NoteTopic(ctx context.Context) error {
+	if c.topicNoted || c.Connector || c.ReadOnly {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	last, err := w.store.LastTopic(ctx)
-	if err == nil && last == w.opt.Config.Routing() {
-		w.topicNoted = true
+	last, err := c.Store.LastTopic(ctx)
+	if err == nil && last == c.Config.Routing() {
+		c.topicNoted = true
 		return nil
 	}
 	var topics []string
 	if err != nil || last != "" {
-		topics, err = w.store.Misnamed(ctx, w.opt.Config.Routing())
+		topics, err = c.Store.Misnamed(ctx, c.Config.Routing())
 	}
 	if len(topics) > 0 {
 		return misnamed(topics)
 	}
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		w.opt.Log.Warn("cannot determine whether events routed by the previous topic template are in quarantine", zap.Error(err))
+		c.Log.Warn("cannot determine whether events routed by the previous topic template are in quarantine", zap.Error(err))
 	}
-	change, err := w.store.NoteTopic(ctx, w.opt.Config.Routing())
-	w.topicNoted = err == nil
+	change, err := c.Store.NoteTopic(ctx, c.Config.Routing())
+	c.topicNoted = err == nil
 	if from, to := Templates(change); from != to {
-		w.opt.Log.Warn("the topic template has changed", zap.String("from", from), zap.String("to", to), zap.String("hint", TopicHint))
+		c.Log.Warn("the topic template has changed", zap.String("from", from), zap.String("to", to), zap.String("hint", TopicHint))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package wire
+package routing
 
 import (
 	"cmp"
@@ -43,8 +43,8 @@ const (
 const defaultTopicRegex = "(?<routedByValue>.*)"
 
 // probeRouting returns this instance's settings and probes, and how its records differ from those of before.
-func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot.Table) (routing, []string, error) {
-	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
+func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slot.Table) (routing, []string, error) {
+	conn, err := pg.Connect(ctx, w.Hosts.Config(), w.Application)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -53,7 +53,7 @@ func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot
 	if err != nil {
 		return nil, nil, err
 	}
-	written, err := checkpoint.WrittenTopics(ctx, conn, w.opt.Config.Postgres.Slot)
+	written, err := checkpoint.WrittenTopics(ctx, conn, w.Config.Postgres.Slot)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -70,7 +70,7 @@ func (w *wiring) probeRouting(ctx context.Context, before routing, tables []slot
 
 // compareProbes is probeRouting for known tables and written topics. It compares settings if recorded has no valid
 // probe of the tables, as after an earlier release.
-func (w *wiring) compareProbes(recorded routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
+func (w *Watcher) compareProbes(recorded routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
 	settings := w.configuredRouting()
 	before := recorded.comparableTo(settings)
 	current = w.probeTables(tables)
@@ -131,16 +131,16 @@ func isProbe(name string) bool {
 }
 
 // probeTables routes an invented row of each table.
-func (w *wiring) probeTables(tables []*decoder.Relation) routing {
-	cfg := w.opt.Config
+func (w *Watcher) probeTables(tables []*decoder.Relation) routing {
+	cfg := w.Config
 	r := routing{}
 	add := func(name, value string) { r[name] = strings.TrimPrefix(r[name]+"\n"+cmp.Or(value, "none"), "\n") }
-	if w.opt.Translation == nil && cfg.Messages() {
+	if w.Connector == nil && cfg.Messages() {
 		add(topicOf+"logical messages", cfg.Topic)
 	}
 	for _, rel := range tables {
 		var probes []route.Probe
-		if connector := w.opt.Translation; connector != nil {
+		if connector := w.Connector; connector != nil {
 			probes = connector.Probe(rel, "")
 		} else {
 			probes = rows.Probes(cfg, rel)
@@ -157,7 +157,7 @@ func (w *wiring) probeTables(tables []*decoder.Relation) routing {
 
 // probeMap adds to current the topic of each value that topics.map has or once had. It leaves the value's
 // former topic in before only if that was written to.
-func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, written []string) {
+func (w *Watcher) probeMap(before, current routing, tables []*decoder.Relation, written []string) {
 	recorded := maps.Clone(before)
 	add := func(key, topic, unmapped string) {
 		former := cmp.Or(recorded[topicFor+key], unmapped)
@@ -176,7 +176,7 @@ func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, w
 			keys = append(keys, key)
 		}
 	}
-	if connector := w.opt.Translation; connector != nil {
+	if connector := w.Connector; connector != nil {
 		for _, key := range keys {
 			if value, ok := strings.CutPrefix(key, "<aggregate_type>:"); ok && len(tables) > 0 {
 				for _, p := range connector.Probe(tables[0], value) {
@@ -186,7 +186,7 @@ func (w *wiring) probeMap(before, current routing, tables []*decoder.Relation, w
 		}
 		return
 	}
-	router, err := route.New(rows.RouteOptions(w.opt.Config))
+	router, err := route.New(rows.RouteOptions(w.Config))
 	if err != nil {
 		return // the relay would not have started
 	}

@@ -1,4 +1,4 @@
-package wire
+package startup
 
 import (
 	"context"
@@ -16,34 +16,34 @@ import (
 // peersTimeout bounds the search for peers. It is also how long a killed peer is assumed to have published after its last save.
 const peersTimeout = 20 * time.Second
 
-// peers implements relay.Source.Peers. A failed search does not stop delivery (I10).
-func (w *wiring) peers(ctx context.Context, cluster string, first bool) ([]*checkpoint.Checkpoint, error) {
-	if w.onlyReader {
+// Peers implements relay.Source.Peers. A failed search does not stop delivery (I10).
+func (c *Checks) Peers(ctx context.Context, cluster string, first bool) ([]*checkpoint.Checkpoint, error) {
+	if c.onlyReader {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()
-	list, err := w.findPeers(ctx, cluster, first)
+	list, err := c.findPeers(ctx, cluster, first)
 	if err != nil && !errors.Is(err, slot.ErrUnfit) {
-		w.opt.Log.Warn("cannot check for other slots or cursors of these tables; events that they have published may be duplicated", zap.Error(err))
+		c.Log.Warn("cannot check for other slots or cursors of these tables; events that they have published may be duplicated", zap.Error(err))
 		return list, nil
 	}
 	return list, err
 }
 
-func (w *wiring) findPeers(ctx context.Context, cluster string, first bool) (list []*checkpoint.Checkpoint, err error) {
-	conn, err := w.spare.Connect(ctx, w.hosts.Config(), w.name)
+func (c *Checks) findPeers(ctx context.Context, cluster string, first bool) (list []*checkpoint.Checkpoint, err error) {
+	conn, err := c.Spare.Connect(ctx, c.Hosts.Config(), c.Application)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	g, err := readers.Find(ctx, conn, w.opt.Config.Postgres.Slot, "", w.translation.Current())
+	g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Translation.Current())
 	if err != nil {
 		return nil, err
 	}
 	g.Own.Cluster = cluster
-	if w.opt.Translation == nil {
-		g.Own.Routing = w.opt.Config.Routing()
+	if !c.Connector {
+		g.Own.Routing = c.Config.Routing()
 	}
 	if first {
 		if err := g.CheckDrained(ctx, conn); err != nil {
@@ -54,17 +54,17 @@ func (w *wiring) findPeers(ctx context.Context, cluster string, first bool) (lis
 		if !first && !peer.Exists && peer.SavedAt.Add(peersTimeout).Before(g.Own.PublishedTo) {
 			continue
 		}
-		c, err := checkpoint.Read(ctx, conn, peer.Name)
+		saved, err := checkpoint.Read(ctx, conn, peer.Name)
 		if err != nil {
 			return list, err
 		}
-		if c != nil && len(c.Offsets) > 0 {
-			list = append(list, c)
+		if saved != nil && len(saved.Offsets) > 0 {
+			list = append(list, saved)
 		}
 		decided := peer.Snapshot != checkpoint.SnapshotUndecided && peer.Snapshot != checkpoint.SnapshotBegun
 		if first && decided && g.Own.Snapshot == checkpoint.SnapshotUndecided && slices.Contains(g.Own.Beside, peer.Name) {
-			w.opt.Log.Info("the older rows need no snapshot: another slot or cursor has published them", zap.String("other", peer.Name))
-			_ = w.store.NoteSnapshot(ctx, checkpoint.SnapshotNone) // if this fails, status asks about them
+			c.Log.Info("the older rows need no snapshot: another slot or cursor has published them", zap.String("other", peer.Name))
+			_ = c.Store.NoteSnapshot(ctx, checkpoint.SnapshotNone) // if this fails, status asks about them
 		}
 	}
 	return list, nil

@@ -1,4 +1,4 @@
-package wire
+package shares
 
 import (
 	"testing"
@@ -49,7 +49,7 @@ func TestShareThatSpeaks(t *testing.T) {
 // TestExcludedThroughAnOutage: an instance with another template does not take the silence of the server for the end of its rival.
 func TestExcludedThroughAnOutage(t *testing.T) {
 	t.Parallel()
-	w, start := &worker{opt: Options{Config: &config.Config{}, Log: zap.NewNop()}}, time.Now()
+	w, start := &Worker{opt: Options{Config: &config.Config{}, Log: zap.NewNop()}}, time.Now()
 	for _, step := range []struct {
 		at                 time.Duration
 		rival              string

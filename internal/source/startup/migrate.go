@@ -1,4 +1,4 @@
-package wire
+package startup
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 // migrateTimeout bounds one attempt to upgrade the relay's tables.
 const migrateTimeout = 10 * time.Second
 
-// The values of wiring.migration.
+// The values of Checks.migration.
 const (
 	migrationUnchecked = iota // the tables have not been read; the next session tries
 	migrationFailed           // as on a lock; watch tries again, so that delivery does not wait
@@ -22,27 +22,30 @@ const (
 // migrate upgrades the relay's tables if the migration is in the given state, and warns if they stay
 // outdated. The relay then publishes without a checkpoint until they are upgraded (I10). It reports whether
 // it may have locked or changed the tables.
-func (w *wiring) migrate(ctx context.Context, state int32) (touched bool) {
-	if w.migration.Load() != state || w.confirmsNothing() {
+func (c *Checks) migrate(ctx context.Context, state int32) (touched bool) {
+	if c.migration.Load() != state || c.ReadOnly {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
 	defer cancel()
-	before, after, err := w.store.Migrate(ctx)
+	before, after, err := c.Store.Migrate(ctx)
 	if err != nil && before.Version == 0 {
 		return false // the server does not answer, which the session reports
 	}
 	outdated := after.Check()
 	switch {
 	case outdated != nil && err != nil:
-		w.opt.Log.Warn("cannot upgrade walpost's tables; retrying", zap.Error(err), zap.String("hint", problem.Hint(outdated)))
-		w.migration.Store(migrationFailed)
+		c.Log.Warn("cannot upgrade walpost's tables; retrying", zap.Error(err), zap.String("hint", problem.Hint(outdated)))
+		c.migration.Store(migrationFailed)
 		return true
 	case outdated != nil:
-		w.opt.Log.Warn("walpost's tables are not up to date", zap.Error(outdated), zap.String("hint", problem.Hint(outdated)))
+		c.Log.Warn("walpost's tables are not up to date", zap.Error(outdated), zap.String("hint", problem.Hint(outdated)))
 	case after.Version > before.Version:
-		w.opt.Log.Info("upgraded walpost's tables", zap.Int("from", before.Version), zap.Int("to", after.Version))
+		c.Log.Info("upgraded walpost's tables", zap.Int("from", before.Version), zap.Int("to", after.Version))
 	}
-	w.migration.Store(migrationSettled)
+	c.migration.Store(migrationSettled)
 	return err != nil || after != before
 }
+
+// RetryMigration repeats an upgrade that has failed.
+func (c *Checks) RetryMigration(ctx context.Context) { c.migrate(ctx, migrationFailed) }

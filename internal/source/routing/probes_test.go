@@ -1,4 +1,4 @@
-package wire
+package routing
 
 import (
 	"maps"
@@ -29,7 +29,7 @@ func (p probed) compare(before routing, written ...string) (routing, []string) {
 	for name := range strings.FieldsSeq("event_id aggregate_type aggregate_id event_type payload") {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: 25})
 	}
-	return (&wiring{opt: Options{Config: cfg}}).compareProbes(before, []*decoder.Relation{rel}, written)
+	return (&Watcher{Config: cfg}).compareProbes(before, []*decoder.Relation{rel}, written)
 }
 
 func TestProbes(t *testing.T) {

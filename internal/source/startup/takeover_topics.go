@@ -1,4 +1,4 @@
-package wire
+package startup
 
 import (
 	"context"
@@ -24,72 +24,72 @@ const (
 	usedWithin = 2 * time.Second
 )
 
-// narrow implements relay.Options.Narrow. A connector's router may be able to name every topic of the cluster. Another
+// Narrow implements relay.Options.Narrow. A connector's router may be able to name every topic of the cluster. Another
 // tool has published nothing from the slot that does not come again, or is in the tables. So only the topics of
 // those events are looked at. If these are not known, the relay looks at all topics that the router can name.
 //
 // Reading the slot costs as much as relaying it, so it ends once every topic has come up that has recent records. On a first
 // start without a predecessor there is no such topic, and the slot is not read at all.
-func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
-	if w.translation.Delivered == nil || since.All && w.snapshots.Named == nil {
+func (c *Checks) Narrow(ctx context.Context, since *sink.Since) *sink.Since {
+	if c.Translation.Delivered == nil || since.All && c.Snapshots.Named == nil {
 		return since
 	}
-	used := w.usedTopics(ctx, since)
+	used := c.usedTopics(ctx, since)
 	within, cancel := context.WithTimeout(ctx, narrowWithin)
 	defer cancel()
-	coming, err := w.coming(within, used)
+	coming, err := c.coming(within, used)
 	for pg.IsPassing(err) && within.Err() == nil {
 		select {
 		case <-time.After(time.Second):
-			coming, err = w.coming(within, used)
+			coming, err = c.coming(within, used)
 		case <-within.Done():
 		}
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			w.opt.Log.Warn("scanning all topics that the connector can route to: cannot determine the topics of the slot's events", zap.Error(err),
+			c.Log.Warn("scanning all topics that the connector can route to: cannot determine the topics of the slot's events", zap.Error(err),
 				zap.String("hint", "set topics.allow to limit the scan"))
 		}
 		return since
 	}
 	narrowed, can := *since, since.Topics
-	narrowed.Topics = func(name string) bool { return can(name) && (coming[name] || since.All && w.snapshots.Named[name]) }
+	narrowed.Topics = func(name string) bool { return can(name) && (coming[name] || since.All && c.Snapshots.Named[name]) }
 	return &narrowed
 }
 
 // usedTopics are the topics in which another tool can have left records, without those that are looked at anyway; nil: not known.
-func (w *wiring) usedTopics(ctx context.Context, since *sink.Since) map[string]bool {
-	if w.kafka == nil {
+func (c *Checks) usedTopics(ctx context.Context, since *sink.Since) map[string]bool {
+	if c.Kafka == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, usedWithin)
 	defer cancel()
-	used, err := w.kafka.UsedTopics(ctx, *since)
+	used, err := c.Kafka.UsedTopics(ctx, *since)
 	if err != nil {
-		w.opt.Log.Debug("cannot determine which topics have recent records", zap.Error(err))
+		c.Log.Debug("cannot determine which topics have recent records", zap.Error(err))
 		return nil
 	}
-	maps.DeleteFunc(used, func(name string, _ bool) bool { return since.All && w.snapshots.Named[name] })
+	maps.DeleteFunc(used, func(name string, _ bool) bool { return since.All && c.Snapshots.Named[name] })
 	return used
 }
 
 // coming are the topics of the events that the slot will send. If wanted is not nil, it stops when all of these are among them.
-func (w *wiring) coming(ctx context.Context, wanted map[string]bool) (map[string]bool, error) {
+func (c *Checks) coming(ctx context.Context, wanted map[string]bool) (map[string]bool, error) {
 	topics, found := make(map[string]bool), 0
 	complete := func() bool { return wanted != nil && found == len(wanted) }
 	if complete() {
 		return topics, nil
 	}
-	own := *w.translation
+	own := *c.Translation
 	var err error
-	if own.Translator, err = w.translation.Again(ctx); err != nil { // the relay's own belongs to the stream
+	if own.Translator, err = c.Translation.Again(ctx); err != nil { // the relay's own belongs to the stream
 		return nil, err
 	}
 	if extras, ok := own.Translator.(route.Extras); ok && extras.HasExtras() {
 		return nil, errors.New("the connector also produces records other than events")
 	}
-	seen, err := rows.PeekTopics(ctx, w.opt.Config, w.hosts.Config(), w.name, &own, func(c *rows.Coming) (bool, error) {
-		if name := c.Record.Topic; !topics[name] {
+	seen, err := rows.PeekTopics(ctx, c.Config, c.Hosts.Config(), c.Application, &own, func(next *rows.Coming) (bool, error) {
+		if name := next.Record.Topic; !topics[name] {
 			if topics[name] = true; wanted[name] {
 				found++
 			}

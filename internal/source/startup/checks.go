@@ -1,0 +1,39 @@
+package startup
+
+import (
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/snapshot"
+	"github.com/walpost/walpost/internal/source/topology"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Checks are the steps before the sessions of one relay. Each remembers whether it is done.
+type Checks struct {
+	Config      *config.Config
+	Translation *rows.Translation
+	Connector   bool          // the relay runs a connector's file
+	Selector    slot.Selector // nil: the configuration names all tables
+	Hosts       *pg.Hosts
+	Spare       *pg.Spare
+	Servers     *topology.Follower
+	Store       *checkpoint.Store
+	Snapshots   *snapshot.Reader
+	Kafka       *sink.Kafka // nil: the sink is another one
+	Application string      // application_name
+	ReadOnly    bool        // the relay confirms nothing
+	Log         *zap.Logger
+
+	migration           atomic.Int32 // see migrate
+	predecessorsChecked bool
+	onlyReader          bool // at the start, no other slot or cursor had read the tables
+	patternsResolved    bool
+	topicNoted          bool // the topic template
+}

@@ -1,0 +1,85 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/source/readers"
+	"github.com/walpost/walpost/internal/source/setup"
+	"github.com/walpost/walpost/slot"
+)
+
+// Locate chooses the server, and upgrades the relay's tables while checkPredecessors runs.
+func (c *Checks) Locate(ctx context.Context) error {
+	if err := c.Servers.Locate(ctx); err != nil {
+		return err
+	}
+	touched := make(chan bool, 1)
+	go func() { touched <- c.migrate(ctx, migrationUnchecked) }()
+	err := c.checkPredecessors(ctx)
+	if <-touched { // the check may have found the tables locked or unusable
+		c.predecessorsChecked = false
+		return c.checkPredecessors(ctx)
+	}
+	return err
+}
+
+// checkPredecessors checks that no other slot has older events in quarantine, before the relay can create a slot
+// or publish anything. A check that fails does not stop delivery (I10).
+func (c *Checks) checkPredecessors(ctx context.Context) error {
+	if err := c.resolvePatterns(ctx); err != nil || c.predecessorsChecked || c.ReadOnly {
+		return err
+	}
+	at := c.Hosts.Config()
+	conn, err := c.Spare.Connect(ctx, at, c.Application)
+	if err != nil {
+		c.Servers.Failed(at, err)
+		return err
+	}
+	defer c.Spare.Keep(conn, at)
+	topic := c.Config.Topic
+	if c.Connector {
+		topic = ""
+	}
+	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
+		g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Translation.Current())
+		c.onlyReader = err == nil && len(g.Others) == 0
+		if g.Alone {
+			return nil
+		}
+		return setup.CheckPredecessors(ctx, conn, c.Config.Postgres.Slot, topic, c.Translation.Current())
+	})
+	if errors.Is(err, slot.ErrUnfit) {
+		return err
+	}
+	if err != nil {
+		c.Log.Debug("cannot determine whether another slot has quarantined events", zap.Error(err))
+	}
+	c.predecessorsChecked = !conn.IsClosed()
+	return nil
+}
+
+// resolvePatterns finds the tables of the patterns in postgres.tables once, because a snapshot or backfill can come before
+// the first session. A connector has done that at its start.
+func (c *Checks) resolvePatterns(ctx context.Context) error {
+	if c.Selector == nil || c.Connector || c.patternsResolved {
+		return nil
+	}
+	at := c.Hosts.Config()
+	conn, err := c.Spare.Connect(ctx, at, c.Application)
+	if err != nil {
+		c.Servers.Failed(at, err)
+		return err
+	}
+	defer c.Spare.Keep(conn, at)
+	matches, err := c.Selector(ctx, conn, true)
+	if err == nil && len(c.Translation.Current()) == 0 {
+		err = matches.Err
+	}
+	c.patternsResolved = err == nil
+	return err
+}
