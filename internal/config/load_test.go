@@ -55,7 +55,7 @@ func TestDefaults(t *testing.T) {
 		Postgres: Postgres{
 			Slot: "walpost", Publication: "walpost",
 			Tables:         []Table{{Schema: "public", Name: "outbox_events"}},
-			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second, Streaming: true,
+			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second,
 			Snapshot: SnapshotNone, Shares: 1,
 		},
 		Kafka: Kafka{
@@ -104,7 +104,7 @@ func TestEverythingSet(t *testing.T) {
 					Headers: []Header{{Column: "tenant", Name: "tenant"}, {Column: "trace", Name: "traceparent", Required: true}},
 				},
 			},
-			StatusInterval: 5 * time.Second, ConfirmInterval: 50 * time.Millisecond, PollInterval: time.Minute,
+			StatusInterval: 5 * time.Second, ConfirmInterval: 50 * time.Millisecond, PollInterval: time.Minute, Streaming: true,
 			Snapshot: SnapshotInitial, SnapshotOrder: "version", Shares: 1,
 		},
 		Kafka: Kafka{

@@ -78,8 +78,8 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Postgres.PollInterval },
 		},
 		{
-			Name: "postgres.streaming", Flag: "streaming", Group: groupPostgres, Default: "true",
-			Help: "have PostgreSQL stream large transactions instead of spilling them to disk",
+			Name: "postgres.streaming", Flag: "streaming", Group: groupPostgres, Default: "false",
+			Help: "stream large transactions instead of spilling them; can misroute or lose events, see docs/large-transactions.md",
 			at:   func(c *Config) any { return &c.Postgres.Streaming },
 		},
 		{

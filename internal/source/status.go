@@ -51,7 +51,7 @@ type StatusQuery struct {
 }
 
 func (s slotSource) NewFacts() *health.Facts {
-	return &health.Facts{Name: s.name(), Source: health.SlotSource{}, Messages: s.cfg.Messages()}
+	return &health.Facts{Name: s.name(), Source: health.SlotSource{}, Messages: s.cfg.Messages(), StreamsLarge: s.cfg.Postgres.Streaming}
 }
 
 func (c cursorSource) NewFacts() *health.Facts {

@@ -60,7 +60,7 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 		costs: newSheet("cost to the primary; CPU in percent of one core",
 			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory),
 		catchUps: newSheet("catching up, process start included", colSeconds, colOfLimit, colFirst, colSenderSeconds, colSpill, colMemory),
-		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table", busyRate),
+		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table; streaming is on unless stated", busyRate),
 			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory),
 	}
 	if err := b.exec(ctx, "create extension pg_stat_statements", "create role "+relayRole+" login superuser"); err != nil {

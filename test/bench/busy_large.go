@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/debezium"
 )
 
-// The relays of the part "large", besides byKafka and byTuned.
+// The relays of the part "large", besides byTuned and byKafka, which runs with --streaming here.
 const (
 	byProtocol1 = "walpost, streaming off"
 	byFallback  = "walpost, fallback"
@@ -32,7 +32,7 @@ func (t largeTrial) statements(tableRows int) string {
 	for left := t.rows; left > 0; left -= tableRows {
 		list = append(list, fmt.Sprintf("update large set n = n where n <= %d", left))
 	}
-	if t.relay == byFallback { // the worst case: all the streaming was in vain
+	if t.relay == byFallback { // all the streaming was in vain
 		list = append(list, "savepoint s", `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 			values (gen_random_uuid(), 'order', 'import', 'Imported', '{}', now())`)
 	}

@@ -35,8 +35,8 @@
 // for the disk then: what a crash takes back must not be in Kafka. What is confirmed is told by the relay's cursor.
 // With -shares the table has marks, and these tell it.
 //
-// An even seed sets logical_decoding_work_mem to 64kB, so that PostgreSQL streams many transactions before their commit.
-// -work-mem overrides that. Each verdict reports how many streamed transactions reached the relay.
+// An even seed turns streaming on and sets logical_decoding_work_mem to 64kB, so that PostgreSQL streams many transactions
+// before their commit. -work-mem overrides the size. Each verdict reports how many streamed transactions reached the relay.
 //
 // What a seed fixes is the schedule, not the moment at which a process is hit:
 // a failure comes with the history of the event instead of a promise that the

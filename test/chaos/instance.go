@@ -69,7 +69,7 @@ func newInstance(name, target string, b *bench) (*instance, error) {
 		complain: b.complain, left: b.left, codes: map[int]int{},
 		args: append(append([]string{"run"}, b.servers.flags()...),
 			"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", b.secrets.kafkaFile,
-			"--poll-interval", "2s", "--drain-timeout", "10s",
+			"--poll-interval", "2s", "--drain-timeout", "10s", fmt.Sprint("--streaming=", b.opt.streams()),
 			"--admin-listen", fmt.Sprintf("127.0.0.1:%d", admin.Number), "--log-format", "json",
 		),
 	}, nil

@@ -50,6 +50,9 @@ func (o options) decodingMemory() string {
 	return cmp.Or(o.workMem, []string{"64kB", "64MB"}[o.seed%2])
 }
 
+// streams reports whether the relays run with --streaming, which they do for an even seed.
+func (o options) streams() bool { return o.seed%2 == 0 }
+
 // serverSettings returns the run's settings for PostgreSQL.
 func (o options) serverSettings() map[string]string {
 	settings := maps.Clone(postgresSettings)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -47,7 +48,7 @@ func TestStreamingSurvivesKillAndReconnect(t *testing.T) {
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newStreamingOutbox(t, major)
-		r := o.start()
+		r := o.start("--streaming")
 		r.awaitReady()
 		open := o.beginImport("begin", 2)
 		o.insert(newEvent("order", "a", 1))
@@ -56,7 +57,7 @@ func TestStreamingSurvivesKillAndReconnect(t *testing.T) {
 		o.inOrder("order", 1)
 		r.kill()
 
-		r = o.start()
+		r = o.start("--streaming")
 		testkit.ExecOn(t, open, ledgerImportSQL+"; commit")
 		o.awaitCount("order", 2)
 		o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
@@ -77,14 +78,14 @@ func TestStreamingFallback(t *testing.T) {
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newStreamingOutbox(t, major)
-		first := o.start()
+		first := o.start("--streaming")
 		first.awaitReady()
 		locking := o.beginImport("begin; savepoint s; lock "+o.table, 99)
 		testkit.Await(t, "a fallback", func() bool { return first.metric(fallbacksMetric) == 1 })
 		o.awaitConfirmed()
 		testkit.ExecOn(t, locking, "rollback to s; commit")
 
-		second := o.start()
+		second := o.start("--streaming")
 		o.awaitWaiting(second)
 		open := o.beginImport("begin; savepoint s", 2)
 		o.insert(newEvent("order", "a", 1))
@@ -102,7 +103,7 @@ func TestStreamingBesideAnAlteredOutbox(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newStreamingOutbox(t, 0)
-	r := o.start()
+	r := o.start("--streaming")
 	r.awaitReady()
 	open := testkit.Connect(t, o.dsn)
 	testkit.ExecOn(t, open, "begin; "+ledgerImportSQL)
@@ -116,14 +117,38 @@ func TestStreamingBesideAnAlteredOutbox(t *testing.T) {
 	r.stop()
 }
 
-func TestStreamingOff(t *testing.T) {
+func TestStreamingIsOffByDefault(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newStreamingOutbox(t, 0)
-	r := o.start("--streaming=false")
+	r := o.start()
 	testkit.ExecOn(t, o.beginImport("begin", 1), "commit")
 	o.awaitCount("order", 1)
 	o.awaitSlotStatistics("stream_bytes = 0 and spill_bytes > 0")
+	r.stop()
+}
+
+// TestLargeTransactionRenamesALabel checks that by default a migration's event is routed by the label that it has renamed.
+// With streaming, the concurrent event leaves the old label in the server's cache.
+func TestLargeTransactionRenamesALabel(t *testing.T) {
+	tier.Long(t, tier.Postgres)
+	t.Parallel()
+	o := bareOutbox(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
+	o.exec(`alter database ` + query[string](o, `select quote_ident(current_database())`) + ` set logical_decoding_work_mem = '64kB'`)
+	testkit.Exec(t, o.dsn, `create type kind as enum ('cart')`, `create table ledger (note text)`, `create table `+o.table+` (
+		event_id uuid primary key default gen_random_uuid(), aggregate_type kind not null, aggregate_id text not null default 'a', payload jsonb default '{}')`)
+	o.must("init")
+	o.createTopic("cart")
+	o.createTopic("order")
+	r := o.start()
+	r.awaitReady()
+	insert := "insert into " + o.table + " (aggregate_type) values "
+	migration := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, migration, "begin; alter type kind rename value 'cart' to 'order'; "+ledgerImportSQL)
+	o.exec(insert + "('cart')")
+	testkit.ExecOn(t, migration, insert+"('order'); "+ledgerImportSQL+"; commit")
+	o.awaitCount("order", 1)
+	o.awaitCount("cart", 1)
 	r.stop()
 }
 
@@ -137,19 +162,23 @@ func TestNarrowingAPublication(t *testing.T) {
 	o.dropSlot()
 	o.exec(`delete from walpost.checkpoint`)
 	o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
-	r := o.start("--snapshot", "none")
+	r := o.start("--streaming", "--snapshot", "none")
 	r.awaitReady()
 	testkit.ExecOn(t, o.beginImport("begin", 1), "commit")
 	o.awaitCount("order", 1)
 	o.awaitSlotStatistics("stream_bytes = 0 and spill_bytes > 0")
-	o.says(0, "large-transactions.md#narrowing-a-publication", "check")
+	const advice = "large-transactions.md#narrowing-a-publication"
+	o.says(0, advice, "check", "--streaming")
+	if stdout, stderr, code := o.run("check"); code != 0 || strings.Contains(stdout, advice) {
+		t.Errorf("check without streaming: exit %d\n%s%s", code, stdout, stderr)
+	}
 
 	o.exec(`create publication narrow for table ` + o.table + ` with (publish = 'insert', publish_via_partition_root)`)
 	o.awaitConfirmed()
 	r.stop()
 	o.insert(newEvent("order", "a", 2))
 	o.publication = "narrow"
-	r = o.start()
+	r = o.start("--streaming")
 	o.heals(r, "publication_changed")
 	testkit.ExecOn(t, o.beginImport("begin", 3), "commit")
 	o.awaitSlotStatistics("stream_bytes > 0")

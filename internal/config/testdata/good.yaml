@@ -20,7 +20,7 @@ postgres:
   status_interval: 5s
   confirm_interval: 50ms
   poll_interval: 1m
-  streaming: false
+  streaming: true
   snapshot: initial
   snapshot_order: version
 kafka:

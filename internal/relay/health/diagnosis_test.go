@@ -91,7 +91,12 @@ func TestRightCause(t *testing.T) {
 		{"bulk update", OK, "decoding 3.0 GB", "spills", lags(60, busy, nil)},
 		{"large transaction", Lagging, "spills to disk", "brokers", lags(600, Sender{Samples: 7, Spills: true}, nil)},
 		{"streamed transaction", Lagging, "is streamed", "spills", lags(600, Sender{Samples: 7, Streams: true}, nil)},
-		{"publication of all tables", Lagging, "narrowing-a-publication", "work_mem", func(f *Facts) {
+		{"publication of all tables", Lagging, "work_mem", "narrowing-a-publication", func(f *Facts) {
+			lags(600, Sender{Samples: 7, Spills: true}, nil)(f)
+			f.Published = &slot.Published{Publication: slot.Publication{Name: "dbz", AllTables: true}}
+		}},
+		{"publication of all tables, with streaming", Lagging, "narrowing-a-publication", "work_mem", func(f *Facts) {
+			f.StreamsLarge = true
 			lags(600, Sender{Samples: 7, Spills: true}, nil)(f)
 			f.Published = &slot.Published{Publication: slot.Publication{Name: "dbz", AllTables: true}}
 		}},

@@ -38,6 +38,7 @@ type Facts struct {
 	Standbys       []slot.OnStandby
 	Followers      []string // the standbys and physical slots that the primary knows of
 	Sender         Sender
+	StreamsLarge   bool // postgres.streaming is on
 	Snapshot       SnapshotState
 	TwoPrimaries   *slot.Error // an older primary has the slot
 	NoStandby      *pg.Error   // the primary lacks a synchronous standby

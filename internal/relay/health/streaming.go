@@ -25,9 +25,10 @@ func WidePublication(p *slot.Published) error {
 	return problem.New(fmt.Sprintf("publication %q covers %s, so large transactions cannot be streamed: they spill to disk and delay events", p.Name, scope), narrowHint)
 }
 
-// adviseNarrowing extends a finding about lag if the publication is wide. A few samples can miss the spill, so none is required.
+// adviseNarrowing extends a finding about lag if a wide publication prevents the configured streaming. A few samples
+// can miss the spill, so none is required.
 func (f *Facts) adviseNarrowing(lag *Finding) {
-	if !IsWide(f.Published) {
+	if !f.StreamsLarge || !IsWide(f.Published) {
 		return
 	}
 	lag.Text += "; " + WidePublication(f.Published).Error()

@@ -73,6 +73,7 @@ func (r *round) environment(role string) ([]string, error) {
 		"WALPOST_POLL_INTERVAL=" + checkInterval.String(),
 		"WALPOST_BACKFILL_WAIT=" + backfillPause.String(),
 		"WALPOST_DRAIN_TIMEOUT=5s",
+		fmt.Sprint("WALPOST_STREAMING=", r.plan.number%2 == 0),
 		fmt.Sprint("WALPOST_RETENTION_ONLY_WALPOST_DELETES=", r.plan.declared),
 	}
 	table := "tenant_*.outbox"
