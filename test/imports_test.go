@@ -151,10 +151,9 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
 	},
 	"internal/diagnose/status": {
-		"internal/source/readers",
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
-		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/setup",
-		"internal/source/topology", "slot",
+		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
+		"internal/source/readers", "internal/source/setup", "internal/source/topology", "slot",
 	},
 
 	"internal/kafka/client":        {"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/responsecheck"},
@@ -205,6 +204,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
 		"internal/relay/retention", "sink", "slot",
 	},
+	"internal/relay/job":  {"checkpoint", "internal/pg", "internal/relay/health", "slot"},
 	"internal/relay/poll": {"checkpoint", "internal/pg", "slot"},
 	"internal/relay/quarantine": {
 		"checkpoint", "decoder", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rowchange",
@@ -223,31 +223,37 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/cleanup": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/retention",
-		"internal/source/topology", "sink", "slot",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
+		"internal/relay/retention", "sink", "slot",
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/source/routing": {
 		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/pg", "internal/pg/stored", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/health", "sink", "slot",
+		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/health", "internal/relay/job", "sink", "slot",
 	},
 	"internal/source/setup":  {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/shares": {"checkpoint", "internal/config", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
-		"internal/relay/snapshot", "internal/source/readers", "internal/source/setup", "internal/source/topology", "sink", "slot",
+		"internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
+		"internal/source/topology", "sink", "slot",
 	},
 	"internal/source/topology": {
-		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
+		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/health",
+		"internal/relay/job", "internal/source", "sink", "slot",
+	},
+	"internal/source/watch": {
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/job", "internal/source/topology", "slot",
 	},
 
 	"internal/wire": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
 		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay",
-		"internal/relay/guard", "internal/relay/health", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
-		"internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/routing", "internal/source/shares",
-		"internal/source/startup", "internal/source/topology", "sink", "slot",
+		"internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source",
+		"internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology",
+		"internal/source/watch", "sink", "slot",
 	},
 }
 
@@ -263,7 +269,7 @@ var onlyIn = []struct {
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
-			"internal/debezium", "internal/debezium/catalog", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
+			"internal/debezium", "internal/debezium/catalog", "internal/source/watch", "internal/relay/job", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},

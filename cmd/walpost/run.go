@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
-	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -19,7 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/page"
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/tracing"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -96,7 +94,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
 	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
-	opt.Survey = a.Gatherer(cfg).Survey
+	opt.Gatherer = a.Gatherer(cfg)
 	opt.Spans = tracing.New(a.Environ, built.Version, cfg.Postgres.Slot, a.ReadFile, log)
 	instance, err := wire.New(opt)
 	if err != nil {
@@ -117,15 +115,6 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 			<-done
 		}()
 		intake = until
-	}
-	if cfg.Postgres.Shares <= 1 { // an instance with shares records its faults in a table
-		until, stop := context.WithCancel(intake)
-		var announcing sync.WaitGroup
-		announcing.Go(func() {
-			a.Gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.CompleteHint) })
-		})
-		defer announcing.Wait()
-		defer stop()
 	}
 	err = instance.Run(intake, hard)
 	switch {

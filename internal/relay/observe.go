@@ -55,9 +55,8 @@ func (r *Relay) Snapshot() Snapshot {
 	if r.opt.Placement != nil {
 		s.report(health.OtherPartitioner, r.opt.Placement.Mismatch())
 	}
-	var cleanupErr error
-	if r.opt.Cleanup != nil {
-		cleanupErr = r.opt.Cleanup()
+	if r.opt.Cleanup != nil && !r.WaitsForSlot() {
+		s.report(health.CleanupFailed, r.opt.Cleanup())
 	}
 	if r.opt.Findings != nil {
 		s.Findings = append(s.Findings, r.opt.Findings()...)
@@ -109,11 +108,7 @@ func (r *Relay) Snapshot() Snapshot {
 	if t.state == WaitingForSlot { // only the relay that has the slot keeps these up
 		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", sink.Protection{}
 		s.CleanupWaits = ""
-		if r.opt.RoutingDiffers != nil {
-			s.report(health.RoutingDiffers, r.opt.RoutingDiffers())
-		}
 	} else {
-		s.report(health.CleanupFailed, cleanupErr)
 		s.report(health.BackfillLate, r.backfills.Late(s.Gaps))
 	}
 	if s.Ready && s.Quarantine != nil && len(s.Quarantine.Reasons) > 0 {
@@ -121,6 +116,19 @@ func (r *Relay) Snapshot() Snapshot {
 		s.Detail, s.Hint = s.Quarantine.String(), `"walpost status" shows the fix for each reason`
 	}
 	return s
+}
+
+// WaitsForSlot reports whether another process has the slot or cursor.
+func (r *Relay) WaitsForSlot() bool {
+	r.status.mu.Lock()
+	defer r.status.mu.Unlock()
+	return r.status.state == WaitingForSlot
+}
+
+// InOutage reports whether the relay cannot query its slot, or has a fault that stops all events.
+func (r *Relay) InOutage() bool {
+	s := r.Snapshot()
+	return s.SlotErr != nil || !s.StandbyReady && health.ParseCode(s.Reason).Kind().Impact == health.Stops
 }
 
 // report adds a finding that only this relay can detect, unless err is nil.

@@ -106,10 +106,8 @@ type Options struct {
 	SlotName string
 	Instance string
 	Source   Source
-	// Cleanup says why published rows have not been deleted for long, or get no marks. May be nil.
+	// Cleanup says why published rows get no marks. May be nil.
 	Cleanup func() error
-	// RoutingDiffers says what a takeover by this standby would change. May be nil.
-	RoutingDiffers func() error
 	// Findings returns those of jobs that run beside the relay, each with its Origin. May be nil.
 	Findings func() []health.Finding
 	// Placement checks the existing records of the partitions that the relay registers. May be nil.

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/walpost/walpost/internal/config"
@@ -51,7 +50,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 		w.snapshots.DecideOlderPolled(ctx, s.First())
 		return s, nil
 	}
-	opt.Cleanup = func() error { return cmp.Or(monitor.Unmarked(), w.cleanup.Overdue()) }
+	opt.Cleanup = monitor.Unmarked
 	w.store.FollowCursor()
 	opt.Source.Marks, opt.Source.Cursor, opt.Source.Undated = source.MarksOf(w.opt.Config), monitor.Cursor, monitor.Undated
 	opt.UseCursor()

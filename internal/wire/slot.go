@@ -13,39 +13,28 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// useSlot gives the relay a source that streams from a replication slot, and the jobs that watch the WAL it retains.
+// useSlot gives the relay a source that streams from a replication slot.
 func (w *wiring) useSlot(opt *relay.Options) {
-	slotFree := make(chan struct{})
-	onFree := sync.OnceFunc(func() { close(slotFree) })
+	w.slotFree = make(chan struct{})
+	onFree := sync.OnceFunc(func() { close(w.slotFree) })
 	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor
 	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 		return w.open(ctx, begin, expected, onFree)
 	}
-	w.sourceJobs = append(w.sourceJobs, func(ctx context.Context) { w.warmUp(ctx, slotFree) })
 	if opt.Source.Messages { // no table has the events
 		opt.Initial, opt.Backfill, opt.CountMissing = nil, nil, nil
 	}
-	w.sourceJobs = append(w.sourceJobs, w.guard, w.watchUpdates, func(ctx context.Context) {
-		w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, func(wrong *int) {
-			if w.metrics.StandbysSeen(wrong); wrong != nil && *wrong > 0 {
-				w.surveyor.request()
-			}
-		})
-	})
 }
 
 // warmUp connects to the brokers while the relay takes the slot for the first time. An instance that only waits
 // for the slot opens no further connections.
-func (w *wiring) warmUp(ctx context.Context, slotFree <-chan struct{}) {
+func (w *wiring) warmUp(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
-	case <-slotFree:
-	}
-	if w.kafka == nil {
-		return
+	case <-w.slotFree:
 	}
 	load, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -5,8 +5,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,8 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
-	"github.com/walpost/walpost/internal/debezium"
-	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -28,14 +25,13 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source"
-	"github.com/walpost/walpost/internal/source/cleanup"
-	"github.com/walpost/walpost/internal/source/routing"
 	"github.com/walpost/walpost/internal/source/shares"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/internal/source/topology"
+	"github.com/walpost/walpost/internal/source/watch"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -59,8 +55,8 @@ type Options struct {
 	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
 	CompleteHint func(hint string) string
 	Page         admin.Page // the status page; nil: there is none
-	// Survey runs the checks of "walpost status" for a relay; nil: they are not run.
-	Survey func(ctx context.Context, current func() admin.Status) (found []health.Finding, complete bool)
+	// Gatherer surveys the relay and announces its stalls, which needs CompleteHint; nil: neither is done.
+	Gatherer *status.Gatherer
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
 	Spans *tracing.Exporter
 }
@@ -94,7 +90,7 @@ func New(opt Options) (*Instance, error) {
 		return nil, err
 	}
 	i := &Instance{run: w.run, snapshot: w.relay.Snapshot, spans: opt.Spans}
-	return i.withAdmin(opt, admin.Options{Live: w.relay.Live, Metrics: w.metrics, WALGuard: w.guarded.Load})
+	return i.withAdmin(opt, admin.Options{Live: w.relay.Live, Metrics: w.metrics, WALGuard: w.guard.Status})
 }
 
 // withAdmin adds the admin listener, unless it is turned off.
@@ -147,9 +143,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 			Follows:          w.hosts.Follows,
 			Messages:         w.opt.Config.Messages(),
 		},
-		Cleanup:        w.cleanup.Overdue,
-		RoutingDiffers: func() error { return w.routing.Differs() },
-		Findings:       w.findings,
+		Findings:       w.jobs.Findings,
 		NewSink:        w.sink,
 		Initial:        w.snapshots.Initial,
 		Backfill:       w.snapshots.Backfill(),
@@ -192,10 +186,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		return nil, err
 	}
 	w.relay = r
-	w.routing = &routing.Watcher{
-		Config: cfg, Translation: translation, Connector: opt.Translation, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: name,
-		Snapshot: r.Snapshot, Changed: w.surveyor.request, Log: log,
-	}
+	w.jobs = job.Runner{Jobs: w.listJobs(), Role: w.role, InOutage: r.InOutage, Log: log}
 	return w, nil
 }
 
@@ -238,54 +229,6 @@ func (i *Instance) Addr() string {
 // Snapshot tells how things are.
 func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
 
-// run runs the relay, and what runs as long as it does.
-func (w *wiring) run(intake, hard context.Context) error {
-	defer w.spare.Close()
-	cfg := w.opt.Config
-	beside := append([]func(context.Context){w.servers.Watch, w.watchDSN}, w.sourceJobs...)
-	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
-		beside = append(beside, func(ctx context.Context) {
-			debezium.RunHeartbeatQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
-		})
-	}
-	if w.placement != nil {
-		beside = append(beside, func(ctx context.Context) { w.placement.Run(ctx, client.Of(w.kafka)) })
-	}
-	if w.kafka != nil && !w.confirmsNothing() {
-		beside = append(beside, func(ctx context.Context) {
-			ctx, stop := context.WithCancel(ctx)
-			defer stop()
-			defer context.AfterFunc(intake, stop)() // a write during shutdown would stay unread in the slot
-			w.routing.Run(ctx)
-		})
-	}
-	if w.opt.Survey != nil && !w.confirmsNothing() {
-		beside = append(beside, w.survey)
-	}
-	var cleanup func(context.Context)
-	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
-		cleanup = w.cleanup.Run
-	}
-	return runBeside(intake, hard, w.relay, cleanup, beside...)
-}
-
-// runBeside runs a relay. beside ends with it, and cleanup, which may be nil, already with its intake.
-func runBeside(intake, hard context.Context, r *relay.Relay, cleanup func(context.Context), beside ...func(context.Context)) error {
-	var all sync.WaitGroup
-	defer all.Wait()
-	hard, stop := context.WithCancel(hard)
-	defer stop()
-	intake, stopIntake := context.WithCancel(intake)
-	defer stopIntake()
-	for _, f := range beside {
-		all.Go(func() { f(hard) })
-	}
-	if cleanup != nil {
-		all.Go(func() { cleanup(intake) })
-	}
-	return r.Run(intake, hard)
-}
-
 // wiring makes the parts when the relay asks for them.
 type wiring struct {
 	opt         Options
@@ -298,20 +241,17 @@ type wiring struct {
 	store       *checkpoint.Store
 	servers     *topology.Follower
 	snapshots   *snapshot.Reader
-	cleanup     *cleanup.Job
-	routing     *routing.Watcher
 	startup     *startup.Checks
 	relay       *relay.Relay
 	slotMonitor *slot.Monitor
-	sourceJobs  []func(context.Context) // run beside the relay
-	kafka       *sink.Kafka             // nil: the sink is another one
-	placement   *placement.Watcher      // nil if kafka is
+	slotFree    chan struct{}      // closed when the relay first finds the slot free; nil with polling
+	kafka       *sink.Kafka        // nil: the sink is another one
+	placement   *placement.Watcher // nil if kafka is
 
-	surveyor surveyor
-	stage    atomic.Int32                   // a guard.Stage
-	guarded  atomic.Pointer[admin.WALGuard] // nil before the first look
-	otherDSN atomic.Pointer[health.Finding] // see watchDSN
-	noted    map[string]bool                // what the log has said about mappings
+	jobs     job.Runner
+	guard    *watch.Guard
+	resurvey job.Signal      // sent when something that the survey checks has changed
+	noted    map[string]bool // what the log has said about mappings
 }
 
 // buildServices makes the parts that work for the relay. They reach it through closures, because it is made after them.
@@ -326,7 +266,6 @@ func (w *wiring) buildServices() {
 				w.slotMonitor.Move(to)
 			}
 		},
-		BeforeLook: func(ctx context.Context) { w.startup.RetryMigration(ctx) },
 	})
 	w.snapshots = &snapshot.Reader{
 		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
@@ -336,10 +275,8 @@ func (w *wiring) buildServices() {
 		Config: cfg, Translation: w.translation, Connector: w.opt.Translation != nil, Selector: w.selector, Hosts: w.hosts, Spare: &w.spare,
 		Servers: w.servers, Store: w.store, Snapshots: w.snapshots, Application: w.name, ReadOnly: w.confirmsNothing(), Log: log,
 	}
-	w.cleanup = &cleanup.Job{
-		Config: cfg, Translation: w.translation, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: log,
-		Session: w.servers.Session, Snapshot: func() relay.Snapshot { return w.relay.Snapshot() }, WALIsScarce: w.walIsScarce,
-	}
+	w.resurvey = job.NewSignal()
+	w.guard = &watch.Guard{Config: cfg, Metrics: w.metrics, Log: log, Changed: w.resurvey.Send, OutOfRoom: w.opt.OutOfRoom}
 }
 
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -40,8 +41,8 @@ func TestRelayEndsByItself(t *testing.T) {
 		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) { return sink.NewStdout(io.Discard, acked), nil },
 	})
 	must.OK(t, err)
-	beside := func(ctx context.Context) { <-ctx.Done() }
-	i := &Instance{run: func(intake, hard context.Context) error { return runBeside(intake, hard, r, beside, beside) }}
+	jobs := &job.Runner{Jobs: []job.Job{{Every: time.Hour}, {Every: time.Hour, DuringDrain: true}}}
+	i := &Instance{run: func(intake, hard context.Context) error { return jobs.Run(intake, hard, r.Run) }}
 	intake, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if err := i.Run(intake, t.Context()); !errors.Is(err, slot.ErrForeign) {

@@ -112,13 +112,18 @@ func (g *Gatherer) newFacts() *health.Facts {
 
 func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.Slot + "/status" }
 
-// withConn runs f on a connection of its own, which is pg.Expiring.
-func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
+// connect opens a connection that is pg.Expiring.
+func (g *Gatherer) connect(ctx context.Context) (*pgx.Conn, error) {
 	at, err := g.postgres(true)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	conn, err := g.source().Connect(ctx, pg.Expiring(at), g.application())
+	return g.source().Connect(ctx, pg.Expiring(at), g.application())
+}
+
+// withConn runs f on a connection of its own.
+func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
+	conn, err := g.connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -84,10 +84,3 @@ func (g *Gatherer) fromInstance(f *health.Facts, last *admin.Status) {
 	}
 	g.source().DescribeGaps(f.Gaps)
 }
-
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}

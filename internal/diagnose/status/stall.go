@@ -12,9 +12,10 @@ import (
 
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
 )
 
 // Only the active relay knows that a topic is missing or an event is refused, and it answers only on its own
@@ -36,45 +37,50 @@ const (
 // unannounced are reasons that the reader sees itself, that are part of every start, or that a new session would meet too.
 var unannounced = []health.Code{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, health.PostgresSilent}
 
-// AnnounceStalls runs until ctx ends. A failure to announce is not reported: the reader then has fewer facts.
-func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Status) {
-	stall := func() (instance string, f *health.Finding) {
-		s := current()
-		if t := s.Routing; t != nil {
-			return s.Instance, health.Stall(s.Instance, health.RoutingDiffers, "", text(t.Detail), text(t.Hint), health.Attention, time.Time{})
+// StallJob returns the job that announces the relay's stall in pg_stat_activity, once it has lasted for stallAfter.
+func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(string) string) job.Job {
+	db := &job.Conn{Dial: g.connect}
+	var announced string // the connection's last query; empty: there is no connection
+	var announcedAt time.Time
+	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
+		s := snapshot()
+		f := stallOf(&s)
+		if f == nil || announced == "" && time.Since(f.Since) < stallAfter {
+			announced = ""
+			db.Close(ctx)
+			return nil, nil
 		}
-		live := s.Live()
-		f = live.Unready()
-		active := s.Slot.Streaming || s.SnapshotRows != nil
-		if f == nil || !active && !f.Code.Recurs() || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
-			f = live.Snapshotting()
+		f.Hint = completeHint(f.Hint)
+		conn, err := db.Open(ctx)
+		if sql := stallQuery(s.Instance, f); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
+			_, err = conn.PgConn().Exec(ctx, sql).ReadAll()
+			announced, announcedAt = sql, time.Now()
 		}
-		return s.Instance, f
+		if err != nil {
+			announced = ""
+			db.Close(ctx)
+			return nil, err
+		}
+		turn.Next = stallTick
+		return nil, nil
 	}
-	for retry.Wait(ctx, stallAfter) == nil {
-		if _, f := stall(); f == nil || !f.Since.IsZero() && time.Since(f.Since) < stallAfter {
-			continue
+	return job.Job{Name: "announce stalls", When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: db, Run: run}
+}
+
+// stallOf returns the finding that an instance should announce, or nil.
+func stallOf(s *relay.Snapshot) *health.Finding {
+	for _, f := range s.Findings {
+		if f.Code == health.RoutingDiffers {
+			return &f
 		}
-		_ = g.withConn(ctx, func(conn *pgx.Conn) error {
-			for said, at := "", time.Now(); ; {
-				instance, f := stall()
-				if f == nil {
-					return nil
-				}
-				if sql := stallQuery(instance, f); sql != said || time.Since(at) > pg.PingInterval { // a ping would replace the texts
-					limited, cancel := context.WithTimeout(ctx, health.Silence)
-					_, err := conn.PgConn().Exec(limited, sql).ReadAll()
-					if cancel(); err != nil {
-						return err
-					}
-					said, at = sql, time.Now()
-				}
-				if err := retry.Wait(ctx, stallTick); err != nil {
-					return err
-				}
-			}
-		})
 	}
+	live := s.Facts()
+	f := live.Unready()
+	publishing := s.SlotStreaming || s.InitialRows != nil
+	if f == nil || !publishing && !f.Code.Recurs() || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
+		return live.Snapshotting()
+	}
+	return f
 }
 
 // stallQuery leaves out the texts that do not fit. Percent-encoding keeps them from being SQL.

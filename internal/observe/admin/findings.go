@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -12,9 +11,10 @@ import (
 
 // Finding is an entry of a relay's list of findings. docs/reference/codes.md explains the codes.
 type Finding struct {
-	Code   health.Code   `json:"code"`
-	Alert  health.Alert  `json:"alert"`
-	Origin health.Origin `json:"origin,omitempty"`
+	Code    health.Code   `json:"code"`
+	Alert   health.Alert  `json:"alert"`
+	Origin  health.Origin `json:"origin,omitempty"`
+	Subject string        `json:"subject,omitempty"` // tells findings with one code apart
 	Trouble
 }
 
@@ -23,24 +23,15 @@ const mostOfOneCode = 3
 
 // addFindings fills in the list of findings, and the older fields that repeat one of them.
 func (s *Status) addFindings(from *relay.Snapshot, complete func(string) string) {
-	live := s.Live()
-	live.Reported, live.Hint = from.Findings, &from.Hint // hints are completed once, below
-	for i, h := range from.Sink.Holds {
-		live.Holds[i].Hint = problem.Hint(h.Err)
-	}
-	known := &health.Facts{
-		At: from.At, Name: from.SlotName, Source: health.SlotSource{}, Relay: live, Slot: from.Slot,
-		Gaps: from.Gaps, Quarantine: from.Quarantine, KafkaOnly: from.KafkaOnly, DeletedTopics: from.Sink.Deleted,
-	}
-	if from.SlotErr != nil {
-		known.Notes = append(known.Notes, health.FindingOf(health.SlotUnchecked, from.SlotErr))
-	}
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
-	for _, f := range health.Running(known) {
+	for _, f := range from.Diagnose() {
 		entry := Finding{Code: f.Code, Alert: f.Alert(), Origin: f.Origin}
 		if count[entry]++; count[entry] > mostOfOneCode {
 			continue
+		}
+		if f.Origin != "" { // a reader derives the other findings itself
+			entry.Subject = f.Subject
 		}
 		entry.Trouble = Trouble{text(f.Text), text(complete(f.Hint))}
 		s.Findings = append(s.Findings, entry)
@@ -100,7 +91,7 @@ func (s *Status) Live() *health.Instance {
 		}
 	}
 	for _, g := range s.Gaps {
-		live.UnwrittenGap = live.UnwrittenGap || g.ID == 0
+		live.AddGap(g.ID, g.Unproven)
 	}
 	for _, h := range s.Holds {
 		live.Holds = append(live.Holds, health.Hold{
@@ -109,7 +100,9 @@ func (s *Status) Live() *health.Instance {
 	}
 	for _, f := range s.Findings {
 		if f.Origin != "" {
-			live.Reported = append(live.Reported, health.Received(f.Code, f.Origin, orEmpty(f.Detail), orEmpty(f.Hint)))
+			found := health.Received(f.Code, f.Origin, orEmpty(f.Detail), orEmpty(f.Hint))
+			found.Subject = f.Subject
+			live.Reported = append(live.Reported, found)
 		}
 	}
 	for _, old := range s.olderFields() {

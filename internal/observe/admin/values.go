@@ -23,8 +23,8 @@ func values(s relay.Snapshot) metrics.Values {
 		}
 	}
 	v.Findings = map[metrics.Finding]bool{}
-	for _, f := range StatusFrom(s, asIs).Findings {
-		v.Findings[metrics.Finding{Code: f.Code.String(), Severity: string(f.Alert)}] = true
+	for _, f := range s.Diagnose() {
+		v.Findings[metrics.Finding{Code: f.Code.String(), Severity: string(f.Alert())}] = true
 	}
 	if m := s.Maintenance; m != nil {
 		v.MaintenanceEnd = m.Until

@@ -254,6 +254,9 @@ var (
 	CleanupFailed = define("cleanup_failed", Kind{Relay, Attention, Ticket, false, byOwner, "cleanup is failing",
 		"Published rows have not been deleted for a long time, or are not being marked.",
 		"Run `walpost cleanup --plan`: it shows why rows are kept."})
+	JobFailed = define("job_failed", Kind{Relay, Attention, Ticket, true, byOperator, "a background job keeps failing",
+		"A periodic check, or a connector's heartbeat query, has failed at least three times in a row over a minute or more, and no outage explains it.",
+		"Fix the error in the detail. The relay keeps retrying."})
 	ClockWrong = define("clock_wrong", Kind{Kafka, Attention, Ticket, false, byOperator, "a clock is wrong",
 		"A broker has refused the timestamps of events because two clocks disagree.",
 		"Synchronize the clock named in the detail."})

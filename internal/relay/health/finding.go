@@ -65,4 +65,11 @@ type Finding struct {
 	Planned bool `json:"-"`
 	// Origin is set in a relay's list of findings.
 	Origin Origin `json:"-"`
+	// Subject tells findings with one code apart: a gap, a job, an instance. It may be empty.
+	Subject string `json:"-"`
+}
+
+// SameAs reports whether two findings have the same code and subject, however they are worded.
+func (f *Finding) SameAs(other Finding) bool {
+	return f.Code == other.Code && f.Subject == other.Subject
 }

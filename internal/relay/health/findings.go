@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -36,20 +37,16 @@ func (l list) has(codes ...Code) bool {
 	return slices.ContainsFunc(l, func(f Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
-// singleFault lists the codes that can only stand for one fault at a time, however a finding words it.
-var singleFault = []Code{
-	Clone, SlotMissing, SlotLost, PostgresUnreachable, TooManyConnections, SynchronousStandby, TableUnpublished, Publication,
-	TwoPrimaries, OnlyPrinted, AnotherProgram, ForeignHistory, SlotUnfit, DiskFull, CertificateExpired, PostgresTLS,
-}
+// isCatchAll reports whether a code stands for many unrelated errors, and so identifies no fault.
+func (c Code) isCatchAll() bool { return c == NotPermitted || c == PostgresRefuses || c == Unexpected }
 
-// sameFault reports whether a relay's finding is one that the caller has found too.
+// sameFault reports whether a relay's finding is one that the caller has found too. Under a catch-all code, the relay
+// must have met the very same error.
 func sameFault(own, reported Finding) bool {
-	if reported.Origin != "" && own.Code != reported.Code {
-		return false
+	if reported.Origin == "" && (own.Code.isCatchAll() || reported.Code.isCatchAll()) {
+		return strings.HasSuffix(reported.Text, own.Text)
 	}
-	sameCode := own.Code == reported.Code && slices.Contains(singleFault, own.Code)
-	sameError := reported.Text == own.Text || reported.Text == eventsWait(own.Text) || reported.Text == notPublishing(own.Text)
-	return sameCode || sameError
+	return own.SameAs(reported)
 }
 
 // merge adds what a relay reports. A cause that is listed already only gains its time.
@@ -133,6 +130,9 @@ func Stall(instance string, code Code, cause, text, hint string, impact Impact, 
 	f := finding(code, cmp.Or(text, "instance "+instance+" reports "+code.name),
 		cmp.Or(hint, `run "walpost status" on the host of instance `+instance+", or read its log"))
 	f.Cause, f.Since = cmp.Or(cause, f.Cause), since
+	if code == RoutingDiffers {
+		f.Subject = instance
+	}
 	f.rate(impact)
 	return &f
 }
@@ -208,6 +208,8 @@ func recoverable(g checkpoint.Gap) bool {
 	return !g.OutOfReach() && !g.Messages && !g.Polled && g.Problem == "" && g.Reason != checkpoint.AnotherKafka
 }
 
+func gapSubject(id int64) string { return fmt.Sprintf("gap %d", id) }
+
 // gapCode returns the code of an open gap's finding.
 func gapCode(g checkpoint.Gap) Code {
 	if g.Unproven() {
@@ -224,7 +226,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 		}
 	}
 	found := finding(gapCode(g), g.String(), g.Hint())
-	found.Since = g.NotedAt
+	found.Since, found.Subject = g.NotedAt, gapSubject(g.ID)
 	if recoverable(g) {
 		if found.run("walpost recover"); g.Apart {
 			found.run(fmt.Sprintf("walpost recover --gap %d", g.ID))

@@ -13,11 +13,12 @@ func TestSameFault(t *testing.T) {
 		own, reported Finding
 		want          bool
 	}{
-		"one slot, other words":   {Finding{Code: SlotLost, Text: "a"}, Finding{Code: SlotLost, Text: "b"}, true},
-		"one error, other codes":  {Finding{Code: SchemaOutdated, Text: "a"}, Finding{Code: PostgresRefuses, Text: notPublishing("a")}, true},
-		"two roles are refused":   {Finding{Code: NotPermitted, Text: "a"}, Finding{Code: NotPermitted, Text: notPublishing("b")}, false},
-		"the same gap":            {Finding{Code: Gap, Text: "a"}, Finding{Code: Gap, Text: "a"}, true},
-		"a text that only starts": {Finding{Code: Gap, Text: "gap 1"}, Finding{Code: Gap, Text: "gap 12"}, false},
+		"one slot, other words":    {Finding{Code: SlotLost, Text: "a"}, Finding{Code: SlotLost, Text: "b"}, true},
+		"one error, other codes":   {Finding{Code: SchemaOutdated, Text: "a"}, Finding{Code: PostgresRefuses, Text: notPublishing("a")}, true},
+		"two roles are refused":    {Finding{Code: NotPermitted, Text: "a"}, Finding{Code: NotPermitted, Text: notPublishing("b")}, false},
+		"the same gap":             {Finding{Code: Gap, Subject: "gap 1", Text: "a"}, Finding{Code: Gap, Subject: "gap 1", Text: "b"}, true},
+		"two gaps, the same words": {Finding{Code: Gap, Subject: "gap 1", Text: "a"}, Finding{Code: Gap, Subject: "gap 12", Text: "a"}, false},
+		"one table, other words":   {Finding{Code: TableUnfit, Text: "a"}, Finding{Code: TableUnfit, Text: "b"}, true},
 	} {
 		if got := sameFault(test.own, test.reported); got != test.want {
 			t.Errorf("%s: got %t", name, got)

@@ -41,6 +41,16 @@ type Instance struct {
 	BufferLimited bool          `json:"-"` // that limit bounds the throughput
 	RoundTrip     time.Duration `json:"-"` // of a produce request
 	LastAck       time.Time     `json:"-"`
+
+	worstGap string // the subject of the gap that Detail describes
+}
+
+// AddGap notes the instance's next open gap. Its id is zero until it is stored.
+func (l *Instance) AddGap(id int64, unproven bool) {
+	l.UnwrittenGap = l.UnwrittenGap || id == 0
+	if l.worstGap == "" && !unproven {
+		l.worstGap = gapSubject(id)
+	}
 }
 
 // Protection against duplicates after a crash: null where it works, else why it does not.
@@ -86,7 +96,7 @@ func (l *Instance) Findings() (list []Finding) {
 	for _, h := range l.Holds { // one for each other reason that needs an operator
 		if l.State == string(Holding) && !h.Transient && !seen[h.Reason] && h.Detail != l.firstDetail() {
 			f := finding(Blocked, eventsWait(cmp.Or(h.Detail, h.Reason)), h.Hint)
-			f.Since = h.Since
+			f.Since, f.Subject = h.Since, h.Reason
 			list = append(list, f)
 		}
 		seen[h.Reason] = true
@@ -128,7 +138,10 @@ func (l *Instance) Unready() *Finding {
 		}
 	case l.Reason == nil, l.State == string(WaitingForSlot), reason == GapUnproven, reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
 		return nil
-	case reason == Gap && l.State != string(Stopped), reason == KafkaMoved, reason == CheckpointDenied:
+	case reason == Gap && l.State != string(Stopped):
+		f = finding(reason, detail, deref(l.Hint))
+		f.Subject = l.worstGap
+	case reason == KafkaMoved, reason == CheckpointDenied:
 		f = finding(reason, detail, deref(l.Hint))
 	case reason == TwoPrimaries && l.Streaming:
 		f = finding(reason, detail, deref(l.Hint))

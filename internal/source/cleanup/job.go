@@ -16,8 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -29,58 +30,59 @@ type Job struct {
 	Application string // application_name
 	Metrics     *metrics.Metrics
 	Log         *zap.Logger
-	Session     func() *topology.Session // the relay's newest; nil before the first
+	Session     func() any // see job.Conn
 	Snapshot    func() relay.Snapshot
 	WALIsScarce func() bool
 
 	cleanupBlocked    atomic.Pointer[kept]          // nil: the last sweep finished
 	partitionsBlocked atomic.Pointer[kept]          // nil: all future partitions exist
 	stays             atomic.Pointer[problem.Error] // see staying
+	started           bool                          // a sweep has been due
+	hurry             bool                          // the last sweep took longer than the interval
 }
 
-// Run creates partitions and deletes published rows at every interval while this instance streams. It also creates
-// partitions while a gap waits to be filled: that can take days, and without a partition the application cannot
-// write.
-func (j *Job) Run(ctx context.Context) {
-	tick := time.NewTicker(j.Config.Retention.Interval)
-	defer tick.Stop()
-	first, hurry := true, false
-	db := &connection{connect: j.ownSession}
-	defer db.close(ctx)
-	for {
-		db.closeBefore(ctx, time.Now().Add(j.Config.Retention.Interval))
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
+// connectionAge is how long one connection is reused, because connecting costs the server more than deleting a few
+// thousand rows. The server keeps its cached plans for that time.
+const connectionAge = time.Minute
+
+// Periodic returns the job that creates partitions and deletes published rows in the active relay, at every
+// retention.interval. It also creates partitions while a gap waits to be filled: that can take days, and without a
+// partition the application cannot write. It reports its failures itself, as cleanup_failed.
+func (j *Job) Periodic() job.Job {
+	db := &job.Conn{Dial: j.ownSession, Session: j.Session, MaxAge: connectionAge}
+	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
+		if turn.Role == job.Active || len(j.Snapshot().Gaps) > 0 {
+			j.cleanUp(ctx, db, turn.Role)
 		}
-		s := j.Session()
-		streams := s != nil && !topology.Ended(s)
-		if !streams && len(j.Snapshot().Gaps) == 0 {
-			continue // another instance does, or the server is away
+		if err := j.overdue(); err != nil {
+			return []health.Finding{health.FindingOf(health.CleanupFailed, err)}, nil
 		}
-		db.follow(ctx, s)
-		began := time.Now()
-		err := j.makePartitions(ctx, db)
-		if ctx.Err() != nil {
-			return
-		}
-		j.keeps(&j.partitionsBlocked, "cannot create future partitions", began, err)
-		if j.Config.Retention.Published == 0 || !streams {
-			continue
-		}
-		if began = time.Now(); first {
-			j.Metrics.CleanedUp(metrics.Cleanup{At: began}) // so that an alert can tell if no cleanup ever comes to its end
-			first = false
-		}
-		if j.WALIsScarce() {
-			continue // deletions are WAL, too
-		}
-		slow, err := j.sweep(ctx, db, hurry)
-		hurry = slow || hurry && err != nil // a sweep that could not run has left more rows, and not fewer
-		if ctx.Err() != nil {
-			return
-		}
+		return nil, nil
+	}
+	return job.Job{Name: "cleanup", When: job.Active | job.Detached, Every: j.Config.Retention.Interval, Conn: db, Run: run}
+}
+
+// cleanUp creates partitions, deletes rows if the relay is active, and records the outcome of both.
+func (j *Job) cleanUp(ctx context.Context, db *job.Conn, role job.Role) {
+	began := time.Now()
+	err := j.makePartitions(ctx, db)
+	if ctx.Err() != nil {
+		return
+	}
+	j.keeps(&j.partitionsBlocked, "cannot create future partitions", began, err)
+	if j.Config.Retention.Published == 0 || role != job.Active {
+		return
+	}
+	if began = time.Now(); !j.started {
+		j.Metrics.CleanedUp(metrics.Cleanup{At: began}) // so that an alert can tell if no cleanup ever comes to its end
+		j.started = true
+	}
+	if j.WALIsScarce() {
+		return // deletions are WAL, too
+	}
+	slow, err := j.sweep(ctx, db, j.hurry)
+	j.hurry = slow || j.hurry && err != nil // a sweep that could not run has left more rows, and not fewer
+	if ctx.Err() == nil {
 		j.keeps(&j.cleanupBlocked, "cannot delete published rows", began, err)
 	}
 }
@@ -98,15 +100,15 @@ func (j *Job) ownSession(ctx context.Context) (*pgx.Conn, error) {
 }
 
 // makePartitions creates future partitions. It works even where a sweep cannot.
-func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
+func (j *Job) makePartitions(ctx context.Context, db *job.Conn) (err error) {
 	if j.Config.Retention.PartitionsAhead == 0 {
 		return nil
 	}
-	conn, err := db.open(ctx)
+	conn, err := db.Open(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { db.closeAfter(ctx, err) }()
+	defer func() { db.CloseOnError(ctx, err) }()
 	var tables []*slot.Definition
 	names := j.Translation.Current()
 	defs, refused, err := rows.FindReadable(ctx, conn, names)
@@ -127,16 +129,16 @@ func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 }
 
 // sweep deletes published rows. slow reports that this took longer than the interval.
-func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool, err error) {
+func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, err error) {
 	translator, err := j.Translation.Again(ctx) // the relay's own belongs to the stream
 	if err != nil {
 		return false, err
 	}
-	conn, err := db.open(ctx)
+	conn, err := db.Open(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer func() { db.closeAfter(ctx, err) }()
+	defer func() { db.CloseOnError(ctx, err) }()
 	s, interval := Sweeper(j.Config, conn), j.Config.Retention.Interval
 	if err := s.AwaitTurn(ctx, interval); err != nil {
 		return false, err

@@ -17,8 +17,8 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/internal/source/topology"
 )
 
 // TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may
@@ -35,7 +35,7 @@ func TestCleanupKeptOffForLong(t *testing.T) {
 	for _, since := range []time.Duration{0, 20 * time.Hour} { // a replay can take that long
 		j.cleanupBlocked.Store(nil)
 		keep(time.Now().Add(-since))
-		if err := j.Overdue(); err != nil || logged.Len() != 0 {
+		if err := j.overdue(); err != nil || logged.Len() != 0 {
 			t.Errorf("after %s: %v, %d lines in the log", since, err, logged.Len())
 		}
 	}
@@ -43,7 +43,7 @@ func TestCleanupKeptOffForLong(t *testing.T) {
 	for range 2 {
 		keep(time.Now().Add(-busy))
 	}
-	if err := j.Overdue(); err == nil || logged.Len() != 1 {
+	if err := j.overdue(); err == nil || logged.Len() != 1 {
 		t.Errorf("after %s: %v, %d lines in the log", busy, err, logged.Len())
 	}
 }
@@ -64,45 +64,25 @@ func TestRowsThatStay(t *testing.T) {
 	} {
 		j := &Job{}
 		j.stays.Store(staying([]*retention.Result{&test.result}, since))
-		err := j.Overdue()
+		err := j.overdue()
 		if (err != nil) != (test.want != "") || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// streaming is a session that goes on.
-type streaming struct{ topology.Session }
-
-func (streaming) Done() <-chan struct{} { return nil }
-
 // TestCleanupThatNeverSucceeds: an alert looks at the time of the last cleanup. So there is one also before the first.
 func TestCleanupThatNeverSucceeds(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{}
 	cfg.Retention.Interval, cfg.Retention.Published = time.Millisecond, time.Hour
-	tried := make(chan struct{})
 	again := func(context.Context) (route.Translator, error) {
-		tried <- struct{}{}
 		return nil, errors.New("nothing works")
 	}
 	j := &Job{Config: cfg, Log: zap.NewNop(), Translation: &rows.Translation{Again: again}, WALIsScarce: func() bool { return false }, Metrics: metrics.New(metrics.Options{Slot: "s"})}
-	var s topology.Session = streaming{}
-	j.Session = func() *topology.Session { return &s }
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { j.Run(ctx); close(ended) }()
-	<-tried
+	j.cleanUp(t.Context(), nil, job.Active)
 	families, err := j.Metrics.Registry().Gather()
 	if err != nil || !slices.ContainsFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "walpost_cleanup_last_success_timestamp_seconds" }) {
 		t.Errorf("no alert can tell: %v", err)
-	}
-	stop()
-	for waiting := true; waiting; {
-		select {
-		case <-tried:
-		case <-ended:
-			waiting = false
-		}
 	}
 }

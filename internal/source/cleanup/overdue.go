@@ -35,8 +35,8 @@ func (j *Job) bearable(since time.Time, err error) bool {
 	return time.Since(since) < most
 }
 
-// Overdue returns the problem that the status should report about the cleanup, or nil.
-func (j *Job) Overdue() error {
+// overdue returns the problem that the status should report about the cleanup, or nil.
+func (j *Job) overdue() error {
 	for _, of := range []struct {
 		what string
 		k    *kept

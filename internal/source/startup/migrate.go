@@ -7,6 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
 )
 
 // migrateTimeout bounds one attempt to upgrade the relay's tables.
@@ -15,7 +17,7 @@ const migrateTimeout = 10 * time.Second
 // The values of Checks.migration.
 const (
 	migrationUnchecked = iota // the tables have not been read; the next session tries
-	migrationFailed           // as on a lock; watch tries again, so that delivery does not wait
+	migrationFailed           // as on a lock; MigrationJob tries again, so that delivery does not wait
 	migrationSettled          // the tables are up to date, or only "walpost init" can help
 )
 
@@ -47,5 +49,12 @@ func (c *Checks) migrate(ctx context.Context, state int32) (touched bool) {
 	return err != nil || after != before
 }
 
-// RetryMigration repeats an upgrade that has failed.
-func (c *Checks) RetryMigration(ctx context.Context) { c.migrate(ctx, migrationFailed) }
+// MigrationJob returns the job that periodically repeats a failed upgrade of the relay's tables. Outdated tables have
+// a finding of their own.
+func (c *Checks) MigrationJob() job.Job {
+	run := func(ctx context.Context, _ *job.Turn) ([]health.Finding, error) {
+		c.migrate(ctx, migrationFailed)
+		return nil, nil
+	}
+	return job.Job{Name: "migration", When: job.Always, Every: c.Servers.Source.WatchInterval(), Run: run}
+}

@@ -162,7 +162,7 @@ func (h *copyDetector) stay(ctx context.Context, id string, here *pg.Server) (no
 		func(ctx context.Context) bool {
 			serves := h.Hosts.Serves(ctx, here)
 			if !serves {
-				h.lookNow() // the other relay waits for this one to move
+				h.look.Send() // the other relay waits for this one to move
 			}
 			return serves
 		}, func(err error) { h.tell(ctx, id, err) })

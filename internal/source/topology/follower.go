@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -30,9 +31,8 @@ type Options struct {
 	ReadOnly    bool   // the relay confirms nothing, and so records no gaps
 	Log         *zap.Logger
 
-	NoteGap    func(checkpoint.Gap)  // hands a gap to the relay
-	Moved      func(*pgx.ConnConfig) // the next session uses another server
-	BeforeLook func(context.Context) // runs at the start of each round of Watch
+	NoteGap func(checkpoint.Gap)  // hands a gap to the relay
+	Moved   func(*pgx.ConnConfig) // the next session uses another server
 }
 
 // Follower keeps one relay on the right server through failovers, and records the events that stay behind on an
@@ -41,31 +41,45 @@ type Follower struct {
 	Options
 
 	stream       atomic.Pointer[Session] // the newest
-	look         chan struct{}           // has room for one; see lookNow
+	look         job.Signal              // wakes FailoverJob
 	primary      atomic.Pointer[written] // nil: unknown
 	undecided    atomic.Bool             // the last Locate found two primaries
 	onlyStale    atomic.Bool             // the last attempt at a session found only an old primary
 	oldHasEvents atomic.Bool             // an old primary has events, or is not compared yet
 
-	// Only Watch uses these.
+	// Only FailoverJob uses these.
 	compared  map[pg.Server]bool       // whether an old primary had events, by its state at the time
 	staleGaps map[int32]checkpoint.Gap // by timeline
 }
 
 // NewFollower connects to nothing.
 func NewFollower(opt Options) *Follower {
-	return &Follower{Options: opt, look: make(chan struct{}, 1), staleGaps: make(map[int32]checkpoint.Gap)}
+	return &Follower{Options: opt, look: job.NewSignal(), staleGaps: make(map[int32]checkpoint.Gap)}
 }
 
-// Session returns the newest session, which may have ended, or nil before the first.
-func (f *Follower) Session() *Session { return f.stream.Load() }
+// Session identifies the newest session, which may have ended.
+func (f *Follower) Session() any { return f.stream.Load() }
+
+// IsActive reports whether this instance has a session on the slot or cursor.
+func (f *Follower) IsActive() bool {
+	s := f.stream.Load()
+	if s == nil {
+		return false
+	}
+	select {
+	case <-(*s).Done():
+		return false
+	default:
+		return true
+	}
+}
 
 // Locate chooses the server for the next session, and moves the checkpoint store and the slot monitor to it.
 func (f *Follower) Locate(ctx context.Context) error {
 	before := f.Hosts.Config()
 	err := f.Hosts.Locate(ctx)
 	if two := errors.Is(err, pg.ErrTwoPrimaries); !f.undecided.Swap(two) && two {
-		f.lookNow()
+		f.look.Send()
 	}
 	if err == nil {
 		if err = f.diverged(ctx); err != nil {
@@ -120,11 +134,11 @@ func (f *Follower) Failed(at *pgx.ConnConfig, err error) {
 	}
 }
 
-// foundStale records whether an attempt at a session found only an old primary, and makes Watch look at it.
+// foundStale records whether an attempt at a session found only an old primary, and makes FailoverJob look at it.
 func (f *Follower) foundStale(err error) {
 	stale := errors.Is(err, pg.ErrStalePrimary)
 	if f.onlyStale.Store(stale); stale {
-		f.lookNow()
+		f.look.Send()
 	}
 }
 
@@ -142,69 +156,12 @@ func (f *Follower) Streams(at *pgx.ConnConfig, s Session) {
 	f.stream.Store(&s)
 	f.foundStale(nil)
 	if h.Timeline > 1 {
-		f.lookNow() // an old primary may be there
+		f.look.Send() // an old primary may be there
 	}
 	go func() {
 		<-s.Done()
 		f.Hosts.Ended(at)
 	}()
-}
-
-// Watch checks periodically, and on lookNow, that the DSN still leads to the session's server, and ends the
-// session if not. It also compares old primaries. It runs until ctx ends.
-func (f *Follower) Watch(ctx context.Context) {
-	tick := time.NewTicker(f.Source.WatchInterval())
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-f.look:
-		}
-		f.BeforeLook(ctx)
-		f.compareRivals(ctx)
-		f.lookAtStale(ctx)
-		at := f.Hosts.Config()
-		known := f.CommitsElsewhere() != nil
-		err := f.Hosts.Newer(ctx)
-		if err == nil {
-			f.compareOldPrimaries(ctx)
-		}
-		if two, ok := errors.AsType[*pg.Error](f.CommitsElsewhere()); ok && !known {
-			f.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.HintText))
-		}
-		if err == nil {
-			err = f.diverged(ctx)
-		}
-		if !errors.Is(err, pg.ErrDiverged) {
-			f.lookAtPrimary(ctx)
-		}
-		if err == nil || ctx.Err() != nil || at != f.Hosts.Config() {
-			continue
-		}
-		f.Log.Warn("closing the stream and reconnecting to the server that the DSN now selects", zap.Error(err))
-		f.Hosts.Ended(at)
-		s := f.stream.Load()
-		if s != nil {
-			(*s).EndFor(err)
-		}
-		if s == nil || Ended(s) {
-			// Rows of a table are being published. Those in flight may wait for the
-			// checkpoint, which was kept on the old server.
-			if err := f.Locate(ctx); err != nil {
-				f.Log.Warn("cannot move the checkpoint connection to another server", zap.Error(err))
-			}
-		}
-	}
-}
-
-// lookNow wakes Watch before its next interval.
-func (f *Follower) lookNow() {
-	select {
-	case f.look <- struct{}{}:
-	default:
-	}
 }
 
 // written is a primary's WAL position and when it was read.
@@ -232,16 +189,6 @@ func (f *Follower) PrimaryWas() (pglogrepl.LSN, time.Time) {
 		return p.upTo, p.read
 	}
 	return 0, time.Time{}
-}
-
-// Ended reports whether a session is over.
-func Ended(s *Session) bool {
-	select {
-	case <-(*s).Done():
-		return true
-	default:
-		return false
-	}
 }
 
 // Timeline returns the timeline of the session's server, or zero if it is unknown.

@@ -22,7 +22,7 @@ const oldPrimaryTimeout = 20 * time.Second
 // compareOldPrimaries records a gap for each old primary that has events which the session's server lacks (I9).
 // The gap outlives that server. A server is compared when it is first seen, and again after each write to it.
 func (f *Follower) compareOldPrimaries(ctx context.Context) {
-	if s := f.stream.Load(); s == nil || Ended(s) || f.ReadOnly {
+	if !f.IsActive() || f.ReadOnly {
 		return // only the relay that publishes notes gaps
 	}
 	f.noteStale(ctx)

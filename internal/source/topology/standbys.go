@@ -2,32 +2,27 @@ package topology
 
 import (
 	"context"
-	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/slot"
 )
 
-// WatchStandbys periodically checks the slot on the DSN's other servers. It passes seen the number of those with a
-// problem, or nil if there are no standbys. latest returns the slot's state on the session's server.
-func (f *Follower) WatchStandbys(ctx context.Context, latest func() slot.Observation, seen func(wrong *int)) {
-	tick := time.NewTicker(6 * f.Config.Postgres.PollInterval) // each look makes two connections to each server
-	defer tick.Stop()
+// StandbysJob returns the job that checks the slot on the DSN's other servers, at every sixth postgres.poll_interval. It
+// passes seen the number of those with a problem, or nil if there are no standbys. latest returns the slot's state on
+// the session's server.
+func (f *Follower) StandbysJob(latest func() slot.Observation, seen func(wrong *int)) job.Job {
 	told := ""
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	run := func(ctx context.Context, _ *job.Turn) ([]health.Finding, error) {
 		o := latest()
 		if o.Info == nil || o.Err != nil || !o.Info.Exists {
-			continue
+			return nil, nil
 		}
 		list := slot.LookAtStandbys(ctx, f.Hosts.All(), f.Application+"/standbys", o.Info)
 		if ctx.Err() != nil {
-			return
+			return nil, ctx.Err()
 		}
 		wrong, first := 0, ""
 		for i := range list {
@@ -46,5 +41,8 @@ func (f *Follower) WatchStandbys(ctx context.Context, latest func() slot.Observa
 		} else {
 			seen(nil)
 		}
+		return nil, nil
 	}
+	// Each turn opens two connections to each server.
+	return job.Job{Name: "standbys", When: job.Always, Every: 6 * f.Config.Postgres.PollInterval, DuringDrain: true, Run: run}
 }

@@ -1,0 +1,41 @@
+package watch
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/job"
+	"github.com/walpost/walpost/slot"
+)
+
+const updatesTimeout = 5 * time.Second
+
+// Updates returns the job that reads the tables' statistics in the active relay, at every postgres.poll_interval, and warns
+// once for each table with updates: the stream publishes only inserts. It borrows the monitor's connection.
+func Updates(cfg *config.Config, tables func() []slot.Table, monitor *slot.Monitor, log *zap.Logger) job.Job {
+	reported := make(map[string]int64)
+	check := func(ctx context.Context, conn *pgx.Conn) error {
+		ctx, cancel := context.WithTimeout(ctx, updatesTimeout)
+		defer cancel()
+		counts, err := tablecheck.CountUpdates(ctx, conn, cfg, tables())
+		maps.DeleteFunc(counts, func(table string, _ int64) bool { return reported[table] > 0 })
+		maps.Copy(reported, counts)
+		if warning := tablecheck.UpdateWarning(ctx, conn, counts); warning != nil {
+			log.Warn(warning.Text, zap.String("hint", warning.HintText))
+		}
+		return err
+	}
+	run := func(ctx context.Context, _ *job.Turn) ([]health.Finding, error) {
+		return nil, pg.Borrow(ctx, monitor, check)
+	}
+	// Cancelling a turn could close the connection, which the relay needs while it drains.
+	return job.Job{Name: "updates", When: job.Active, Every: cfg.Postgres.PollInterval, DuringDrain: true, Optional: true, Run: run}
+}

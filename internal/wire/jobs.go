@@ -1,0 +1,85 @@
+package wire
+
+import (
+	"context"
+	"sync"
+
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/relay/job"
+	"github.com/walpost/walpost/internal/source/cleanup"
+	"github.com/walpost/walpost/internal/source/routing"
+	"github.com/walpost/walpost/internal/source/watch"
+)
+
+// listJobs returns the jobs that this configuration runs beside the relay.
+func (w *wiring) listJobs() []job.Job {
+	cfg, delivers := w.opt.Config, !w.confirmsNothing()
+	jobs := []job.Job{w.servers.FailoverJob(), w.startup.MigrationJob()}
+	if read := cfg.Reread("postgres.dsn"); read != nil {
+		jobs = append(jobs, watch.DSN(cfg.Postgres.DSN, read))
+	}
+	if m := w.slotMonitor; m != nil {
+		jobs = append(jobs, w.guard.Job(m.Latest), w.servers.StandbysJob(m.Latest, w.reportStandbys))
+		if w.opt.Translation == nil && !cfg.Messages() { // a connector has its own setting for updates
+			jobs = append(jobs, watch.Updates(cfg, w.translation.Current, m, w.opt.Log))
+		}
+	}
+	if t := w.translation; t.Heartbeat != nil && t.HeartbeatQuery != "" {
+		jobs = append(jobs, watch.Heartbeat(w.servers, t.HeartbeatQuery, t.Heartbeat.Every))
+	}
+	if delivers && w.kafka != nil {
+		r := &routing.Watcher{
+			Config: cfg, Translation: w.translation, Connector: w.opt.Translation, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: w.name,
+			Snapshot: w.relay.Snapshot, Changed: w.resurvey.Send,
+		}
+		jobs = append(jobs, r.RecordJob(), r.CompareJob())
+	}
+	if delivers && (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) {
+		c := &cleanup.Job{
+			Config: cfg, Translation: w.translation, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: w.opt.Log,
+			Session: w.servers.Session, Snapshot: w.relay.Snapshot, WALIsScarce: w.guard.WALIsScarce,
+		}
+		jobs = append(jobs, c.Periodic())
+	}
+	if g := w.opt.Gatherer; g != nil {
+		if delivers {
+			jobs = append(jobs, g.SurveyJob(w.relay.Snapshot, w.resurvey))
+		}
+		if g.Config.Postgres.Shares <= 1 { // an instance with shares records its faults in a table
+			jobs = append(jobs, g.StallJob(w.relay.Snapshot, w.opt.CompleteHint))
+		}
+	}
+	return jobs
+}
+
+// role returns this instance's current role.
+func (w *wiring) role() job.Role {
+	switch {
+	case w.servers.IsActive():
+		return job.Active
+	case w.relay.WaitsForSlot():
+		return job.Standby
+	}
+	return job.Detached
+}
+
+// reportStandbys passes the number of standbys with a problem to the metrics and the survey.
+func (w *wiring) reportStandbys(wrong *int) {
+	if w.metrics.StandbysSeen(wrong); wrong != nil && *wrong > 0 {
+		w.resurvey.Send()
+	}
+}
+
+// run runs the relay with its jobs, and the sink's two helpers, which are not periodic.
+func (w *wiring) run(intake, hard context.Context) error {
+	defer w.spare.Close()
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	hard, stop := context.WithCancel(hard)
+	defer stop()
+	if w.kafka != nil {
+		helpers.Go(func() { w.warmUp(hard) })
+		helpers.Go(func() { w.placement.Run(hard, client.Of(w.kafka)) })
+	}
+	return w.jobs.Run(intake, hard, w.relay.Run)
+}
