@@ -8,28 +8,21 @@ import (
 	"github.com/walpost/walpost/internal/pg/streaming"
 )
 
-// streamingBegin is a Begin that can ask for large transactions to be streamed. Only the relay's does, because the
-// caller has to handle a streaming.FallbackError. WantsStreaming is called after At.
-type streamingBegin interface{ WantsStreaming() bool }
-
-// catalogChecker is a streamingBegin that can veto a streamed transaction at its commit. The server can omit the very abort
-// after which it decodes with an outdated catalog, and then nothing in the stream shows that rows are missing.
-type catalogChecker interface{ CheckCatalog() error }
-
 // streamed is a session's state for protocol 2. It belongs to the goroutine that calls Receive.
 type streamed struct {
 	assembler *streaming.Assembler // nil with protocol 1, and after a fallback
+	consumer  streaming.Consumer   // set with assembler
 	replay    []streaming.Message  // the rest of a committed transaction
 	sentAt    time.Time            // when the server sent that commit
 }
 
 // chooseProtocol returns pgoutput's protocol options. Releases before soundFrom do not reliably pass catalog changes on to open transactions.
 func (s *Stream) chooseProtocol(info *Info) []string {
-	begin, ok := s.opt.Begin.(streamingBegin)
-	if !ok || !begin.WantsStreaming() || info.PassesOver() || info.runsOut() {
+	consumer, ok := s.opt.Begin.(streaming.Consumer)
+	if !ok || !consumer.WantsStreaming() || info.PassesOver() || info.runsOut() {
 		return []string{"proto_version '1'"}
 	}
-	s.streamed.assembler = streaming.NewAssembler(info.ServerVersion, s.start)
+	s.streamed = streamed{assembler: streaming.NewAssembler(info.ServerVersion, s.start), consumer: consumer}
 	return []string{"proto_version '2'", "streaming 'on'"}
 }
 
@@ -43,8 +36,8 @@ func (s *Stream) refusedStreaming(err error) bool {
 func (s *Stream) assemble(m Message) (err error) {
 	s.streamed.sentAt = m.ServerTime
 	s.streamed.replay, err = s.streamed.assembler.Add(m.WALStart, m.Data, m.Rest != nil)
-	if checker, ok := s.opt.Begin.(catalogChecker); ok && len(s.streamed.replay) > 0 {
-		if err := checker.CheckCatalog(); err != nil {
+	if len(s.streamed.replay) > 0 {
+		if err := s.streamed.consumer.CheckCatalog(); err != nil {
 			return &streaming.FallbackError{Reason: streaming.CatalogChanged, LSN: m.WALStart, Cause: err}
 		}
 	}

@@ -37,6 +37,7 @@ type slotReader struct {
 
 func (r *slotReader) Before() error                         { return nil }
 func (r *slotReader) At(Found) (pglogrepl.LSN, bool, error) { return r.position, true, nil }
+func (r *slotReader) CheckCatalog() error                   { return nil }
 func (r *slotReader) WantsStreaming() bool                  { return r.streams && r.fallback == "" }
 
 func (r *slotReader) connect() {
