@@ -72,13 +72,13 @@ func (k *Kafka) checkStored(l *lane, v client.Verdict, sent time.Time) (int64, c
 
 // whileReadingBack turns a refusal into a reason to send the same batch again.
 func whileReadingBack(v client.Verdict) client.Verdict {
-	return client.Verdict{Class: client.Passing, Reason: v.Reason, MaybeStored: true, Hint: readBackHint}
+	return client.Verdict{Class: client.Passing, Reason: v.Reason, MaybeStored: true, ReadingBack: true, Hint: readBackHint}
 }
 
 // expireReadBack drops the search when the lane fails for another reason, because the partition may
 // change before the next refusal. The mutex is held.
 func (l *lane) expireReadBack(v client.Verdict) {
-	if sameRefusal := l.maybeStored > 0 && (v.Hint == readBackHint || v.Class == client.Poison); !sameRefusal {
+	if sameRefusal := l.maybeStored > 0 && (v.ReadingBack || v.Class == client.Poison); !sameRefusal {
 		l.readBack = nil
 	}
 }

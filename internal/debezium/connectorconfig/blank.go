@@ -10,8 +10,10 @@ import (
 // ${DB_HOST}, ${DB_HOST:-db}, $DB_HOST alone, $(DB_HOST) of make, $(cat file), {{ .Values.host }}.
 var blank = lazyregexp.New(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
 
-// hintOfTemplate is for what no variable can fill in.
-const hintOfTemplate = "pass the rendered file, or the connector's URL in Kafka Connect"
+// unrenderedError is a template expression or a command substitution, which no variable can resolve.
+type unrenderedError struct{ error }
+
+func (e unrenderedError) Unwrap() error { return e.error }
 
 // fill does so from the environment. A transform has names of its own, such as groups of a
 // regular expression: there it is a name in capitals that is no group.
@@ -44,7 +46,7 @@ func (r *reading) fill(s *setting) (text string, err error) {
 			if s.secret {
 				found = masked
 			}
-			err = &Error{Text: found + what, HintText: hintOfTemplate}
+			err = unrenderedError{&Error{Text: found + what, HintText: "pass the rendered file, or the connector's URL in Kafka Connect"}}
 		}
 		return found
 	})

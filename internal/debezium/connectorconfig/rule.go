@@ -61,7 +61,7 @@ func advised(does, difference, hint string) verdict {
 // later is a verdict on a setting whose reference cannot be resolved here.
 func later(err error) verdict {
 	hint := problem.HintOr(err, "")
-	if hint == hintOfTemplate {
+	if _, unrendered := errors.AsType[unrenderedError](err); unrendered {
 		return advised("cannot be resolved, here or at run time", err.Error(), hint)
 	}
 	v := advised("read when walpost runs", err.Error(), hint)

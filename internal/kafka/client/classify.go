@@ -56,6 +56,7 @@ type Verdict struct {
 	TooLarge       bool // a smaller batch may succeed
 	SequenceLost   bool // the broker expects another sequence number: bump the epoch
 	ReplicaTrouble bool // the partition's replicas are at fault: keep it out of other partitions' requests
+	ReadingBack    bool // the broker refused the batch, and the sink is searching the partition for it
 
 	timedOut       bool   // a connection failed because the broker did not respond
 	remedy         string // Hint without its opening condition, if it has one
