@@ -64,7 +64,7 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 	}
 	if err != nil {
 		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), HintText: problem.Hint(err), Err: errNoToken}
-		var kind interface{ Passing() bool }
+		var kind problem.Classified
 		e.permanent = !errors.As(err, &kind) || !kind.Passing()
 		return conn, e
 	}

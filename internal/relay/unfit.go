@@ -22,6 +22,13 @@ type unfitPlan struct {
 	fitting   route.Plan
 }
 
+// Callers find these interfaces by type assertion, so only this list makes their methods required.
+var (
+	_ route.LookupPlan = (*unfitPlan)(nil)
+	_ route.PlacedPlan = (*unfitPlan)(nil)
+	_ route.UnsurePlan = (*unfitPlan)(nil)
+)
+
 // planUnfit returns the plan for a relation that the translator has rejected. It returns the rejection if the relay
 // has to stall: there is no quarantine, or no table fits, which suggests a wrong mapping.
 func (p *pump) planUnfit(ctx context.Context, rel *decoder.Relation, table int, cause *event.Reject) (route.Plan, error) {

@@ -48,6 +48,9 @@ func (e *Error) ExitCode() int {
 	return Code(e.Err)
 }
 
+// Classified is an error that states whether a retry can succeed without an operator.
+type Classified interface{ Passing() bool }
+
 // Hint returns the hint of the outermost error in err's chain that has a Hint method, or "".
 func Hint(err error) string { return HintOr(err, "") }
 

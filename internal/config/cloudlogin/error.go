@@ -15,6 +15,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -24,6 +25,8 @@ type Error struct {
 	text, hint string
 	passing    bool
 }
+
+var _ problem.Classified = (*Error)(nil)
 
 func (e *Error) Error() string { return e.text }
 

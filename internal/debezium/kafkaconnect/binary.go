@@ -99,6 +99,8 @@ type registeredBinary struct {
 	registered Registered
 }
 
+var _ Registered = registeredBinary{}
+
 // Check implements Registered.
 func (c registeredBinary) Check(s *Schema) error {
 	if s.Type == Bytes {

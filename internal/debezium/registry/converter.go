@@ -89,6 +89,8 @@ type converter struct {
 	headers []kafkaconnect.Header
 }
 
+var _ kafkaconnect.Registered = (*converter)(nil)
+
 // schemaKey is a subject and a schema's text. Apicurio's cache knows texts only, so that
 // one registration serves all topics: the subject is empty then.
 type schemaKey struct {

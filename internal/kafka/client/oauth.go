@@ -67,7 +67,7 @@ func (e *tokenError) Error() string { return e.cause.Error() }
 
 func (e *tokenError) verdict() Verdict {
 	v := Verdict{Class: Passing, Reason: ReasonTokenService, Hint: "check the token service"}
-	var kind interface{ Passing() bool }
+	var kind problem.Classified
 	if errors.As(e.cause, &kind) && !kind.Passing() {
 		v.Class = Permanent
 	}

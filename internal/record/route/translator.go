@@ -170,6 +170,14 @@ type rowPlan struct {
 	plan *event.Plan
 }
 
+// Callers find these interfaces by type assertion, so only this list makes their methods required.
+var (
+	_ Adopter    = (*Rows)(nil)
+	_ LookupPlan = (*rowPlan)(nil)
+	_ PlacedPlan = (*rowPlan)(nil)
+	_ PlacedPlan = (*Messages)(nil)
+)
+
 // PayloadColumn is the column whose NULL makes a tombstone. It is empty for a connector's plan.
 func PayloadColumn(plan Plan) string {
 	if p, ok := plan.(*rowPlan); ok {
