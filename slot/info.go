@@ -71,6 +71,7 @@ type Info struct {
 	// nothing tells.
 	UnarchivedBytes *int64
 	WALKeepBytes    int64 // wal_keep_size
+	SegmentBytes    int64 // wal_segment_size
 	// IdleTimeout is idle_replication_slot_timeout with its unit; empty: there is none.
 	IdleTimeout string
 }

@@ -28,6 +28,7 @@ select current_setting('server_version_num')::int,
                     then last_failed_time is not null and (last_archived_time is null or last_failed_time > last_archived_time) end
           from pg_stat_archiver),
        (select setting::bigint * 1048576 from pg_settings where name = 'wal_keep_size'),
+       pg_size_bytes(current_setting('wal_segment_size')),
        coalesce(nullif(current_setting('idle_replication_slot_timeout', true), '0'), '')`
 
 // The archiver tries the oldest file again and again. Its name has the timeline, the upper half of
@@ -79,7 +80,7 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	var b pg.Batch
 	b.Add(serverSQL, nil, []any{
 		&info.ServerVersion, &info.InRecovery, &current, &info.ServerTime, &info.OldestXID, &info.NextXID,
-		&info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.IdleTimeout,
+		&info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.SegmentBytes, &info.IdleTimeout,
 	}, func() (err error) {
 		info.CurrentLSN, err = pglogrepl.ParseLSN(current)
 		return err

@@ -72,6 +72,7 @@ type checkpointer struct {
 	otherTimeline    bool                   // the server is on another timeline than the checkpoint says
 	oneMoreSave      bool                   // write again when the mark has moved, to cover the last events
 	ending           bool                   // the last checkpoint is being written, or is written
+	idleReserve      pglogrepl.LSN          // the stored Ahead if it allows for segment switches, or zero
 	savedAt          time.Time
 	savedTables      []string
 	savedPublication string

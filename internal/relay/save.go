@@ -63,7 +63,7 @@ func (c *checkpointer) changed(mark pglogrepl.LSN, grown map[sink.Partition]int6
 	saved := pglogrepl.LSN(c.saved.Load())
 	return c.otherTimeline ||
 		len(grown) > 0 ||
-		mark >= saved+checkpointBytes ||
+		mark >= saved+checkpointBytes && !c.isWithinIdleReserve(mark) ||
 		c.oneMoreSave && mark > saved ||
 		c.now().Sub(c.savedAt) >= waitingInterval && c.backlog.eventsWait() ||
 		c.publication.hasPassed(saved, mark) ||
@@ -130,13 +130,14 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 		saving = storedOffsets(offsets)
 	}
 	progress, tables, h := len(saving) > 0, c.tables.entries(), c.status.history()
-	ahead := int64(c.opt.Source.Reserve)
+	idleReserve := c.nextIdleReserve(mark, progress)
+	ahead := c.lowerLimit(mark, max(c.opt.Source.Reserve, idleReserve))
 	if c.ending {
 		ahead = 0
 	}
 	next := checkpoint.Checkpoint{
 		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: c.cluster, Offsets: maps.Clone(saving), Foreign: c.foreign,
-		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: &ahead, Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
+		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: new(int64(ahead)), Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
 	}
 	if err := callStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
 		return c.notSaved(fmt.Errorf("checkpoint: %w", err))
@@ -153,8 +154,9 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 	c.otherHistory, c.foreign, c.savedTables, c.savedPublication = false, nil, tables, publication
 	c.otherTimeline, c.oneMoreSave, c.savedAt = false, progress, c.now()
 	if mark > 0 && !c.ending {
+		c.idleReserve = idleReserve
 		c.saved.Store(uint64(mark))
-		c.confirmLimit.Store(uint64(mark + c.opt.Source.Reserve))
+		c.confirmLimit.Store(uint64(mark + ahead))
 		c.confirmer.confirm()
 	}
 	return nil
