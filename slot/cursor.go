@@ -42,7 +42,7 @@ type Selection struct {
 type Cursor struct {
 	conn  *pgx.Conn
 	def   *Definition
-	order Order
+	order namedOrder
 	time  string
 	total int64
 	refs  []ref
@@ -212,7 +212,7 @@ func (c *Cursor) refused(sel *Selection, err error) error {
 func (c *Cursor) Total() int64 { return c.total }
 
 // Order is how the rows are sorted.
-func (c *Cursor) Order() Order { return c.order }
+func (c *Cursor) Order() Order { return c.order.Order }
 
 // Time is the SQL that tells when a row was written; empty where the Selection does not ask.
 func (c *Cursor) Time() string { return c.time }
@@ -220,7 +220,7 @@ func (c *Cursor) Time() string { return c.time }
 // Place names the last row that Next has handed over, for Seek, and how the rows were sorted.
 func (c *Cursor) Place() string { return c.last }
 
-func (c *Cursor) place(r *ref) string { return r.String() + " " + ValueDigest([]byte(c.order.By)) }
+func (c *Cursor) place(r *ref) string { return r.String() + " " + ValueDigest([]byte(c.order.name)) }
 
 // Seek goes past the row with that name, which another Cursor with the same Selection
 // had. It is false, and the cursor at its beginning, where that row is not there any more, or the rows

@@ -58,6 +58,6 @@ func (s *Snapshot) hasRecent(ctx context.Context, def *Definition, recent []stri
 	if older {
 		within = subtransactions
 	}
-	err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+" where (select "+pg.Age("$1::text::xid")+") - "+pg.Age("xmin")+" between 0 and $2::int)", xid, within).Scan(&there)
+	err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+" where (select "+pg.RowAge("$1::text::xid")+") - "+pg.RowAge("xmin")+" between 0 and $2::int)", xid, within).Scan(&there)
 	return there, err
 }

@@ -35,7 +35,7 @@ func emptied(ctx context.Context, conn *pgx.Conn, def *Definition, column, where
 	if given != nil {
 		empty = pg.QuoteIdent(column) + "::text is not distinct from " + pg.QuoteLiteral(*given)
 	}
-	condition = fmt.Sprintf("case when age(xmin) >= age(%s::xid) then %s else false end", pg.QuoteLiteral(added), empty)
+	condition = fmt.Sprintf("case when %s >= age(%s::xid) then %s else false end", pg.RowAge("xmin"), pg.QuoteLiteral(added), empty)
 	if err := conn.QueryRow(ctx, "select count(*) filter (where "+condition+") from "+def.from()+where).Scan(&n); err != nil {
 		return 0, "", describe("read "+def.String(), err)
 	}

@@ -177,7 +177,7 @@ func (s *Snapshot) usualHoles(ctx context.Context, def *Definition, column strin
 // last, or else of the newest row from before WrittenSince.
 func (s *Snapshot) firstSQL(def *Definition, column string, recent []string) string {
 	if xid, found := stored.LastTransaction(recent, def.String()); found {
-		return "select min(" + column + ") from " + def.from() + " where " + pg.Age("xmin") + " <= (select " + pg.Age(pg.QuoteLiteral(xid)+"::xid") + ")"
+		return "select min(" + column + ") from " + def.from() + " where " + pg.RowAge("xmin") + " <= (select " + pg.Age(pg.QuoteLiteral(xid)+"::xid") + ")"
 	}
 	if s.opt.WrittenSince == "" {
 		return "null"

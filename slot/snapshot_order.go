@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Order is how the rows of a snapshot are sorted.
@@ -46,44 +48,67 @@ func (s *Snapshot) Order(ctx context.Context, def *Definition) (Order, error) {
 		if s.orders == nil {
 			s.orders = make(map[uint32]Order)
 		}
-		s.orders[def.OID] = order
+		s.orders[def.OID] = order.Order
 	}
-	return order, err
+	return order.Order, err
+}
+
+// namedOrder is an Order with a name that does not depend on its SQL.
+type namedOrder struct {
+	Order
+	name string
+}
+
+// newOrder builds the order for sort keys in the form of stored.OrderName.
+func newOrder(exact bool, keys ...string) namedOrder {
+	terms := slices.Clone(keys)
+	for i, key := range keys {
+		switch key {
+		case stored.ByCommitTime:
+			terms[i] = "pg_xact_commit_timestamp(xmin) nulls first"
+		case stored.ByTransaction:
+			terms[i] = byTransaction
+		case stored.ByLocation:
+			terms[i] = "ctid"
+		}
+	}
+	return namedOrder{Order{By: strings.Join(terms, ", "), Exact: exact}, stored.OrderName(keys)}
 }
 
 // orderOf is for the rows that where selects.
-func orderOf(ctx context.Context, conn *pgx.Conn, def *Definition, by, where string) (Order, error) {
+func orderOf(ctx context.Context, conn *pgx.Conn, def *Definition, by, where string) (namedOrder, error) {
 	if by != "" {
 		if slices.ContainsFunc(def.Columns, func(c Column) bool { return c.Name == by }) {
 			by = pg.QuoteIdent(by)
 		}
-		return Order{By: by + ", " + byTransaction, Exact: true}, nil
+		return newOrder(true, by, stored.ByTransaction), nil
 	}
 	k, err := lookKeys(ctx, conn, def)
 	if err != nil {
-		return Order{}, err
+		return namedOrder{}, err
 	}
-	last := "ctid"
+	var sortKeys []string
+	if k.tracked {
+		sortKeys = append(sortKeys, stored.ByCommitTime)
+	}
+	sortKeys = append(sortKeys, stored.ByTransaction)
+	if k.started != "" {
+		sortKeys = append(sortKeys, pg.QuoteIdent(k.started))
+	}
 	if k.growing != "" {
 		growing := pg.QuoteIdent(k.growing)
 		again, err := k.begunAgain(ctx, conn, def, where)
 		switch {
 		case err != nil:
-			return Order{}, err
+			return namedOrder{}, err
 		case !again:
-			return Order{By: growing, Exact: true}, nil
+			return newOrder(true, growing), nil
 		case k.written != "":
-			return Order{By: pg.QuoteIdent(k.written) + ", " + growing, Exact: true}, nil
+			return newOrder(true, pg.QuoteIdent(k.written), growing), nil
 		}
-		last = growing + ", ctid"
+		sortKeys = append(sortKeys, growing)
 	}
-	if k.started != "" {
-		last = pg.QuoteIdent(k.started) + ", " + last
-	}
-	if k.tracked {
-		return Order{By: "pg_xact_commit_timestamp(xmin) nulls first, " + byTransaction + ", " + last, Exact: true}, nil
-	}
-	return Order{By: byTransaction + ", " + last}, nil
+	return newOrder(k.tracked, append(sortKeys, stored.ByLocation)...), nil
 }
 
 // againSQL gives the greatest number among the rows that are wanted, and whether the numbers up to it were
@@ -92,7 +117,7 @@ func orderOf(ctx context.Context, conn *pgx.Conn, def *Definition, by, where str
 var againSQL = `
 with wanted as (select min(%[1]s)::bigint as first, max(%[1]s)::bigint as last from %[2]s%[4]s)
 select coalesce((select last from wanted), 0), coalesce(bool_or(n = before or at < was - interval '1 day' and age >= younger), false) from (
-  select %[1]s as n, lag(%[1]s) over given as before, %[3]s as at, lag(%[3]s) over given as was, ` + pg.Age("xmin") + ` as age, lag(` + pg.Age("xmin") + `) over given as younger
+  select %[1]s as n, lag(%[1]s) over given as before, %[3]s as at, lag(%[3]s) over given as was, ` + pg.RowAge("xmin") + ` as age, lag(` + pg.RowAge("xmin") + `) over given as younger
     from %[2]s
    where (select first < last from wanted) and %[1]s between (select first from wanted) and (select last from wanted)
   window given as (order by %[1]s)) numbers`
@@ -138,7 +163,7 @@ func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err
 }
 
 // byTransaction sorts by age, because ids begin again after four billion.
-var byTransaction = pg.Age("xmin") + " desc, cmin::text::bigint"
+var byTransaction = pg.RowAge("xmin") + " desc, cmin::text::bigint"
 
 // filledSQL gives the columns, and what fills them. A
 // sequence with a cache gives each session numbers of its own; one with a larger

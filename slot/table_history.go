@@ -15,7 +15,7 @@ import (
 //   - Those of a table's system columns are written when it is created, and never again.
 //   - Its TOAST table is created with it, by a change of a column, and by SET LOGGED.
 //   - The one that ties it to its schema is written when it is created or moved, but not by a new name or owner.
-const historySQL = `
+var historySQL = `
 select t.oid, coalesce(made.xmin = entry.xmin, false), made.cmin::text::bigint, coalesce(entry.cmin::text::bigint, 0),
        coalesce(has_table_privilege(t.oid, 'select') and not row_security_active(t.oid), false),
        not exists (select from pg_class c join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
@@ -24,19 +24,19 @@ select t.oid, coalesce(made.xmin = entry.xmin, false), made.cmin::text::bigint, 
   from unnest($1::oid[], $2::oid[]) t (oid, entry)
   join pg_attribute made on made.attrelid = t.oid and made.attnum = -1
   left join pg_publication_rel entry on entry.oid = t.entry
- order by age(made.xmin)`
+ order by ` + pg.RowAge("made.xmin")
 
 // mostRead limits of how many tables, the youngest, one check reads the first rows. An older table that turns out to be new
 // to the relay is backfilled.
 const mostRead = 10
 
 // createdInSchemaSQL finds the tables that were created in their schema when the publication already had it.
-const createdInSchemaSQL = `
+var createdInSchemaSQL = `
 select made.attrelid from pg_attribute made, pg_depend entry, pg_publication_namespace published
  where made.attrelid = any ($1::oid[]) and made.attnum = -1 and made.xmin = entry.xmin and made.cmin = entry.cmin
    and entry.classid = 'pg_class'::regclass and entry.objid = made.attrelid and entry.objsubid = 0 and entry.refclassid = 'pg_namespace'::regclass
    and published.pnpubid = $2::bigint::oid and published.pnnspid = entry.refobjid
-   and (age(published.xmin) > age(made.xmin) or published.xmin = made.xmin and published.cmin::text::bigint < made.cmin::text::bigint)`
+   and (` + pg.RowAge("published.xmin") + ` > ` + pg.RowAge("made.xmin") + ` or published.xmin = made.xmin and published.cmin::text::bigint < made.cmin::text::bigint)`
 
 var unwrittenSQL = `
 select o.oid from unnest($1::oid[]) o (oid)

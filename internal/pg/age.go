@@ -2,14 +2,20 @@ package pg
 
 import "strings"
 
-// Age is SQL: how many transactions ago an xid was given out, for a row's xmin above all. The
-// function age() of PostgreSQL counts from the transaction's first look at it, so that a row which
-// is written later has a negative age; and after 2^31 transactions, which a busy server has within
-// weeks, old rows have one, too, because a frozen row keeps its xmin. Here a row counts as new
-// when it is up to 100 million younger than that look, and as old otherwise.
-//
-// Ids come again after 2^32 transactions. A row of which the id is among the new ones by that
-// chance counts as new: it is published again, or stays in the table. Nothing is lost.
+// leastRowAge is SQL for the age of the newest row that a statement can see. Other transactions' rows precede its
+// snapshot. Its own can follow it, and no function returns the ids of its subtransactions, so a writer gets a margin.
+const leastRowAge = `(select age(greatest(pg_snapshot_xmax(pg_current_snapshot()), own)::xid)::bigint` +
+	` + case when own is null then 1 else -1000000 end from pg_current_xact_id_if_assigned() own)`
+
+// RowAge is SQL for how many transactions ago a visible row was written, given its xmin. A frozen row keeps its xmin, so
+// PostgreSQL's age() turns negative after 2^31 transactions. RowAge is exact for 2^32. An older row has the age of
+// the last transaction that reused its id.
+func RowAge(xmin string) string {
+	return "(((age(" + xmin + ") - " + leastRowAge + ") & 4294967295) + " + leastRowAge + ")"
+}
+
+// Age is SQL for the age of an xid that rows are compared with, on the scale of RowAge. The xid may be up to 100 million
+// beyond the snapshot, as when a standby lags, and is then newer than every row.
 func Age(xid string) string {
 	return "(((age(" + xid + ")::bigint + 100000000) & 4294967295) - 100000000)"
 }
@@ -25,7 +31,7 @@ func AgeOf(xid8 string) string {
 // WrittenSince is a condition: a row was written by that transaction (SQL that gives an xid8), or
 // by one that began later. The server works out the second half once, and the first for each row.
 func WrittenSince(xid8 string) string {
-	return Age("xmin") + " <= (select " + AgeOf(xid8) + ")"
+	return RowAge("xmin") + " <= (select " + AgeOf(xid8) + ")"
 }
 
 // NeverTruncated is a condition on a table, of which SQL gives the OID. TRUNCATE and VACUUM FULL give the TOAST table

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -248,7 +249,7 @@ func recordBytes(rec *sink.Record) int64 {
 }
 
 func orderText(table *slot.Definition, order slot.Order) string {
-	text := fmt.Sprintf("read %s in the order of %s", table, order.By)
+	text := fmt.Sprintf("read %s in the order of %s", table, strings.ReplaceAll(order.By, pg.RowAge("xmin"), "age(xmin)"))
 	if !order.Exact {
 		text += "; events of one aggregate may be reordered if their transactions waited for the same lock; use --snapshot-order to choose a better column"
 	}

@@ -284,7 +284,7 @@ func youngerThan(ages []string) string {
 	if len(ages) == 0 {
 		return "false"
 	}
-	return pg.Age("xmin") + " <= (select " + oldest(ages) + ")"
+	return pg.RowAge("xmin") + " <= (select " + oldest(ages) + ")"
 }
 
 func oldest(ages []string) string { return "greatest(" + strings.Join(ages, ", ") + ")" }
@@ -331,13 +331,13 @@ func (s *Sweeper) lastOf(ctx context.Context, t *Table, r *rule) error {
 	}
 	var xid string
 	err := t.work(false).Do(ctx, s.Conn, func(tx pgx.Tx) error {
-		return tx.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.Age("xmin")+" limit 1").Scan(&xid)
+		return tx.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.RowAge("xmin")+" limit 1").Scan(&xid)
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
 	if err == nil {
-		r.last = append(r.last, short(xid))
+		r.last = append(r.last, pg.RowAge(pg.QuoteLiteral(xid)+"::xid"))
 	}
 	return err
 }
