@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ type Deletions struct {
 	Cleaned int64 // the published rows that walpost has deleted
 	// ByTable has Rows and Cleaned of each table from which rows were deleted, by OID. It is nil if that is not known.
 	ByTable map[uint32]Deletions
+	// TableDropped reports that a former outbox table no longer exists.
+	TableDropped bool
 	// ByOthers reports that walpost has counted a deletion that was not its own, in this period or an earlier one.
 	ByOthers bool
 	// In is the period of the statistics. Counts of two periods cannot be compared. It is empty if the server does not
@@ -71,15 +74,31 @@ func (d *Deletions) StillBusy(before []string) (pid string) {
 }
 
 // DeletedSince returns how many rows were deleted since the gap began. That is not known after a reset of the
-// statistics, or if the count has fallen because a table is gone.
+// statistics, or once a table of the stored count is gone.
 func (g *Gap) DeletedSince(d Deletions) (rows int64, known bool) {
 	if !stored.StatsPeriod(d.In).Continues(stored.StatsPeriod(g.CountedIn)) {
 		return 0, false
 	}
 	if rows = d.Rows; g.Deleted != nil { // otherwise the count was zero when the slot was created
+		if g.hasLostCountedTable(d) {
+			return 0, false
+		}
 		rows -= *g.Deleted
 	}
 	return rows, rows >= 0
+}
+
+// hasLostCountedTable reports whether g.Deleted may include the deletions of a table that d lacks. Subtracting them would
+// hide as many deletions from other tables. A count that does not list its tables may include any dropped one.
+func (g *Gap) hasLostCountedTable(d Deletions) bool {
+	oids, listed := stored.FindCountedTables(g.Recent, *g.Deleted)
+	if !listed {
+		return (*g.Deleted != 0 || d.Cleaned != 0) && (d.TableDropped || len(g.Dropped) > 0)
+	}
+	return slices.ContainsFunc(oids, func(oid uint32) bool {
+		_, counted := d.ByTable[oid]
+		return !counted
+	})
 }
 
 // Deleted counts the rows deleted from the checkpoint's tables and the given ones. It stores new partitions at once,
@@ -116,8 +135,12 @@ func countDeletions(ctx context.Context, conn *pgx.Conn, slot string, tables []u
 
 // KeepDeleted stores a result of Deleted in the checkpoint. Call it once everything up to d.At is published.
 func (s *Store) KeepDeleted(ctx context.Context, d Deletions) error {
+	counted := []string{}
+	if d.ByTable != nil && (d.Rows != 0 || d.Cleaned != 0) {
+		counted = append(counted, stored.CountedTables{OIDs: slices.Sorted(maps.Keys(d.ByTable)), Rows: d.Rows}.String())
+	}
 	return s.do(ctx, "save the count of deleted rows", func(conn *pgx.Conn) error {
-		return s.bind("saveDeletions", args{"rows": d.Rows, "period": d.In, "parts": d.Parts, "newest": notNull(d.Newest)}).exec(ctx, conn)
+		return s.bind("saveDeletions", args{"rows": d.Rows, "counted": counted, "period": d.In, "parts": d.Parts, "newest": notNull(d.Newest)}).exec(ctx, conn)
 	})
 }
 

@@ -172,7 +172,7 @@ func TestPinnedDeletions(t *testing.T) {
 
 		d.Newest = []string{`{"table":"public.counted"}`}
 		p.ok(p.store.KeepDeleted(p.ctx, d))
-		p.wantCheckpoint("5|"+d.In+`|t|f|{"deleted":true} `+d.Newest[0], "deleted, counted_in, deletes, dropped, array_to_string(recent, ' ')")
+		p.wantCheckpoint("5|"+d.In+fmt.Sprintf(`|t|f|{"deleted":true} {"counted":[%d],"rows":5} `, oid)+d.Newest[0], "deleted, counted_in, deletes, dropped, array_to_string(recent, ' ')")
 		p.want("")(checkpoint.DeletedSinceCheckpoint(p.ctx, p.db, p.slot))
 		p.ok(checkpoint.NoteUnpublished(p.ctx, p.db, p.slot, 3))
 		p.wantGaps("-3", "deleted")

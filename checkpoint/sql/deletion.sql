@@ -28,6 +28,7 @@ select total.rows, cleaned, lately, period as in,
           from (select root, sum(deleted) as deleted from counts group by root having sum(deleted) > 0) by_root
           left join (select source_table, sum(counted) as own from ledger group by source_table) by_name
             on source_table = (select format('%s.%I', relnamespace::regnamespace, relname) from pg_class where oid = root)) as by_table,
+       exists (select from outbox where relid <> 0 and not exists (select from pg_class where oid = relid)) as table_dropped,
        ({{if wal}}pg_current_wal_insert_lsn(){{else}}'FFFFFFFF/FFFFFFFF'::pg_lsn{{end}})::text as at,
        not exists (select from others where state is distinct from 'idle' or state_change > now() - interval '10.5 seconds') as all,
        array(select pid || ' ' || virtualtransaction from pg_locks join others using (pid) where locktype = 'virtualxid'
@@ -48,17 +49,19 @@ update walpost.checkpoint set counted_in = {{stored.StatsPeriod({{if wal_file}}p
  where slot = @slot and counted_in = '' and lsn = '0/0' and published_before is null;
 
 -- name: saveDeletions
--- saveDeletions stores a count, the partitions and the last published rows, if any of them has changed. A new period of the
+-- saveDeletions stores a count, its tables, the partitions and the last published rows, if any of them has changed. A new period of the
 -- statistics may hide deletions, so it sets deletes. As in save, a count from another timeline than the mark's is ignored.
 update walpost.checkpoint set deleted = @rows, counted_in = @period,
        deletes = deletes or not {{stored.StatsPeriodContinues(@period::text, counted_in)}} or @rows > coalesce(deleted, 0),
        recent = array(select kept.entry from {{stored.Recent(recent)}} kept
-                       where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)) || @newest::text[],
+                       where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)
+                         and kept.entry <> all ({{stored.CountedTables(recent)}})) || @counted::text[] || @newest::text[],
        parts = @parts::jsonb, dropped = dropped or exists (select from jsonb_array_elements(parts) p where not {{stored.HasPartition(@parts::jsonb, p)}}),
        written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
  where slot = @slot and epoch = @epoch
    {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = timeline{{end}}
-   and ((deleted, counted_in, parts) is distinct from (@rows, @period, @parts::jsonb) or @newest::text[] <> '{}');
+   and ((deleted, counted_in, parts) is distinct from (@rows, @period, @parts::jsonb) or @newest::text[] <> '{}'
+        or {{stored.CountedTables(recent)}} <> @counted::text[]);
 
 -- name: addPartitions
 -- addPartitions appends the partitions that the checkpoint lacks.
@@ -80,7 +83,7 @@ update walpost.checkpoint set recent = recent || {{stored.ForeignDeletion()}},
 
 -- name: readDeletionEvidence
 -- readDeletionEvidence returns the checkpoint's count.
-select deleted, counted_in, deletes from walpost.checkpoint where slot = @slot;
+select deleted, counted_in, deletes, recent from walpost.checkpoint where slot = @slot;
 
 -- name: listGonePartitions
 -- listGonePartitions returns the partitions of each open gap that were dropped, detached or given a new file. If a parent is
@@ -104,7 +107,7 @@ select id, '', '', false, false, false, '', '' from present, walpost.gap g
 -- name: partitionHasOlderRow
 -- partitionHasOlderRow reports whether a partition has a row from before a transaction. It reads through the root, because the
 -- role may have no privilege on the partition itself.
-select exists (select from {{table}} where tableoid = @partition::text::regclass and age(xmin) > age(@xid::text::xid8::xid));
+select exists (select from {{table}} where tableoid = @partition::text::regclass and not {{pg.WrittenSince(@xid::text::xid8)}});
 
 -- name: listRewrittenTables
 -- listRewrittenTables returns the unpartitioned tables that may have been truncated since a transaction, or ever if @xid is empty.

@@ -219,4 +219,4 @@ select array(select event_id from waiting) as ids,
 -- catalog row, but columns are numbered as they are added, so a column existed if a later one did.
 select count(*) > @columns from pg_attribute
  where attrelid = @table::bigint::oid and attnum > 0 and not attisdropped and attgenerated = ''
-   and attnum <= (select max(attnum) from pg_attribute where attrelid = @table::bigint::oid and age(xmin) > age(@xid::text::xid));
+   and attnum <= (select max(attnum) from pg_attribute where attrelid = @table::bigint::oid and {{pg.RowAge(xmin)}} > age(@xid::text::xid));

@@ -44,6 +44,7 @@ create table if not exists walpost.checkpoint (
   snapshot          text not null default 'none',
   -- What was published last from each table: a transaction as `XID schema.name`, and a row as a JSON object. A
   -- backfill looks for them to tell whether rows were deleted. `{"deleted":true}` records a counted deletion by others.
+  -- `{"counted":[OID],"rows":N}` lists the tables that `deleted` includes.
   recent            text[] not null default '{}',
   -- How many bytes beyond `lsn` the relay may confirm the slot before its next save. It is 0 after a clean shutdown.
   -- A slot that is further ahead was moved by something else.

@@ -2,7 +2,7 @@
 // parses one, in Go or in SQL. Every later release must read what an earlier one wrote, so the formats never change.
 //
 //	tables                                 Table
-//	recent                                 LastTransaction, LastRow, GapFlags
+//	recent                                 LastTransaction, LastRow, GapFlags, CountedTables
 //	counted_in                             StatsPeriod
 //	parts                                  PartitionsSQL
 //	slot                                   Source
@@ -15,6 +15,7 @@
 //	gap.detail, problem, closed_because    GapDetail, GapProblem, BackfillSummary, GivenUp
 //	quarantine.detail                      QuarantineDetail
 //	quarantine.committed_at, ordinal       CommitTime, UnplacedOrdinal
+//	replay.at_place                        OrderName
 //	the comment of walpost.checkpoint      VersionComment
 //
 // A column that holds one JSON document is decoded by encoding/json, into a struct of the package that writes it.

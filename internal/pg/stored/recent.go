@@ -15,6 +15,7 @@ import (
 //	{"table":"public.outbox",...}             a LastRow
 //	only, new, asked, wanted:all, wanted:TIME GapFlags
 //	{"deleted":true}                          see ForeignDeletionSQL
+//	{"counted":[16391],"rows":6}              CountedTables
 
 // ForeignDeletionSQL is the entry which records that walpost has counted a deletion by others. It has the form of a
 // row, so every release keeps it through a failover or a dump.

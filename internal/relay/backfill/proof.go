@@ -109,7 +109,7 @@ func (e Evidence) Judge() Verdict {
 }
 
 const (
-	counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover or a restore"
+	counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore or a dropped table"
 	confirmHint  = `if only walpost deletes outbox rows, nothing is missing: "walpost recover --confirm REASON"`
 )
 
