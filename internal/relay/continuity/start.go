@@ -106,7 +106,7 @@ func (e *StartOverError) Error() string { return e.Why }
 //	  and the server was restarted or promoted since               compare
 //	  and the server lacks that relay's last checkpoint            slot_moved
 //	the last relay stopped cleanly, and the slot has moved         slot_moved
-//	the last relay was killed, the slot is at most 2 MB ahead      compare
+//	the last relay was killed, the slot is within its reserve      compare
 //	the slot is further ahead, or was recreated                    slot_moved
 //	the slot is beyond the point where the server was promoted     slot_missing
 //	  or is ahead of the checkpoint, and was not synchronized      slot_missing
