@@ -58,11 +58,10 @@ var mayImport = map[string][]string{
 	"internal/base/socket":       {},
 
 	"internal/command": {
-		"internal/source/readers",
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
-		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup",
-		"internal/observe/admin", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
-		"internal/relay/continuity", "internal/relay/health", "internal/source", "internal/source/setup", "internal/wire", "sink", "slot",
+		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",
+		"internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin", "internal/pg",
+		"internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/health",
+		"internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/health",
@@ -71,9 +70,9 @@ var mayImport = map[string][]string{
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/initcmd": {
-		"internal/debezium/start", "internal/source/readers",
-		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/pg", "internal/record/event", "internal/record/rows",
-		"internal/record/tables", "internal/record/tablecheck", "internal/relay/health", "internal/source", "internal/source/setup", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/pg", "internal/record/event",
+		"internal/record/tablecheck", "internal/record/tables", "internal/relay/health", "internal/source", "internal/source/readers",
+		"internal/source/setup", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
@@ -91,18 +90,17 @@ var mayImport = map[string][]string{
 		"internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
-		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg",
-		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/health", "internal/relay/quarantine",
-		"internal/relay/retention", "internal/source/topology", "sink", "slot",
+		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
+		"internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay/health",
+		"internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/slotcmd": {
-		"internal/source/readers", "internal/source",
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/record/rows",
-		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/relay/continuity",
+		"internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/readers", "slot",
 	},
 	"internal/command/takeovercmd": {
-		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium/takeover",
-		"internal/pg", "internal/record/rows", "slot",
+		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium",
+		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "slot",
 	},
 	"internal/command/verifycmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/relay/health", "internal/source",
@@ -144,15 +142,15 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
 		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
-		"internal/record/rows", "internal/record/tables", "internal/record/tablecheck", "internal/relay", "internal/relay/health", "internal/source",
-		"internal/source/setup", "internal/source/topology", "slot",
+		"internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source", "internal/source/setup",
+		"internal/source/topology", "slot",
 	},
 	"internal/diagnose/page": {
 		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
 	},
 	"internal/diagnose/status": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg",
-		"internal/pg/stored", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
+		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg", "internal/pg/stored",
+		"internal/record/tables", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
 		"internal/source/readers", "internal/source/setup", "internal/source/topology", "slot",
 	},
 
@@ -169,7 +167,7 @@ var mayImport = map[string][]string{
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
 		"checkpoint", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
-		"internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot",
+		"internal/record/tables", "internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot",
 	},
 
 	"internal/pg":           {},
@@ -182,12 +180,15 @@ var mayImport = map[string][]string{
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
-		"internal/record/route", "internal/record/rowchange", "internal/record/tables", "sink", "slot",
+		"internal/record/route", "internal/record/rowchange", "sink", "slot",
 	},
-	"internal/record/tables": {"internal/pg", "slot"},
+	"internal/record/tables": {
+		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "sink", "slot",
+	},
 	"internal/record/tablecheck": {
-		"decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "slot", "checkpoint",
+		"checkpoint", "decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping",
+		"internal/record/route", "internal/record/rows", "internal/record/tables", "slot",
 	},
 
 	"internal/relay": {
@@ -212,13 +213,13 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/snapshot": {
-		"internal/record/event", "internal/record/mapping",
-		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
+		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping", "internal/record/route",
+		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
 	},
 
 	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/event",
-		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/rowchange",
+		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
 		"internal/relay/poll", "internal/source/setup", "slot",
 	},
 	"internal/source/cleanup": {
@@ -229,17 +230,18 @@ var mayImport = map[string][]string{
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/source/routing": {
 		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/pg", "internal/pg/stored", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/health", "internal/relay/job", "sink", "slot",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
+		"sink", "slot",
 	},
 	"internal/source/setup":  {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/shares": {"checkpoint", "internal/config", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
-		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/relay",
-		"internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
+		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/record/tables",
+		"internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
 		"internal/source/topology", "sink", "slot",
 	},
 	"internal/source/topology": {
-		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/health",
+		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health",
 		"internal/relay/job", "internal/source", "sink", "slot",
 	},
 	"internal/source/watch": {
@@ -250,10 +252,10 @@ var mayImport = map[string][]string{
 	"internal/wire": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
-		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay",
-		"internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source",
-		"internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology",
-		"internal/source/watch", "sink", "slot",
+		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables",
+		"internal/relay", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot",
+		"internal/source", "internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup",
+		"internal/source/topology", "internal/source/watch", "sink", "slot",
 	},
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/page"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -166,8 +166,8 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 	}
 	d.atEnd(func(context.Context) error { logging.Flush(log); return nil })
 	return wire.New(wire.Options{
-		Config: cfg, Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log,
-		Page: page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile, Tables: rows.SlotTables(cfg.Postgres.Tables)}, "demo", nil),
+		Config: cfg, Outbox: tables.Own(cfg), Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log,
+		Page: page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile, Outbox: tables.Own(cfg)}, "demo", nil),
 	})
 }
 

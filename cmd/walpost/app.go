@@ -33,7 +33,7 @@ type app struct {
 // bind names the command that runs.
 func (a *app) bind(cmd *cobra.Command, _ []string) {
 	a.Command, a.RunRelay = cmd.CommandPath(), a.relay
-	a.Load = func(need config.Need) (*config.Config, error) { return a.loadResolved(cmd, need) }
+	a.Load = func(need config.Need) (*config.Config, error) { return a.load(cmd, need) }
 }
 
 // load reads the configuration with the command's flags, says the warnings and
@@ -78,15 +78,6 @@ func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
 	}
 	reason, _ := cmd.Flags().GetString("give-up") // only recover has the flag
 	return source.Of(cfg).CheckSupported(name, reason != "" || name == "recover" && cmd.Flags().Changed("confirm"))
-}
-
-// loadResolved is load for a command that works on the published tables of this moment.
-func (a *app) loadResolved(cmd *cobra.Command, need config.Need) (*config.Config, error) {
-	cfg, err := a.load(cmd, need)
-	if err != nil {
-		return nil, err
-	}
-	return a.ResolvePatterns(cmd.Context(), cfg, false)
 }
 
 // logger writes to stderr, in the form that the configuration asks for. The caller defers logging.Flush.

@@ -14,39 +14,37 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
-// translation does what a connector does at its start, as long as PostgreSQL
-// takes, and gives what the relay needs to go on; nil without a connector. With
-// awaitTable it also waits for the application to create its outbox.
-func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logger, awaitTable bool) (*wire.Translation, error) {
+// startOutbox returns the outbox of a relay. For a connector it makes that start, and retries while PostgreSQL is
+// unreachable. With awaitTable it also waits for the application to create its outbox.
+func (a *app) startOutbox(ctx context.Context, cfg *config.Config, log *zap.Logger, awaitTable bool) (*tables.Outbox, error) {
 	if a.Connector == nil {
-		return nil, nil
+		return tables.Own(cfg), nil
 	}
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 10 * time.Second}
-	var t *debezium.Translator
 	var probed *waiting
 	defer func() { probed.end() }()
 	opt := a.StartOptions(cfg, conn, log)
-	opt.Streams = true
 	awaited, logged := false, ""
 	for {
-		t, err = debezium.Start(ctx, opt)
+		outbox, err := debezium.Start(ctx, opt)
 		if err == nil {
-			break
+			outbox.Awaited = awaited
+			return outbox, nil
 		}
 		if ctx.Err() != nil {
 			return nil, wire.ErrStopped
 		}
-		awaited = awaited || awaitTable && errors.Is(err, selection.ErrNoTable)
+		awaited = awaited || awaitTable && errors.Is(err, tables.ErrNoTable)
 		migrating := awaited && errors.Is(err, slot.ErrTable) // a later migration may add the columns
 		if !slot.IsPassing(err) && !migrating {
 			return nil, command.StartExit(err)
@@ -69,7 +67,4 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 			return nil, wire.ErrStopped
 		}
 	}
-	translation := a.RelayTranslation(t, cfg, conn, log)
-	translation.Awaited = awaited
-	return translation, nil
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -309,7 +310,7 @@ func (a *app) drillRelay(intake, hard context.Context, cfg *config.Config, spec 
 	}
 	defer logging.Flush(log)
 	instance, err := wire.New(wire.Options{
-		Config: cfg, Stdout: a.Stdout, ReadFile: a.ReadFile, Dial: drill.Via(spec.Proxy), Log: log,
+		Config: cfg, Outbox: tables.Own(cfg), Stdout: a.Stdout, ReadFile: a.ReadFile, Dial: drill.Via(spec.Proxy), Log: log,
 	})
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
@@ -15,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
 )
@@ -103,12 +105,8 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if cfg.Postgres.HasPatterns() && f.print {
 		return cli.UsageError("--print cannot resolve table patterns, because it does not connect to the database", "omit --print, or name the tables in full")
 	}
-	patterns := cfg.Postgres.HasPatterns()
-	if cfg, err = initcmd.ResolvePatterns(cmd.Context(), &a.App, cfg); err != nil {
-		return err
-	}
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
+	outbox := a.NewOutbox(cfg, &pgx.ConnConfig{})
+	if err := tables.Own(cfg).Validate(); err != nil { // a connector is validated at its start
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if cfg.Messages() && f.createTable {
@@ -119,25 +117,22 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	src := source.Of(cfg)
 	opt := src.SetupOptions(setup.Options{
-		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Tables),
-		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
+		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Named()),
+		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: outbox.CheckTable, Checkpoint: f.checkpoint,
 		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Topic:     cfg.Topic,
 		Messages:  cfg.Messages(),
-		Patterns:  patterns,
+		Patterns:  cfg.Postgres.HasPatterns(),
 		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,
-		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
-		NoteOlder: a.Connector == nil && cfg.Origin("postgres.snapshot") == "default",
+		LaterSlot: outbox.BeginsWithSnapshot(cfg),
+		NoteOlder: outbox.SnapshotMode == "" && cfg.Origin("postgres.snapshot") == "default",
 		Relays:    f.relays,
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
 	})
-	if c := a.Connector; c != nil {
-		opt.LaterSlot = opt.LaterSlot || cfg.Origin("postgres.snapshot") == "default" && c.SnapshotMode != "no_data"
-		opt.NoSlot = opt.LaterSlot && c.SnapshotMode == "initial_only"
-	}
+	opt.NoSlot = opt.LaterSlot && outbox.SnapshotMode == "initial_only"
 	if f.print {
 		return a.printSQL(opt, src.InitSQL)
 	}
@@ -232,7 +227,7 @@ func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
 	case f.createTable:
 		return cli.UsageError("--create-table creates walpost's default table, but the connector expects its own columns",
 			"create the table that the connector expects, and run init without --create-table")
-	case f.print && a.NamedTables(cfg) == nil && cfg.Origin("postgres.tables") == "default":
+	case f.print && a.SelectsByLists(cfg) && cfg.Origin("postgres.tables") == "default":
 		return cli.UsageError("--print cannot determine which tables the connector selects, because it does not connect to the database",
 			"omit --print, or use literal table names in table.include.list")
 	}

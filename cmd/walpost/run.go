@@ -85,14 +85,14 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	cfg, log := opt.Config, opt.Log
 	info, _ := debug.ReadBuildInfo()
 	built := newVersionInfo(info, version, revision)
-	translation, err := a.translation(intake, cfg, log, beside == nil)
+	outbox, err := a.startOutbox(intake, cfg, log, beside == nil)
 	if errors.Is(err, wire.ErrStopped) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
+	opt.Version, opt.Revision, opt.Outbox = built.Version, built.Revision, outbox
 	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
 	opt.Gatherer = a.Gatherer(cfg)
 	opt.Spans = tracing.New(a.Environ, built.Version, cfg.Postgres.Slot, a.ReadFile, log)

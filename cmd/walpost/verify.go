@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -74,7 +75,7 @@ func (a *app) noteSettle(cmd *cobra.Command, f *verifycmd.Options) {
 }
 
 func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
-	cfg, err := a.loadResolved(cmd, config.NeedPostgres|config.NeedSink)
+	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}
@@ -214,10 +215,14 @@ func verified(r *verify.Report, gap bool) string {
 	b.WriteString(windowText(r) + " ")
 	other, events := "", r.Events // the events that an earlier clause has not counted
 	if len(r.Deleting) > 0 {
-		if b.WriteString(uncomparableText(r)); !gap && r.Events == 0 && len(r.Counts) == 0 {
+		if b.WriteString(uncomparableText(r)); !gap && len(r.LeftOut) == 0 && r.Events == 0 && len(r.Counts) == 0 {
 			return b.String() + "."
 		}
 		b.WriteString("; ")
+		other = "other "
+	}
+	if len(r.LeftOut) > 0 {
+		b.WriteString("the events of " + cli.SingleSpaced(health.FirstNames(r.LeftOut.Strings())) + " were not compared; ")
 		other = "other "
 	}
 	if gap {
@@ -340,6 +345,7 @@ type reportVerified struct {
 	Gaps        []admin.Gap          `json:"gaps"`   // open gaps: with one, nothing is proven
 	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
 	Deleting    []string             `json:"application_deletes_from,omitempty"` // tables: with one, nothing is proven
+	LeftOut     []string             `json:"tables_left_out,omitempty"`          // likewise
 	Text        string               `json:"text"`
 }
 
@@ -431,6 +437,7 @@ func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVer
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Deleting: r.Deleting, Text: text,
+		LeftOut: r.LeftOut.Strings(),
 	}
 	if !r.From.IsZero() {
 		out.From = new(r.From.UTC())

@@ -51,7 +51,7 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.Options, opt verif
 	if opt.Name == "" || len(opt.Topics) == 0 {
 		return cli.UsageError("--name and --in-topic are required", "to list the consumer names: select distinct consumer from processed_events")
 	}
-	cfg, err := a.loadResolved(cmd, config.NeedPostgres|config.NeedSink)
+	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}

@@ -20,24 +20,25 @@ import (
 // WarnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
 // never existed, as if all were well.
 func (s *Session) WarnOfUnknownSlot(ctx context.Context) {
-	if unknown := s.Source.CheckKnown(ctx, s.Conn, s.NamedTables(s.Config)); unknown != nil {
+	selected, _ := s.Outbox.Select(ctx, s.Conn) // the tables only narrow the advice
+	if unknown := s.Source.CheckKnown(ctx, s.Conn, selected.Tables); unknown != nil {
 		s.Warn(unknown.Text, unknown.HintText)
 	}
 }
 
 // RefuseForeignSlot is an error if the slot belongs to another outbox, whose events this command would not see.
 func (s *Session) RefuseForeignSlot(ctx context.Context) error {
-	tables, err := s.Tables(ctx)
+	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if err != nil {
 		return err
 	}
-	return source.CheckOwner(ctx, s.Conn, s.Config, tables)
+	return source.CheckOwner(ctx, s.Conn, s.Config, selected.Tables)
 }
 
 // RefuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
 // did: the shell of an operator may lack the relay's settings. Only "walpost run" changes the template.
 func (s *Session) RefuseOtherTopics(ctx context.Context) error {
-	if s.Connector != nil { // its file names the topics, and there is no template
+	if s.Outbox.Template == "" {
 		return nil
 	}
 	last, err := checkpoint.LastTopic(ctx, s.SlotConn, s.Config.Postgres.Slot)

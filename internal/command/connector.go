@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -14,10 +15,9 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
 )
 
 // How a Debezium connector's configuration is read and applied.
@@ -57,7 +57,7 @@ func (a *App) ValidateConnector(spec *connectorconfig.Spec, sources config.Sourc
 		return err
 	}
 	a.Connector = spec
-	return debezium.Validate(a.StartOptions(cfg, &pgx.ConnConfig{}, zap.NewNop()))
+	return a.NewOutbox(cfg, &pgx.ConnConfig{}).Validate()
 }
 
 // ReadOptions says how the configuration is read, from a file or from a running
@@ -84,49 +84,46 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 	return opt, nil
 }
 
-// RelayTranslation returns what a relay needs of a connector that has started.
-func (a *App) RelayTranslation(t *debezium.Translator, cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) *wire.Translation {
-	spec := a.Connector
-	translation := &wire.Translation{
-		Translator: t, Tables: a.NamedTables(cfg), Selector: t.Selector(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
-		SnapshotMode: spec.SnapshotMode, SnapshotSelects: spec.SnapshotSelects, Failover: spec.SlotFailover, ConfirmNone: spec.FlushManual, DropsSlot: spec.SlotDropOnStop,
-		IDColumn: t.IDColumn, EventID: t.EventID, NoID: spec.DropsID(), Timed: spec.Router.FieldEventTimestamp == "",
-		Delivered: t.Delivered(), Named: t.Named, HeartbeatQuery: spec.HeartbeatQuery, AskTopics: true, Routing: spec.Routing(), Probe: t.Probe,
+// namedInstead returns the tables of postgres.tables if they take the place of the connector's lists, or nil.
+func (a *App) namedInstead(cfg *config.Config) []slot.Table {
+	if c := a.Connector; c.Partial && len(c.TableInclude) == 0 && (!c.Selects() || cfg.Origin("postgres.tables") != "default") {
+		return rows.SlotTables(cfg.Postgres.Named())
 	}
-	translation.Again = func(ctx context.Context) (route.Translator, error) {
-		return debezium.Start(ctx, a.StartOptions(cfg, conn, log))
-	}
-	translation.Published = func(ctx context.Context) (published, known bool, why string) {
-		return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: a.storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
-	}
-	if spec.HeartbeatInterval > 0 {
-		translation.Heartbeat = &route.Heartbeat{Every: spec.HeartbeatInterval}
-		if t.Heartbeats() {
-			translation.Heartbeat.Record = t.Heartbeat
-		}
-	}
-	return translation
+	return nil
+}
+
+// SelectsByLists reports whether a connector's lists select the tables without naming them all.
+func (a *App) SelectsByLists(cfg *config.Config) bool {
+	namesTables := func(o connectorconfig.Overlay) bool { return o.Name == "postgres.tables" }
+	return a.Connector != nil && a.namedInstead(cfg) == nil && !slices.ContainsFunc(a.Connector.Overlay(), namesTables)
 }
 
 func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) debezium.Options {
-	a.Connector.PublicationName = cfg.Postgres.Publication
+	spec, storage := new(*a.Connector), a.storage // a command can load the connector again while its relay runs
+	spec.PublicationName = cfg.Postgres.Publication
 	return debezium.Options{
-		Config: conn, Application: "walpost/" + cfg.Postgres.Slot + "/start", Spec: a.Connector, Slot: cfg.Postgres.Slot,
-		Tables: a.NamedTables(cfg), Look: cfg.Sink == config.SinkStdout, JavaVersion: cfg.Debezium.JavaVersion, Allow: cfg.Topics.Allow, Log: log,
+		Config: conn, Application: "walpost/" + cfg.Postgres.Slot + "/start", Spec: spec, Slot: cfg.Postgres.Slot,
+		Tables: a.namedInstead(cfg), Look: cfg.Sink == config.SinkStdout, JavaVersion: cfg.Debezium.JavaVersion, Allow: cfg.Topics.Allow, Log: log,
 		ExpandLimit: int64(cfg.Relay.MaxEventBytes),
+		PublishedOlder: func(ctx context.Context) (published, known bool, why string) {
+			return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
+		},
 	}
 }
 
 // ConnectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
-// publication.
+// publication. Without a connector it does nothing.
 func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+	if a.Connector == nil {
+		return nil
+	}
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return err
 	}
 	look := a.StartOptions(cfg, conn, zap.NewNop())
 	look.Look = true
-	t, err := debezium.Start(ctx, look)
+	started, err := debezium.Start(ctx, look)
 	if err != nil {
 		return err
 	}
@@ -142,6 +139,6 @@ func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 		return err
 	}
 	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
-	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), rows.FitsDefinition(t.Fits), true, a.Connector.SlotFailover
+	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = started.Adopted(), started.CheckTable, true, started.Failover
 	return nil
 }

@@ -12,17 +12,13 @@ import (
 
 // Readers returns the session's slot or cursor, and the others that read the tables.
 func (s *Session) Readers(ctx context.Context, tables []slot.Table) (*readers.Group, error) {
-	routing := ""
-	if s.Connector == nil {
-		routing = s.Config.Routing()
-	}
-	return readers.Find(ctx, s.Conn, s.Config.Postgres.Slot, routing, tables)
+	return readers.Find(ctx, s.Conn, s.Config.Postgres.Slot, s.Outbox.Template, tables)
 }
 
 // refuseRunningPeer stops a command from running a relay while that of another slot or cursor publishes the same events.
 func (s *Session) refuseRunningPeer(ctx context.Context) error {
-	tables, _ := s.Tables(ctx) // the relay reports what is wrong with them
-	g, err := s.Readers(ctx, tables)
+	selected, _ := s.Outbox.Select(ctx, s.Conn) // the relay reports what is wrong with them
+	g, err := s.Readers(ctx, selected.Tables)
 	if next := g.Successor(); next != nil && g.Own.Used && readers.Connected(ctx, s.Conn, next) {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("the relay of %s publishes the same events, so a relay of %s would duplicate them", next, &g.Own),

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -45,6 +46,7 @@ type Session struct {
 	*App
 	Config *config.Config // of the share, if there are several
 	Source source.Source  // the slot or the cursor
+	Outbox *tables.Outbox
 
 	Conn     *pgx.Conn // to the server with walpost's tables
 	SlotConn *pgx.Conn // to the server with the slot; the same as Conn unless the slot is on a standby
@@ -65,6 +67,7 @@ func (a *App) Run(ctx context.Context, cfg *config.Config, spec Spec, do func(*S
 	defer s.close(ctx)
 	err := s.open(ctx, spec)
 	if err == nil {
+		s.Outbox = a.NewOutbox(cfg, s.SlotConn.Config())
 		err = s.nameServer(do(s))
 	}
 	if spec.NeedsStore {

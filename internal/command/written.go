@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -16,15 +15,15 @@ import (
 const countTime = 10 * time.Second
 
 // WrittenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
-func WrittenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+func WrittenSince(ctx context.Context, conn *pgx.Conn, t slot.Table, timeColumn, xid string) (n int64, text string) {
 	n, text, _ = CountWritten(ctx, conn, t, timeColumn, xid)
 	return n, text
 }
 
 // CountWritten is WrittenSince, and says whether the rows could be counted.
-func CountWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string, counted bool) {
+func CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, timeColumn, xid string) (n int64, text string, counted bool) {
 	at := "null::timestamptz"
-	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
+	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
 		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
 			at = slot.Finite(written)
 		}

@@ -30,6 +30,16 @@ func (p *Postgres) Named() []Table {
 	return slices.DeleteFunc(append([]Table{}, p.Tables...), func(t Table) bool { return t.Pattern })
 }
 
+// UnmapPartition replaces all entries by copies without a partition column.
+func (p *Postgres) UnmapPartition() {
+	p.Tables, p.InFile = slices.Clone(p.Tables), slices.Clone(p.InFile)
+	for _, entries := range [][]Table{p.Tables, p.InFile} {
+		for i := range entries {
+			entries[i].Columns.Partition = ""
+		}
+	}
+}
+
 // ownSchema has walpost's own tables, which no pattern matches.
 const ownSchema = "walpost"
 

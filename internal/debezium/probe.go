@@ -13,8 +13,8 @@ import (
 
 // Probe routes an invented row of an outbox table, with routedBy in route.by.field unless that is empty. It returns
 // nothing if such a row makes no record. It contacts no server, and is safe for concurrent use.
-func (t *Translator) Probe(rel *decoder.Relation, routedBy string) []route.Probe {
-	opt := t.opt
+func (c *connector) Probe(rel *decoder.Relation, routedBy string) []route.Probe {
+	opt := c.opt
 	opt.Log = zap.NewNop()
 	opt.Spec = new(*opt.Spec)
 	opt.Spec.Router.Now = func() time.Time { return time.Unix(0, 0) } // a TimestampRouter must give the same topic every day
@@ -24,12 +24,12 @@ func (t *Translator) Probe(rel *decoder.Relation, routedBy string) []route.Probe
 		format = " through " + key.Class
 		opt.Spec.Key = connectorconfig.ConverterSpec{Class: kafkaconnect.ClassJSON, Options: map[string]string{"schemas.enable": "false"}}
 	}
-	table, selected := t.Lookup(rel.Namespace, rel.Name)
+	table, selected := c.adopted.Lookup(rel.Namespace, rel.Name)
 	r, err := newRouter(opt)
 	if err != nil || !selected {
 		return nil
 	}
-	plan, err := r.Compile(rel, describe(rel, t.columnsOf(table)))
+	plan, err := r.Compile(rel, describe(rel, c.adopted.columnsOf(table)))
 	if err != nil {
 		return nil
 	}

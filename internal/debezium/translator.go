@@ -27,7 +27,6 @@ import (
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
-	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -40,13 +39,14 @@ type Options struct {
 	Slot        string
 	Tables      []slot.Table // instead of what the connector's lists select
 	Look        bool         // makes nothing that is missing
-	Streams     bool         // it is the translator of a relay's stream
 	JavaVersion int          // whose text of numbers is reproduced
 	ExpandLimit int64        // of each kafkaconnect.Budget; zero: none
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
 	// and [a-z]; any when it is empty.
 	Allow []string
-	Log   *zap.Logger
+	// PublishedOlder is that of tables.Predecessor. Only a relay needs it.
+	PublishedOlder func(context.Context) (published, known bool, why string)
+	Log            *zap.Logger
 }
 
 // Translator makes the records that Debezium would make. One goroutine uses it; others may ask
@@ -57,11 +57,8 @@ type Translator struct {
 	allow  route.Allow
 	spare  pg.Spare
 
-	mu     sync.Mutex
-	tables []slot.Table // add appends to them
-	names  []string
-	index  map[slot.Table]int
-	known  [][]column.Info // of the tables, as they were last seen
+	streams bool // it is the translator of a relay's stream
+	*adoptedTables
 
 	allowed map[string]bool // topics that were looked at
 	silent  map[string]bool // what it was said of that it is left out
@@ -70,66 +67,31 @@ type Translator struct {
 	extras    map[*decoder.Relation]*extraPlan
 }
 
-// Start does what the connector does when it starts, and gives the Translator
-// for the tables that it found. Faults of the connection pass (slot.IsPassing);
-// others are of the configuration or the database.
-func Start(ctx context.Context, opt Options) (*Translator, error) {
-	allow, err := route.NewAllow(opt.Allow)
-	if err != nil {
-		return nil, err
-	}
-	r, err := newRouter(opt)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := pg.Connect(ctx, opt.Config, opt.Application)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	tables, err := start.Run(ctx, conn, start.Options{Spec: opt.Spec, Slot: opt.Slot, Tables: opt.Tables, Look: opt.Look, Log: opt.Log})
-	if err != nil {
-		return nil, err
-	}
-	t := &Translator{
-		opt: opt, router: r, allow: allow, index: map[slot.Table]int{}, allowed: map[string]bool{}, silent: map[string]bool{}, extras: map[*decoder.Relation]*extraPlan{},
-	}
-	if t.selection, err = start.Compile(opt.Spec); err != nil {
-		return nil, err
-	}
-	if err := t.include(ctx, conn, tables); err != nil {
-		return nil, err
-	}
-	return t, nil
+// adoptedTables are the outbox tables that all translators of a connector know.
+type adoptedTables struct {
+	mu     sync.Mutex
+	tables []slot.Table // add appends to them
+	names  []string
+	index  map[slot.Table]int
+	known  [][]column.Info // of the tables, as they were last seen
 }
 
-// Selector follows the connector's lists while a relay runs. It is nil if Options.Tables take their place.
-func (t *Translator) Selector() *selection.Selector {
-	if len(t.opt.Tables) > 0 {
-		return nil
+func newTranslator(opt Options, adopted *adoptedTables, streams bool) (t *Translator, err error) {
+	t = &Translator{
+		opt: opt, streams: streams, adoptedTables: adopted,
+		allowed: map[string]bool{}, silent: map[string]bool{}, extras: map[*decoder.Relation]*extraPlan{},
 	}
-	s := start.Selector(t.opt.Spec)
-	s.Adopt = t.include
-	s.Selects = t.selection.Captured
-	return s
+	if t.allow, err = route.NewAllow(opt.Allow); err != nil {
+		return nil, err
+	}
+	if t.router, err = newRouter(opt); err != nil {
+		return nil, err
+	}
+	t.selection, err = start.Compile(opt.Spec)
+	return t, err
 }
 
-// include adds the tables that are new.
-func (t *Translator) include(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
-	for _, table := range tables {
-		if _, known := t.Lookup(table.Schema, table.Name); known {
-			continue
-		}
-		_, columns, err := catalog.ByName(ctx, conn, table.Schema, table.Name)
-		if err != nil {
-			return err
-		}
-		t.add(table, columns)
-	}
-	return nil
-}
-
-func (t *Translator) add(table slot.Table, columns []column.Info) {
+func (t *adoptedTables) add(table slot.Table, columns []column.Info) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, known := t.index[table]; !known { // the stream and the Selector can find it at the same time
@@ -164,14 +126,14 @@ func newRouter(opt Options) (*router.Router, error) {
 }
 
 // Selected are the tables that were found, and those that were adopted since.
-func (t *Translator) Selected() []slot.Table {
+func (t *adoptedTables) Selected() []slot.Table {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clip(t.tables)
 }
 
 // Lookup implements route.Translator.
-func (t *Translator) Lookup(schema, name string) (int, bool) {
+func (t *adoptedTables) Lookup(schema, name string) (int, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i, ok := t.index[slot.Table{Schema: schema, Name: name}]
@@ -179,7 +141,7 @@ func (t *Translator) Lookup(schema, name string) (int, bool) {
 }
 
 // Tables implements route.Translator.
-func (t *Translator) Tables() []string {
+func (t *adoptedTables) Tables() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clip(t.names)
@@ -224,7 +186,7 @@ func (t *Translator) likely(rel *decoder.Relation) (columns []column.Info) {
 }
 
 // columnsOf are those of a table as it was last seen.
-func (t *Translator) columnsOf(table int) []column.Info {
+func (t *adoptedTables) columnsOf(table int) []column.Info {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.known[table]
@@ -306,9 +268,6 @@ func (t *Translator) Heartbeat(now time.Time, rec *sink.Record) (bool, error) {
 	return !t.leftOut(rec, "heartbeats", "add their topic to topics.allow, or set heartbeat.interval.ms to 0: walpost does not need them"), nil
 }
 
-// IDColumn is the column with the event's id.
-func (t *Translator) IDColumn(rel *decoder.Relation) string { return t.opt.Spec.Router.IDColumn(rel) }
-
 var _ route.Identifier = (*Translator)(nil)
 
 // EventID reads the event's id from a record.
@@ -356,7 +315,7 @@ func describe(rel *decoder.Relation, columns []column.Info) router.Table {
 func (t *Translator) columns(ctx context.Context, rel *decoder.Relation, table int) ([]column.Info, error) {
 	columns, err := t.look(ctx, rel)
 	switch {
-	case err == nil:
+	case err == nil && t.streams: // other translators also try relations that are not this table
 		t.mu.Lock()
 		t.known[table] = columns
 		t.mu.Unlock()
@@ -390,7 +349,7 @@ func (t *Translator) read(ctx context.Context, oid uint32) ([]column.Info, error
 	if err != nil {
 		return nil, err
 	}
-	if t.opt.Streams && len(t.Selected()) > 1 { // the first row of the next table may follow
+	if t.streams && len(t.Selected()) > 1 { // the first row of the next table may follow
 		defer t.spare.Keep(conn, t.opt.Config)
 	} else {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
@@ -447,17 +406,6 @@ const maxTopics = 1 << 14
 // their timestamps do not tell when they were written.
 const lookBack = 20_000
 
-// Delivered says where Debezium may have left records that it had not confirmed.
-// Only the time is left to be found out.
-func (t *Translator) Delivered() *sink.Since {
-	named := topics(&t.opt.Spec.Router)
-	s := &sink.Since{Topics: func(name string) bool { return named(name) && t.allow.Has(name) }}
-	if t.opt.Spec.Router.FieldEventTimestamp != "" && !t.opt.Spec.Server {
-		s.Records = lookBack
-	}
-	return s
-}
-
 // topics says which topics the router can have written to. Where its expression
 // takes the whole value, they look like the replacement; else like anything.
 func topics(o *router.Options) func(string) bool {
@@ -495,13 +443,4 @@ func topics(o *router.Options) func(string) bool {
 	}
 	pattern.WriteString("$")
 	return regexp.MustCompile(pattern.String()).MatchString
-}
-
-// Validate makes the checks of Start that need no server.
-func Validate(opt Options) error {
-	if _, err := newRouter(opt); err != nil {
-		return err
-	}
-	_, err := start.Compile(opt.Spec)
-	return err
 }

@@ -62,16 +62,14 @@ func TestTopics(t *testing.T) {
 // TestTopicsAllowed: no event goes to the other topics, so that they need no look.
 func TestTopicsAllowed(t *testing.T) {
 	t.Parallel()
-	allow, err := route.NewAllow([]string{"shop.*"})
-	must.OK(t, err)
-	tr := &Translator{opt: Options{Spec: &connectorconfig.Spec{Router: router.Options{TopicReplace: "${routedByValue}"}}}, allow: allow}
-	if is := tr.Delivered().Topics; !is("shop.order") || is("billing.invoice") {
+	outbox := NewOutbox(Options{Spec: &connectorconfig.Spec{Router: router.Options{TopicReplace: "${routedByValue}"}}, Allow: []string{"shop.*"}})
+	if is := outbox.Predecessor.Delivered().Topics; !is("shop.order") || is("billing.invoice") {
 		t.Errorf("shop.order %t, billing.invoice %t", is("shop.order"), is("billing.invoice"))
 	}
 }
 
-// newTranslator starts one for public.out with String converters.
-func newTranslator(t *testing.T, change func(*Options), statements ...string) (*Translator, string, error) {
+// startTranslator starts one for public.out with String converters.
+func startTranslator(t *testing.T, change func(*Options), statements ...string) (*Translator, string, error) {
 	t.Helper()
 	dsn := testkit.Postgres(t, 18).NewDB(t)
 	testkit.Exec(t, dsn, append([]string{
@@ -91,8 +89,12 @@ func newTranslator(t *testing.T, change func(*Options), statements ...string) (*
 	if change != nil {
 		change(&opt)
 	}
-	tr, err := Start(t.Context(), opt)
-	return tr, dsn, err
+	outbox, err := Start(t.Context(), opt)
+	if err != nil {
+		return nil, dsn, err
+	}
+	tr, err := outbox.NewTranslator()
+	return tr.(*Translator), dsn, err
 }
 
 // row is an insert into a table as the stream brings it.
@@ -115,7 +117,7 @@ func row(t *testing.T, dsn, table, aggregateType string) *decoder.Change {
 // event that cannot be published.
 func TestTranslator(t *testing.T) {
 	t.Parallel()
-	tr, dsn, err := newTranslator(t, func(o *Options) { o.Allow = []string{"outbox.event.o*"} })
+	tr, dsn, err := startTranslator(t, func(o *Options) { o.Allow = []string{"outbox.event.o*"} })
 	must.OK(t, err)
 	if diff := cmp.Diff([]string{"public.out", "public.second"}, tr.Tables()); diff != "" {
 		t.Error(diff)
@@ -155,7 +157,7 @@ func TestTranslator(t *testing.T) {
 func TestCompileReportsALock(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
-	tr, dsn, err := newTranslator(t, nil)
+	tr, dsn, err := startTranslator(t, nil)
 	must.OK(t, err)
 	c := row(t, dsn, "out", "order")
 	testkit.Exec(t, dsn, "alter table out alter type set default 'Created'") // printing a default locks the table
@@ -172,15 +174,15 @@ func TestCompileReportsALock(t *testing.T) {
 // none is refused.
 func TestTranslatorTables(t *testing.T) {
 	t.Parallel()
-	tr, _, err := newTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "second"}} })
+	tr, _, err := startTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "second"}} })
 	must.OK(t, err)
 	if diff := cmp.Diff([]string{"public.second"}, tr.Tables()); diff != "" {
 		t.Error(diff)
 	}
-	if _, _, err := newTranslator(t, func(o *Options) { o.Allow = []string{"["} }); err == nil {
+	if _, _, err := startTranslator(t, func(o *Options) { o.Allow = []string{"["} }); err == nil {
 		t.Error("a broken pattern was taken")
 	}
-	if _, _, err := newTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "gone"}} }); err == nil {
+	if _, _, err := startTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "gone"}} }); err == nil {
 		t.Error("a table that does not exist was taken")
 	}
 }
@@ -200,7 +202,7 @@ func TestNamed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tr, dsn, err := newTranslator(t, func(o *Options) {
+			tr, dsn, err := startTranslator(t, func(o *Options) {
 				o.Spec.Router.TopicReplace, o.Spec.Router.After = "${routedByValue}", test.after
 			}, "insert into out select gen_random_uuid(), 'order', n, 'x', '{}' from generate_series(1, 3) n", "insert into second values (gen_random_uuid(), 'payment', 1, 'x', '{}')")
 			must.OK(t, err)
@@ -223,7 +225,7 @@ func TestNamed(t *testing.T) {
 // those of the other tables do.
 func TestAdoptDroppedTable(t *testing.T) {
 	t.Parallel()
-	tr, dsn, err := newTranslator(t, func(o *Options) { o.Spec.TableInclude = []string{`public\.(out|later|other)`} })
+	tr, dsn, err := startTranslator(t, func(o *Options) { o.Spec.TableInclude = []string{`public\.(out|later|other)`} })
 	must.OK(t, err)
 	testkit.Exec(t, dsn, "create table later (like out including all)", "create table other (id int, name text)")
 	later, other := row(t, dsn, "later", "order"), row(t, dsn, "other", "order")
@@ -277,7 +279,7 @@ func TestExtrasAreCaptured(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tr, dsn, err := newTranslator(t, func(o *Options) { beside(o); test.change(o) }, "create publication p for all tables",
+			tr, dsn, err := startTranslator(t, func(o *Options) { beside(o); test.change(o) }, "create publication p for all tables",
 				"create schema walpost", "create table walpost.checkpoint (id int primary key)")
 			must.OK(t, err)
 			for schema, want := range map[string]string{"public": test.second, "other": test.other, "walpost": ""} {
@@ -304,7 +306,7 @@ func TestExtrasThatConnectLeavesOut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tr, dsn, err := newTranslator(t, func(o *Options) {
+			tr, dsn, err := startTranslator(t, func(o *Options) {
 				beside(o)
 				o.Spec.Value.Class, o.Spec.Tolerant = "org.apache.kafka.connect.converters.ByteArrayConverter", test.tolerant
 				o.Spec.Router.Predicate.Options["pattern"] = test.pattern
@@ -331,7 +333,7 @@ func TestTopicsOfTheWorker(t *testing.T) {
 // TestEveryTopicIsAllowed: topics.allow holds for every record, not only for events.
 func TestEveryTopicIsAllowed(t *testing.T) {
 	t.Parallel()
-	tr, dsn, err := newTranslator(t, func(o *Options) {
+	tr, dsn, err := startTranslator(t, func(o *Options) {
 		beside(o)
 		o.Allow = []string{"outbox.event.*"}
 		o.Spec.Router.MessageTopics, o.Spec.Router.TransactionTopic, o.Spec.Router.HeartbeatTopic = true, "app.transaction", "beat.app"

@@ -159,7 +159,7 @@ type Options struct {
 	Translator route.Translator
 	// Selects reports whether a pattern selects a table of that name. It is nil if the configuration names all tables.
 	Selects func(slot.Table) bool
-	// FittingLayout is rows.FittingLayout. It is required with Selects.
+	// FittingLayout is tables.Outbox.FittingLayout. It is required with Selects.
 	FittingLayout func(context.Context, *decoder.Relation) ([]decoder.Column, error)
 	Metrics       Metrics
 	// ConfirmNothing leaves the slot where it is, for looking without taking.

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
@@ -117,7 +117,7 @@ func (p *publication) noteUnpublished(ctx context.Context, failed error) {
 	if !ok || e.Unpublished == nil {
 		return
 	}
-	reported := append([]slot.Unpublished{*e.Unpublished}, selection.Unpublished(p.monitor.Latest().SelectionErr)...)
+	reported := append([]slot.Unpublished{*e.Unpublished}, tables.AllUnpublished(p.monitor.Latest().SelectionErr)...)
 	p.mu.Lock()
 	for _, t := range reported {
 		if !slices.Contains(p.unpublished, t) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -226,7 +226,7 @@ func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.St
 func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (wait time.Duration, err error) {
 	cause = r.explainMissingSlot(ctx, cause)
 	kind := classify(cause)
-	pace.noTable = pace.noTable || errors.Is(cause, selection.ErrNoTable)
+	pace.noTable = pace.noTable || errors.Is(cause, tables.ErrNoTable)
 	if r.publication.current() == nil && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
 	}

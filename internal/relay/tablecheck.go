@@ -10,12 +10,12 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
 // tableCheck compares the outbox tables with those of the previous check, by OID, and gives each table's facts to
-// selection.Decide. At a start, the previous check is the last one of the previous relay. It does no I/O.
+// tables.Decide. At a start, the previous check is the last one of the previous relay. It does no I/O.
 type tableCheck struct {
 	before, now *slot.Published
 	last        slot.Looked   // when before was seen
@@ -43,7 +43,7 @@ func (c *tableCheck) isolates() bool {
 
 // tableFacts are the facts of one table, with what its gap would need.
 type tableFacts struct {
-	selection.Facts
+	tables.Facts
 	entries []string
 	since   slot.Looked
 	detail  string
@@ -54,13 +54,13 @@ type tableFacts struct {
 func (c *tableCheck) gaps() (gaps []checkpoint.Gap) {
 	shared := -1
 	for _, f := range slices.Concat(c.vanished(), c.published()) {
-		d := selection.Decide(f.Facts)
+		d := tables.Decide(f.Facts)
 		gap := checkpoint.Gap{From: f.since.LSN, To: c.end, Reason: checkpoint.PublicationChanged, Detail: f.detail, Tables: f.entries, Only: true}
 		switch {
-		case d.Missing == selection.NoRows:
+		case d.Missing == tables.NoRows:
 			continue
-		case d.Action == selection.Retire:
-		case d.Missing == selection.RecentRows, c.firstStart && !f.Young:
+		case d.Action == tables.Retire:
+		case d.Missing == tables.RecentRows, c.firstStart && !f.Young:
 			gap.PublishedBefore = f.since.OldestXID
 		case !d.Ask:
 			gap.NewTables = true
@@ -90,7 +90,7 @@ func (c *tableCheck) vanished() (list []tableFacts) {
 	for _, t := range reported {
 		if published[t.OID] == nil && waiting[t.OID] == nil && c.selects != nil && c.selects(t.Table) {
 			list = append(list, tableFacts{
-				Facts: selection.Facts{Known: selection.Reported}, entries: []string{entry(t.OID, t.Table)}, since: c.last,
+				Facts: tables.Facts{Known: tables.Reported}, entries: []string{entry(t.OID, t.Table)}, since: c.last,
 				detail: fmt.Sprintf("table %s was dropped or renamed while it was not published, so events that were written to it are missing", t.Table),
 			})
 		}
@@ -111,7 +111,7 @@ func (c *tableCheck) published() (list []tableFacts) {
 	late := publishedByOID(&slot.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)})
 	for _, t := range c.now.Tables {
 		f := tableFacts{entries: []string{entry(t.OID, t.Table)}, since: c.last}
-		f.Facts = selection.Facts{Selected: true, Published: true, Fits: true, Young: c.selects != nil && isSince(t.Made, c.completeBefore, c.server)}
+		f.Facts = tables.Facts{Selected: true, Published: true, Fits: true, Young: c.selects != nil && isSince(t.Made, c.completeBefore, c.server)}
 		f.detail = fmt.Sprintf("table %s is new in the configuration, and may have rows that were not published", t.Table)
 		if f.Young {
 			f.detail = fmt.Sprintf("table %s is new, and may have had rows before it joined the publication", t.Table)
@@ -120,23 +120,23 @@ func (c *tableCheck) published() (list []tableFacts) {
 		case slices.ContainsFunc(t.Above, func(oid uint32) bool { return flows[oid] != nil }):
 			continue // a partition's rows are those of its table
 		case w != nil:
-			f.Known = selection.Reported
+			f.Known = tables.Reported
 			if f.OlderRows = !t.Unwritten; w.LastPublished != nil {
-				f.Known = selection.Interrupted
+				f.Known = tables.Interrupted
 				f.since = *w.LastPublished
 				f.detail = fmt.Sprintf("table %s was not published for a while", t.Table)
 			}
 		case !c.isolates() && (flowed[t.OID] != nil || names[t.Table]):
 			continue
 		case flowed[t.OID] != nil:
-			f.Known = selection.Flowing
+			f.Known = tables.Flowing
 			if err := c.interruption(*flowed[t.OID], t); err != nil {
 				f.OlderRows = true
 				f.detail = err.Error()
 				f.entries = append(f.entries, replacedIn(err)...)
 			}
 		case names[t.Table]:
-			f.Known = selection.Namesake
+			f.Known = tables.Namesake
 			f.OlderRows = late[t.OID] != nil
 			f.detail = fmt.Sprintf("another table has taken the place of %s", t.Table)
 		default:

@@ -10,9 +10,9 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
@@ -20,12 +20,8 @@ import (
 
 // CheckCursor says why a relay with this configuration would not begin to poll.
 func CheckCursor(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	fits, err := rows.CheckTable(cfg)
-	if err != nil {
-		return err
-	}
 	name := cfg.Postgres.Slot
-	err = poll.Check(ctx, conn, poll.Options{Cursor: name, Table: rows.SlotTables(cfg.Postgres.Tables)[0], Marks: cfg.Postgres.MarkColumn, Fits: fits, Key: KeyOf(cfg)})
+	err := poll.Check(ctx, conn, poll.Options{Cursor: name, Table: tables.Polled(cfg), Marks: cfg.Postgres.MarkColumn, Fits: tables.Own(cfg).CheckTable, Key: KeyOf(cfg)})
 	if err != nil {
 		return err
 	}
@@ -46,7 +42,7 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 	if cfg.Postgres.MarkColumn == "" {
 		return checkpoint.Marks{}
 	}
-	t := cfg.Postgres.Tables[0]
+	t := tables.Polled(cfg)
 	return checkpoint.Marks{Table: pg.QuoteQualified(t.Schema, t.Name), Column: pg.QuoteIdent(cfg.Postgres.MarkColumn)}
 }
 
@@ -78,7 +74,8 @@ func PayloadOf(cfg *config.Config) poll.Key {
 
 // polledColumns are empty where the table makes no events.
 func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
-	mapper, err := event.NewMapper(rows.EventTables(cfg, cfg.Postgres.Tables))
+	table := tables.Polled(cfg)
+	mapper, err := rows.MapperOf(cfg, table.Schema, table.Name)
 	if err != nil {
 		return "", ""
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
@@ -37,7 +38,7 @@ type OldPrimary struct {
 	// AllPending says that the point of divergence is unknown, so that every event pending in the old slot counts.
 	AllPending  bool
 	Application string
-	Translation *rows.Translation
+	Outbox      *tables.Outbox
 }
 
 func (s slotSource) WatchInterval() time.Duration { return s.cfg.Postgres.PollInterval }
@@ -72,7 +73,7 @@ func (s slotSource) countInSlot(ctx context.Context, old OldPrimary, gap *checkp
 	}
 	d := decoder.New()
 	read, err := slot.Preview(ctx, slot.PreviewOptions{
-		Config: old.Config, Application: old.Application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: old.Translation.Messages,
+		Config: old.Config, Application: old.Application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: old.Outbox.Messages,
 		LongMessage: 1 << 20, // no value is needed
 	}, func(m *slot.Message) (bool, error) {
 		c, err := rows.Decode(d, m)
@@ -93,7 +94,7 @@ func (s slotSource) countInSlot(ctx context.Context, old OldPrimary, gap *checkp
 
 // CountStranded compares the two tables. The gap's end is no WAL position here; it only grows with each event.
 func (c cursorSource) CountStranded(ctx context.Context, old OldPrimary, gap *checkpoint.Gap) (events int, diverged bool, err error) {
-	name, t, conn := c.name(), old.Translation, old.Conn
+	name, conn := c.name(), old.Conn
 	var ours *pgx.Conn // nil: all that waits counts
 	if old.Current != nil {
 		if ours, err = pg.Connect(ctx, old.Current, old.Application); err != nil {
@@ -106,13 +107,13 @@ func (c cursorSource) CountStranded(ctx context.Context, old OldPrimary, gap *ch
 		return 0, false, err
 	}
 	if len(aside) > 0 && ours != nil {
-		here, _, err := rows.Known(ctx, ours, name, t.Tables, t.IDColumn, aside)
+		here, _, err := old.Outbox.Known(ctx, ours, aside)
 		if err != nil {
 			return 0, false, err
 		}
 		aside = slices.DeleteFunc(aside, func(id string) bool { return here[id] })
 	}
-	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, t.Tables[0], KeyOf(c.cfg))
+	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, tables.Polled(c.cfg), KeyOf(c.cfg))
 	if n := rows + len(aside); n > 0 {
 		gap.To = gap.From + pglogrepl.LSN(max(highest, 0)) + pglogrepl.LSN(n)
 	}

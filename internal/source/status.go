@@ -4,17 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -44,10 +42,7 @@ type Status interface {
 type StatusQuery struct {
 	Hosts       *pgx.ConnConfig // all hosts of the DSN
 	Application string
-	Tables      []slot.Table                   // those that the configuration names
-	Select      slot.Selector                  // finds those that it selects by pattern; may be nil
-	IDColumn    func(*decoder.Relation) string // nil skips the check for reused ids
-	Connector   bool                           // the publication is a Debezium connector's, which may filter rows
+	Outbox      *tables.Outbox
 }
 
 func (s slotSource) NewFacts() *health.Facts {
@@ -105,7 +100,7 @@ func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f
 		f.TopicChange = nil
 	}
 	if !f.Slot.Exists {
-		if !q.Connector {
+		if !q.Outbox.Connector {
 			f.WrongSource = ForgottenSource(ctx, conn, s.cfg)
 		}
 		f.TwoPrimaries = slot.OnOlderPrimary(ctx, q.Hosts, f.Name, q.Application)
@@ -124,19 +119,14 @@ const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz fr
 
 // queryPublication resolves the outbox tables and checks what depends on them.
 func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
-	if f.Tables = q.Tables; q.Select != nil {
-		var matches slot.Matches
-		matches, err = q.Select(ctx, conn, false)
-		if f.Tables = slices.Concat(q.Tables, matches.Tables); err == nil && len(f.Tables) == 0 {
-			err = matches.Err
-		} else {
-			f.Unpublished = matches.Err
-		}
+	selected, err := q.Outbox.Select(ctx, conn)
+	if f.Tables = selected.Tables; len(f.Tables) > 0 { // a running relay continues with these
+		f.Unpublished, err = selected.Problem, nil
 	}
 	if err == nil {
 		f.Published, err = slot.CheckPublication(ctx, conn, s.cfg.Postgres.Publication, f.Tables)
 	}
-	if err == nil && !q.Connector {
+	if err == nil && !q.Outbox.Connector {
 		err = slot.CheckComplete(ctx, conn, f.Published, f.Tables)
 	}
 	if unanswered(err) {
@@ -154,10 +144,10 @@ func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q Stat
 	if len(f.Tables) > 0 {
 		f.Deleting, _ = verify.DeletingTables(ctx, conn, f.Name, f.Tables) // only advice
 	}
-	if q.IDColumn == nil {
+	if f.Messages {
 		return nil
 	}
-	switch err := rows.Reused(ctx, conn, f.Name, f.Tables, q.IDColumn); {
+	switch err := q.Outbox.Reused(ctx, conn, f.Tables); {
 	case pg.IsNotPlain(err):
 		f.Skipped = append(f.Skipped, fmt.Errorf("cannot check whether event ids are reused: %w", err))
 	case unanswered(err):
@@ -193,8 +183,8 @@ func unanswered(err error) bool {
 }
 
 // Gather inspects the cursor and counts the pending rows.
-func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, _ StatusQuery, f *health.Facts) (err error) {
-	f.Tables = rows.SlotTables(c.cfg.Postgres.Tables)
+func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+	f.Tables = q.Outbox.Named
 	if f.Cursor, err = checkpoint.ReadCursor(ctx, conn, f.Name); err != nil {
 		return pg.Describe(err)
 	}

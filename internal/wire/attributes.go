@@ -13,7 +13,7 @@ const maxInvalidAttributes = 10
 // logInvalidAttributes makes the translator warn once of each header name that CloudEvents does not allow.
 func (w *wiring) logInvalidAttributes() {
 	logged := make(map[string]bool)
-	route.OnInvalidAttribute(w.translation.Translator, func(table, header string) {
+	route.OnInvalidAttribute(w.translator, func(table, header string) {
 		if len(logged) < maxInvalidAttributes && !logged[header] {
 			logged[header] = true
 			warning := tablecheck.AttributeWarning(table, header)

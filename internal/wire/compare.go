@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
@@ -22,31 +22,34 @@ import (
 )
 
 // Compare reads the outbox tables and their topics, and says what differs. Of opt it takes what to
-// compare. The connection is for it alone, and so is the translation. For an error with a report, see verify.Run.
-func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error), conn *pgx.Conn, t *Translation, opt verify.Options) (*verify.Report, error) {
-	if t.NoID {
+// compare. The connection is for it alone. For an error with a report, see verify.Run.
+func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error), conn *pgx.Conn, outbox *tables.Outbox, opt verify.Options) (*verify.Report, error) {
+	if outbox.NoID {
 		return nil, &problem.Error{
 			Text:     "the tables cannot be compared with Kafka: a connector transform drops the id header, which identifies events in Kafka",
 			HintText: "remove id from the headers of DropHeaders; events that are already published will still lack it",
 		}
 	}
-	opt.Conn, opt.Translator, opt.EventID, opt.Timed = conn, t.Translator, t.EventID, t.Timed
-	opt.Beside = t.Delivered != nil // only a connector's translation has it
-	outbox, err := rows.Resolve(ctx, conn, cfg.Postgres.Slot, t)
+	set, err := outbox.Resolve(ctx, conn, tables.ForHistory)
 	if err != nil {
 		return nil, err
 	}
-	opt.Tables, opt.Were = outbox.All(), outbox.Were
+	if opt.Translator, err = outbox.NewTranslator(); err != nil {
+		return nil, err
+	}
+	opt.Conn, opt.Timed, opt.Beside = conn, outbox.Timed, outbox.Connector
+	opt.Tables, opt.Were, opt.LeftOut = set.Readable(), set.FormerNames(), set.LeftOut()
+	opt.Shared = opt.Shared || len(opt.LeftOut) > 0 // their records would count as having no row
 	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return nil, err
 	}
-	opt.Topics = writtenTopics(opt.Written, t)
+	opt.Topics = writtenTopics(opt.Written, outbox)
 	opt.Known = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		known, _, err := outbox.Known(ctx, conn, cfg.Postgres.Slot, t.IDColumn, ids)
+		known, _, err := outbox.KnownIn(ctx, conn, set, cfg.Postgres.Slot, ids)
 		return known, err
 	}
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		there, _, err := outbox.Known(ctx, conn, "", t.IDColumn, ids) // no slot has this name, and so no quarantine
+		there, _, err := outbox.KnownIn(ctx, conn, set, "", ids) // no slot has this name, and so no quarantine
 		return there, err
 	}
 	kafka, err := KafkaToCompare(ctx, cfg, readFile)
@@ -73,13 +76,13 @@ func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(strin
 
 // writtenTopics are those that a relay or Debezium has written for this slot, also where the
 // rows are gone.
-func writtenTopics(names []string, t *Translation) func(string) bool {
+func writtenTopics(names []string, outbox *tables.Outbox) func(string) bool {
 	written := make(map[string]bool)
 	for _, name := range names {
 		written[name] = true
 	}
 	return func(name string) bool {
-		return written[name] || t.Delivered != nil && t.Delivered.Topics(name)
+		return written[name] || outbox.Predecessor != nil && outbox.Topics(name)
 	}
 }
 
@@ -94,7 +97,7 @@ const (
 
 // lackingFunc is nil where nothing is delivered, or where events cannot be found in Kafka.
 func (w *wiring) lackingFunc() func(context.Context, time.Time, string) (int64, error) {
-	if w.confirmsNothing() || w.translation.NoID {
+	if w.confirmsNothing() || w.outbox.NoID {
 		return nil
 	}
 	return w.lacking
@@ -136,13 +139,12 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 	if opt.PublishedBefore, err = opt.Confirmed(ctx); err != nil { // before the tables are read in vain
 		return 0, err
 	}
-	own := *w.translation
-	if own.Translator, err = w.translation.Again(ctx); err != nil { // the relay's own belongs to the stream
-		return 0, err
-	}
-	report, err := Compare(ctx, w.opt.Config, w.opt.ReadFile, conn, &own, opt)
+	report, err := Compare(ctx, w.opt.Config, w.opt.ReadFile, conn, w.outbox, opt)
 	if report != nil && report.Counts[verify.Missing] > 0 {
 		return report.Counts[verify.Missing], nil // whatever else cannot be told
+	}
+	if err == nil {
+		err = report.LeftOut.In(tables.Unfit, tables.Refused).Err()
 	}
 	return 0, err
 }
@@ -154,5 +156,5 @@ func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there
 		return nil, false, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return rows.InDatabase(ctx, conn, w.opt.Config.Postgres.Slot, w.translation, events)
+	return w.outbox.InDatabase(ctx, conn, events)
 }

@@ -20,23 +20,23 @@ func (w *wiring) listJobs() []job.Job {
 	}
 	if m := w.slotMonitor; m != nil {
 		jobs = append(jobs, w.guard.Job(m.Latest), w.servers.StandbysJob(m.Latest, w.reportStandbys))
-		if w.opt.Translation == nil && !cfg.Messages() { // a connector has its own setting for updates
-			jobs = append(jobs, watch.Updates(cfg, w.translation.Current, m, w.opt.Log))
+		if !w.outbox.Updates && !cfg.Messages() {
+			jobs = append(jobs, watch.Updates(cfg, w.outbox.Adopted, m, w.opt.Log))
 		}
 	}
-	if t := w.translation; t.Heartbeat != nil && t.HeartbeatQuery != "" {
-		jobs = append(jobs, watch.Heartbeat(w.servers, t.HeartbeatQuery, t.Heartbeat.Every))
+	if t := w.outbox; t.HeartbeatInterval > 0 && t.HeartbeatQuery != "" {
+		jobs = append(jobs, watch.Heartbeat(w.servers, t.HeartbeatQuery, t.HeartbeatInterval))
 	}
 	if delivers && w.kafka != nil {
 		r := &routing.Watcher{
-			Config: cfg, Translation: w.translation, Connector: w.opt.Translation, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: w.name,
+			Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: w.name,
 			Snapshot: w.relay.Snapshot, Changed: w.resurvey.Send,
 		}
 		jobs = append(jobs, r.RecordJob(), r.CompareJob())
 	}
 	if delivers && (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) {
 		c := &cleanup.Job{
-			Config: cfg, Translation: w.translation, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: w.opt.Log,
+			Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: w.opt.Log,
 			Session: w.servers.Session, Snapshot: w.relay.Snapshot, WALIsScarce: w.guard.WALIsScarce,
 		}
 		jobs = append(jobs, c.Periodic())

@@ -6,7 +6,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/slot"
 )
@@ -14,10 +13,10 @@ import (
 // fits checks a table when a session starts, and logs its mapping notes once.
 func (w *wiring) fits(def *slot.Definition) error {
 	cfg := w.opt.Config
-	if err := rows.CheckDefinition(def, w.translation.Fits, cfg.Postgres.Publication); err != nil {
+	if err := w.outbox.CheckTable(def); err != nil {
 		return err
 	}
-	if entry, ok := cfg.Postgres.Table(def.Schema, def.Name); ok && w.opt.Translation == nil {
+	if entry, ok := cfg.Postgres.Table(def.Schema, def.Name); ok && !w.outbox.Connector {
 		for _, note := range tablecheck.OncePerEntry(w.noted, entry, tablecheck.Notes(cfg, def)) {
 			w.opt.Log.Warn(note.Text, zap.String("hint", note.HintText))
 		}
@@ -25,7 +24,7 @@ func (w *wiring) fits(def *slot.Definition) error {
 	return nil
 }
 
-// fittingLayout is rows.FittingLayout on the relay's server.
+// fittingLayout is Outbox.FittingLayout on the relay's server.
 func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
 	at := w.hosts.Config()
 	conn, err := w.spare.Connect(ctx, at, w.name)
@@ -33,5 +32,5 @@ func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]de
 		return nil, err
 	}
 	defer w.spare.Keep(conn, at)
-	return rows.FittingLayout(ctx, conn, w.translation, rel)
+	return w.outbox.FittingLayout(ctx, conn, rel)
 }

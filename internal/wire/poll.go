@@ -23,7 +23,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
-			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: source.KeyOf(cfg), ID: source.IDOf(cfg), Payload: source.PayloadOf(cfg),
+			Table: w.outbox.Named[0], Marks: cfg.Postgres.MarkColumn, Key: source.KeyOf(cfg), ID: source.IDOf(cfg), Payload: source.PayloadOf(cfg),
 			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,

@@ -24,7 +24,7 @@ func (w *wiring) quarantine() quarantine.Options {
 	}
 	return quarantine.Options{
 		Store: w.store, MaxEvents: int64(c.MaxEvents), MaxBytes: int64(c.MaxBytes), TopicAfter: c.TopicMissingAfter, InARow: c.InARow,
-		Remake: w.remake, Undated: w.translation.Timed,
+		Remake: w.remake, Undated: w.outbox.Timed,
 		Refused: func(topic string) error {
 			if bad := route.Refused(w.opt.Config.Topics.Allow, topic); bad != nil {
 				return bad
@@ -37,7 +37,7 @@ func (w *wiring) quarantine() quarantine.Options {
 // remake makes a record of a row in quarantine. The relay's own Translator belongs to the
 // stream, so another one is made each time: that is rare.
 func (w *wiring) remake(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
-	translator, err := w.translation.Again(ctx)
+	translator, err := w.outbox.NewTranslator()
 	if err != nil {
 		return nil, false, err
 	}
@@ -53,7 +53,7 @@ func (w *wiring) remake(ctx context.Context, was *checkpoint.Quarantined) (*sink
 // off: an earlier relay may have had it on.
 func (w *wiring) useOutbox() {
 	cfg := w.opt.Config
-	w.store.UseOutbox(rows.Values(cfg.Postgres.Slot, w.translation), cfg.Quarantine.ByReference, func(err error) {
+	w.store.UseOutbox(w.outbox.Values(), cfg.Quarantine.ByReference, func(err error) {
 		w.opt.Log.Warn("cannot read the payloads of quarantined events from the outbox", zap.Error(err),
 			zap.String("hint", "quarantine.by_reference needs SELECT on the outbox table, and an index on the event's id"))
 	})

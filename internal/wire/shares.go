@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source/shares"
 )
@@ -21,6 +22,7 @@ func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 	newRelay := func(share string) (*relay.Relay, func(intake, hard context.Context) error, error) {
 		own := opt
 		own.Config, own.Log = cfg.ForShare(share), opt.Log.With(zap.String("share", share))
+		own.Outbox = tables.Own(own.Config)
 		w, err := newWiring(own, at, instance, metricsOf[share])
 		if err != nil {
 			return nil, nil, err

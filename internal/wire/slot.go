@@ -55,10 +55,10 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	defer func() { _ = side.Close(context.WithoutCancel(ctx)) }()
 	s, err := slot.Open(ctx, slot.StreamOptions{
 		Config: at, Conn: side, OnFree: onFree, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.translation.Tables, Select: w.selector, Expected: expected, Fits: w.fits,
-		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
+		Begin: begin, Tables: w.outbox.Named, Select: w.selector, Expected: expected, Fits: w.fits,
+		Connector: w.outbox.Connector, Messages: w.outbox.Messages, Unmoved: w.confirmsNothing(),
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
-			return source.CheckOwner(ctx, conn, w.opt.Config, w.translation.Current())
+			return source.CheckOwner(ctx, conn, w.opt.Config, w.outbox.Adopted())
 		},
 		LongMessage:    int(w.opt.Config.Relay.MaxEventBytes),
 		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,
@@ -78,8 +78,8 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 func (w *wiring) monitor(watcher relay.Watcher) relay.Monitor {
 	p := &w.opt.Config.Postgres
 	m := slot.NewMonitor(slot.MonitorOptions{
-		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.translation.Tables, Select: w.selector,
-		Application: w.name, Connector: w.opt.Translation != nil, Interval: p.PollInterval, Log: w.opt.Log,
+		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.outbox.Named, Select: w.selector,
+		Application: w.name, Connector: w.outbox.Connector, Interval: p.PollInterval, Log: w.opt.Log,
 		Primary: w.servers.PrimaryWas,
 	})
 	m.OnPublicationBroken(watcher.Broken)

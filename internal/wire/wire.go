@@ -23,7 +23,8 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/observe/tracing"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/snapshot"
@@ -46,9 +47,7 @@ type Options struct {
 	Revision string
 	Stdout   io.Writer // of the stdout sink
 	ReadFile func(path string) ([]byte, error)
-	// Translation takes the place of the configuration's own tables and topic; nil:
-	// it does not.
-	Translation *Translation
+	Outbox   *tables.Outbox
 	// Dial takes the place of the dialer to the brokers; nil: it does not.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log  *zap.Logger
@@ -60,9 +59,6 @@ type Options struct {
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
 	Spans *tracing.Exporter
 }
-
-// Translation says what makes records, and how the relay begins.
-type Translation = rows.Translation
 
 // Instance is a relay with its admin listener, ready to run.
 type Instance struct {
@@ -112,24 +108,18 @@ func newMetrics(opt Options, slot string, beside *metrics.Metrics) *metrics.Metr
 // newWiring builds one relay.
 func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Metrics) (_ *wiring, err error) {
 	cfg, log := opt.Config, opt.Log
-	translation := opt.Translation
-	if translation == nil {
-		if translation, err = rows.OwnTranslation(cfg); err != nil {
-			return nil, err
-		}
-	}
-	if translation.Topics == nil && translation.Delivered != nil {
-		translation.Topics = translation.Delivered.Topics
+	outbox := opt.Outbox
+	translator, heartbeat, err := outbox.StreamTranslator()
+	if err != nil {
+		return nil, err
 	}
 	name := "walpost/" + cfg.Postgres.Slot + "/" + instance
 	if cfg.Sink == config.SinkStdout {
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
 	}
-	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m, noted: map[string]bool{}}
+	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, outbox: outbox, translator: translator, metrics: m, noted: map[string]bool{}}
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
-	if s := translation.Selector; s != nil {
-		s.ReadOnly, s.Log, w.selector = cfg.Sink == config.SinkStdout, log, s.Select
-	}
+	w.selector = outbox.Selector(cfg.Sink == config.SinkStdout, log)
 	w.useOutbox()
 	w.buildServices()
 	w.logInvalidAttributes()
@@ -152,24 +142,24 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,
 		InDatabase:     w.inDatabase,
-		Timed:          translation.Timed,
+		Timed:          outbox.Timed,
 		Quarantine:     w.quarantine(),
 		Predecessor:    w.snapshots.Predecessor,
 		Narrow:         w.startup.Narrow,
-		Topics:         translation.Topics,
+		Topics:         outbox.Topics,
 		CopyDetector:   w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:          w.store,
-		Translator:     translation.Translator,
-		Heartbeat:      translation.Heartbeat,
+		Translator:     translator,
+		Heartbeat:      heartbeat,
 		Metrics:        m,
 		DrainTimeout:   cfg.Relay.DrainTimeout,
 		ConfirmNothing: w.confirmsNothing(),
-		InitialOnly:    translation.SnapshotMode == snapshot.ModeInitialOnly,
+		InitialOnly:    outbox.SnapshotMode == snapshot.ModeInitialOnly,
 		Log:            log,
 	}
 	options.OnlyWalpostDeletes = cfg.Retention.OnlyWalpostDeletes
-	if s := translation.Selector; s != nil {
-		options.Selects = s.Selects
+	if outbox.HasPatterns {
+		options.Selects = outbox.Selects
 		options.FittingLayout = w.fittingLayout
 	}
 	if cfg.Source == config.SourcePoll {
@@ -235,8 +225,9 @@ type wiring struct {
 	hosts       *pg.Hosts
 	spare       pg.Spare
 	name        string // application_name
-	translation *Translation
-	selector    slot.Selector // nil: the configuration names all tables
+	outbox      *tables.Outbox
+	translator  route.Translator // the stream's
+	selector    slot.Selector    // nil: the configuration names all tables
 	metrics     *metrics.Metrics
 	store       *checkpoint.Store
 	servers     *topology.Follower
@@ -258,7 +249,7 @@ type wiring struct {
 func (w *wiring) buildServices() {
 	cfg, log := w.opt.Config, w.opt.Log
 	w.servers = topology.NewFollower(topology.Options{
-		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
+		Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Application: w.name,
 		ReadOnly: w.confirmsNothing(), Source: source.Of(cfg), Log: log,
 		NoteGap: func(gap checkpoint.Gap) { w.relay.NoteGap(gap) },
 		Moved: func(to *pgx.ConnConfig) {
@@ -268,11 +259,11 @@ func (w *wiring) buildServices() {
 		},
 	})
 	w.snapshots = &snapshot.Reader{
-		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
+		Config: cfg, Translator: w.translator, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Application: w.name,
 		ReadOnly: w.confirmsNothing(), Failed: w.servers.Failed, Log: log,
 	}
 	w.startup = &startup.Checks{
-		Config: cfg, Translation: w.translation, Connector: w.opt.Translation != nil, Selector: w.selector, Hosts: w.hosts, Spare: &w.spare,
+		Config: cfg, Outbox: w.outbox, Selector: w.selector, Hosts: w.hosts, Spare: &w.spare,
 		Servers: w.servers, Store: w.store, Snapshots: w.snapshots, Application: w.name, ReadOnly: w.confirmsNothing(), Log: log,
 	}
 	w.resurvey = job.NewSignal()
@@ -281,7 +272,7 @@ func (w *wiring) buildServices() {
 
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.
 func (w *wiring) confirmsNothing() bool {
-	return w.opt.Config.Sink == config.SinkStdout || w.translation.ConfirmNone
+	return w.opt.Config.Sink == config.SinkStdout || w.outbox.ConfirmNone
 }
 
 func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
@@ -293,7 +284,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	opt.Dial, opt.Topics.Ask = w.opt.Dial, w.translation.AskTopics && !cfg.Topics.Create
+	opt.Dial, opt.Topics.Ask = w.opt.Dial, w.outbox.AskTopics && !cfg.Topics.Create
 	opt.AwaitRecovery, opt.Acked, opt.Observer, opt.Log, opt.LateAfter = true, acked, w.metrics, w.opt.Log, lateAfter
 	s, err := sink.New(opt)
 	if err != nil {
@@ -303,7 +294,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 	if spans := w.opt.Spans; spans != nil {
 		s.OnStored(func(r *sink.Record, offset int64) { spans.Add(r, offset, w.relay.CommitTime) })
 	}
-	if w.opt.Translation == nil && !strings.Contains(cfg.Topic, "<") {
+	if w.outbox.Template != "" && !strings.Contains(cfg.Topic, "<") {
 		s.LookAhead([]string{cfg.Topic})
 	}
 	return s, nil

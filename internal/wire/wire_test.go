@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/testkit"
@@ -28,10 +28,10 @@ func (noMonitor) Latest() slot.Observation      { return slot.Observation{} }
 // TestRelayEndsByItself: then all that runs beside it ends, too.
 func TestRelayEndsByItself(t *testing.T) {
 	t.Parallel()
-	own, err := rows.OwnTranslation(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}})
+	translator, err := tables.Own(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}}).NewTranslator()
 	must.OK(t, err)
 	r, err := relay.New(relay.Options{
-		SlotName: "walpost", Translator: own.Translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
+		SlotName: "walpost", Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
 		Source: relay.Source{
 			NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
 			Open: func(context.Context, slot.Begin, *slot.Published) (relay.Stream, error) {

@@ -51,18 +51,14 @@ func Run(ctx context.Context, a *command.App, f Options, show func(steps []strin
 }
 
 func deleteRows(ctx context.Context, s *command.Session, f Options, show func(steps []string, planned []*retention.Result) error) error {
-	outbox, err := s.Tables(ctx)
+	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if err != nil {
 		return err
 	}
-	if err := s.Source.CheckBeforeCleanup(ctx, s.Conn, outbox); err != nil {
+	if err := s.Source.CheckBeforeCleanup(ctx, s.Conn, selected.Tables); err != nil {
 		return err
 	}
-	translation, err := s.Translation(ctx)
-	if err != nil {
-		return command.StartExit(err)
-	}
-	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
+	tables, err := cleanup.Tables(ctx, s.Conn, s.Outbox, s.Config)
 	if err != nil {
 		return err
 	}

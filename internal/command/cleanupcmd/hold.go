@@ -112,11 +112,7 @@ const mostHeld = 1000
 
 // scopeHold exempts other tenants' tables from a new hold, or warns that it cannot, and counts up to mostHeld+1 held rows.
 func scopeHold(ctx context.Context, s *command.Session, id int64, tenant string) (int, error) {
-	translation, err := s.Translation(ctx)
-	if err != nil {
-		return 0, err
-	}
-	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
+	tables, err := cleanup.Tables(ctx, s.Conn, s.Outbox, s.Config)
 	if err != nil {
 		return 0, err
 	}

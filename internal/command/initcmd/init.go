@@ -15,9 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -39,13 +37,11 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	if err != nil {
 		return nil, nil, err
 	}
-	if a.Connector != nil {
-		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
-			return nil, nil, err
-		}
+	if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+		return nil, nil, err
 	}
-	if opt.Change == nil {
-		if opt.Change, err = addMatched(ctx, a, cfg); err != nil {
+	if opt.Patterns {
+		if err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { return addSelected(ctx, s, &opt) }); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -76,7 +72,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	result, err := src.Init(ctx, conn, opt)
 	ended(err)
 	if err != nil {
-		return nil, nil, a.NameServer(proposeMapping(ctx, a, cfg, err), pg.Address(conn), nil)
+		return nil, nil, a.NameServer(proposeMapping(ctx, a, cfg, opt.Tables, err), pg.Address(conn), nil)
 	}
 	recordStart(ctx, a, cfg, others, result)
 	if opt.Switches && result.Older > 0 {
@@ -98,13 +94,16 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	}
 	_ = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { // the set-up is done, so a failed connection is no error
 		warnAfterSetup(ctx, s, opt, result)
-		reportTopics(ctx, s)
+		if s.Connector == nil {
+			warnOfMapping(ctx, s, opt.Tables)
+			reportTopics(ctx, s, opt.Tables)
+		} else {
+			warnOfNarrowing(ctx, s)
+			result.Older = 0 // Debezium has published them, or run takes its snapshot
+		}
 		result.Undecided = opt.NoteOlder && !opt.Switches && awaitsFirstDecision(ctx, s)
 		return nil
 	})
-	if a.Connector != nil {
-		result.Older = 0 // Debezium has published them, or run takes its snapshot
-	}
 	return result, granted, nil
 }
 
@@ -119,27 +118,9 @@ func awaitsFirstDecision(ctx context.Context, s *command.Session) bool {
 	return err == nil && stored != nil && stored.Epoch == 0
 }
 
-// addMatched returns the change that adds the tables which a pattern has matched to an existing publication, or nil.
-func addMatched(ctx context.Context, a *command.App, cfg *config.Config) (change *setup.PublicationChange, err error) {
-	matched := slices.DeleteFunc(slices.Clone(cfg.Postgres.Tables), func(t config.Table) bool { return t.MatchedBy == nil })
-	if len(matched) == 0 {
-		return nil, nil
-	}
-	err = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error {
-		lacking, err := selection.Addable(ctx, s.Conn, cfg.Postgres.Publication, rows.SlotTables(matched))
-		if len(lacking) == 0 {
-			return err
-		}
-		change = &setup.PublicationChange{Statement: selection.AddStatement(cfg.Postgres.Publication, lacking), Note: "added " + selection.Quoted(lacking)}
-		return nil
-	})
-	return change, err
-}
-
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
 func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, result *setup.Result) {
 	warnOfColumns(ctx, s, opt.Tables)
-	warnOfNarrowing(ctx, s)
 	warnings, err := setup.Review(ctx, s.Conn, opt, result)
 	for _, w := range slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)) {
 		s.Warn(w.Text, w.HintText)
@@ -157,14 +138,13 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, 
 
 // warnOfNarrowing warns if a connector's publication covers fewer tables than Debezium's would.
 func warnOfNarrowing(ctx context.Context, s *command.Session) {
-	if s.Connector == nil {
-		return
-	}
-	if narrowed, err := start.IsNarrowed(ctx, s.Conn, s.Connector); err != nil {
+	spec := *s.Connector
+	spec.PublicationName = s.Outbox.Publication
+	if narrowed, err := start.IsNarrowed(ctx, s.Conn, &spec); err != nil {
 		s.Warn("could not check the publication: "+err.Error(), "run init again")
 	} else if narrowed {
 		s.Warn(fmt.Sprintf("publication %q covers only the selected tables, whereas Debezium's would cover all tables: "+
-			"a new or recreated outbox loses the events whose rows are deleted before the relay adds it", s.Connector.PublicationName),
+			"a new or recreated outbox loses the events whose rows are deleted before the relay adds it", spec.PublicationName),
 			"if the application recreates its outbox and deletes its rows, have a superuser create a publication FOR ALL TABLES, "+
 				"and set publication.name to it: see docs/reference/debezium.md#tables-created-later")
 	}
@@ -201,18 +181,13 @@ func refuseNeedlessSlot(ctx context.Context, a *command.App, cfg *config.Config)
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
 func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table) {
-	idColumn, err := s.IDColumn()
-	if err != nil {
-		return
-	}
-	warnOfMapping(ctx, s)
 	if info, err := s.Source.Inspect(ctx, s.Conn); err == nil {
 		s.WarnOfServer(s.Config, info)
 	}
-	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn)); ok {
+	if reused, ok := errors.AsType[*slot.Error](s.Outbox.Reused(ctx, s.Conn, tables)); ok {
 		s.Warn(reused.Error(), reused.Hint())
 	}
-	counted, err := rows.Counted(ctx, s.Conn, tables, idColumn)
+	counted, err := s.Outbox.Counted(ctx, s.Conn, tables)
 	if err == nil && len(counted) > 0 {
 		s.Warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can reuse ids, and consumers that deduplicate by id then drop the new events",
 			"use UUIDs; see docs/contract.md")
@@ -220,21 +195,15 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table)
 }
 
 // warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
-func warnOfMapping(ctx context.Context, s *command.Session) {
-	if s.Connector != nil {
-		return
-	}
-	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config) {
+func warnOfMapping(ctx context.Context, s *command.Session, tables []slot.Table) {
+	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config, tables) {
 		s.Warn(w.Text, w.HintText)
 	}
 }
 
 // reportTopics shows the topics of existing rows. A role without SELECT gets no report.
-func reportTopics(ctx context.Context, s *command.Session) {
-	if s.Connector != nil {
-		return
-	}
-	report, _ := tablecheck.ReviewTopics(ctx, s.Conn, s.Config)
+func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) {
+	report, _ := tablecheck.ReviewTopics(ctx, s.Conn, s.Config, tables)
 	if report.Routes != "" && !s.JSON() {
 		s.Note(report.Routes)
 	}
@@ -247,7 +216,7 @@ func reportTopics(ctx context.Context, s *command.Session) {
 }
 
 // proposeMapping prints a configuration to stdout if init has failed for want of a mapping. It returns the error to report.
-func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, failure error) error {
+func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tables []slot.Table, failure error) error {
 	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.Connector != nil {
 		return failure
 	}
@@ -255,7 +224,7 @@ func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, fai
 	connected := false
 	err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) (err error) {
 		connected = true
-		file, err = tablecheck.ProposeMapping(ctx, s.Conn, cfg)
+		file, err = tablecheck.ProposeMapping(ctx, s.Conn, cfg, tables)
 		return err
 	})
 	if !connected {

@@ -7,28 +7,24 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
 )
 
 // CheckTables checks the outbox tables as "walpost run" would, for "walpost config validate --connect".
 func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error {
-	cfg, err := a.ResolvePatterns(ctx, cfg, true)
-	if err != nil {
-		return err
-	}
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
-		return &problem.Error{Code: cli.Usage, Err: err}
-	}
-	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
-	if a.Connector != nil {
-		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
-			return command.WithExitCode(err)
-		}
-	}
 	return a.Run(ctx, cfg, command.Spec{Application: "walpost/validate", Server: command.AnyHost}, func(s *command.Session) error {
+		if err := s.Outbox.Validate(); err != nil {
+			return &problem.Error{Code: cli.Usage, Err: err}
+		}
+		selected, err := s.Outbox.Select(ctx, s.Conn)
+		if err != nil {
+			return err
+		}
+		opt := setup.Options{Tables: selected.Candidates, CheckTable: s.Outbox.CheckTable, CheckIDs: tablecheck.CheckIDs(cfg)}
+		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+			return err
+		}
 		if err := setup.CheckTables(ctx, s.Conn, opt); err != nil {
 			return err
 		}
@@ -37,7 +33,9 @@ func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error 
 				return err
 			}
 		}
-		warnOfMapping(ctx, s)
+		if s.Connector == nil {
+			warnOfMapping(ctx, s, opt.Tables)
+		}
 		return nil
 	})
 }

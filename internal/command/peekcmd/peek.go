@@ -146,12 +146,12 @@ func (p *peeking) quarantine(ctx context.Context) error {
 func (p *peeking) slot(ctx context.Context) error {
 	reading, cancel := context.WithTimeout(ctx, p.flags.Wait)
 	defer cancel()
-	translation, err := p.TranslationOf(reading, p.Config, p.ConnConfig)
+	translator, err := p.Outbox.Translator(reading, p.SlotConn)
 	if err != nil {
 		return err
 	}
 	n := 0
-	reached, err := rows.Peek(reading, p.Config, p.ConnConfig, p.Application, translation, func(c *rows.Coming) (bool, error) {
+	reached, err := rows.Peek(reading, p.Config, p.ConnConfig, p.Application, translator, p.Outbox.Messages, func(c *rows.Coming) (bool, error) {
 		known, err := checkpoint.KnowsPosition(ctx, p.Conn, p.Config.Postgres.Slot, checkpoint.Position{Commit: c.Commit, Ordinal: c.Ordinal})
 		if command.OptionalStore(err) != nil {
 			return false, err

@@ -14,8 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
@@ -213,9 +211,9 @@ func headerLines(q *checkpoint.Quarantined) (lines []string) {
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
 func (r *Selected) warnOfStranded(ctx context.Context) (list []*slot.Error) {
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err == nil {
-		list, err = setup.Stranded(ctx, r.Conn, r.slot, tables)
+		list, err = setup.Stranded(ctx, r.Conn, r.slot, selected.Tables)
 	}
 	if err != nil {
 		r.Warn("the quarantines of other slots were not checked: "+err.Error(), "")
@@ -272,12 +270,7 @@ func (r *Selected) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]by
 		return q.Value, nil
 	}
 	if r.values == nil {
-		t, err := r.Translation(ctx)
-		if err != nil {
-			return nil, command.KeepExitCode(err)
-		}
-		t.Again = func(context.Context) (route.Translator, error) { return t.Translator, nil } // no stream uses it
-		r.values = rows.Values(r.slot, t)
+		r.values = r.Outbox.Values()
 	}
 	list := []checkpoint.Quarantined{*q}
 	err := r.values.Fill(ctx, r.Conn, list)

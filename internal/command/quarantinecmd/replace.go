@@ -355,11 +355,8 @@ var errNoTranslation = errors.New("cannot convert rows to events")
 // translation is that of the relay, but for what is replaced.
 func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 	app, cfg := f.run.App, *f.run.Config
-	cfg.Postgres.Tables = slices.Clone(cfg.Postgres.Tables)
 	if f.key != nil {
-		for i := range cfg.Postgres.Tables {
-			cfg.Postgres.Tables[i].Columns.Partition = ""
-		}
+		cfg.Postgres.UnmapPartition()
 	}
 	if f.topic != nil {
 		cfg.Topic, cfg.Topics.Map, cfg.Topics.Allow = *f.topic, nil, nil
@@ -370,9 +367,6 @@ func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 			app.Connector = &spec
 		}
 	}
-	t, err := app.TranslationOf(ctx, &cfg, f.run.Conn.Config())
-	if err != nil {
-		return nil, command.KeepExitCode(err)
-	}
-	return t.Translator, nil
+	translator, err := app.NewOutbox(&cfg, f.run.Conn.Config()).Translator(ctx, f.run.Conn)
+	return translator, command.KeepExitCode(err)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/snapshot"
@@ -44,10 +45,11 @@ type Cost struct {
 
 // Estimate holds what computing a Cost needs. Conn is for it alone.
 type Estimate struct {
-	Config      *config.Config
-	Conn        *pgx.Conn
-	Translation *rows.Translation
-	Kafka       *dedup.Reader
+	Config     *config.Config
+	Conn       *pgx.Conn
+	Outbox     *tables.Outbox
+	Translator route.Translator
+	Kafka      *dedup.Reader
 
 	inKafka map[[16]byte]bool // by digest, for every row read so far
 }
@@ -100,12 +102,12 @@ func (c *Cost) add(list []candidate, inKafka map[[16]byte]bool) {
 
 // compare returns a plan's rows in their order, and marks those that Kafka has.
 func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfill.Store) (list []candidate, err error) {
-	tables, err := snapshot.Preview(ctx, e.Conn, e.Config, e.Translation, plan.Since)
+	tables, err := snapshot.Preview(ctx, e.Conn, e.Config, e.Outbox, e.Translator, plan.Since)
 	if err != nil {
 		return nil, err
 	}
 	defer tables.Close(context.WithoutCancel(ctx))
-	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: backfillReader{e.Kafka}, Topics: e.Translation.Topics, Log: zap.NewNop(), Now: time.Now})
+	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: backfillReader{e.Kafka}, Topics: e.Outbox.Topics, Log: zap.NewNop(), Now: time.Now})
 	if err != nil {
 		return nil, err
 	}
@@ -155,28 +157,28 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 }
 
 // eachRecord gives the records of the selected rows, as operators have decided on them. A row that would be quarantined is left out.
-func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selected backfill.Selection, each func(*sink.Record) error) error {
-	translator, store := e.Translation.Translator, checkpoint.DecisionReader{Conn: e.Conn, Slot: e.Config.Postgres.Slot}
+func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, selected backfill.Selection, each func(*sink.Record) error) error {
+	translator, store := e.Translator, checkpoint.DecisionReader{Conn: e.Conn, Slot: e.Config.Postgres.Slot}
 	decisions, err := quarantine.ReadDecisions(ctx, store)
 	if err != nil {
 		return pg.Describe(err)
 	}
-	outbox, err := rows.ResolveReadable(ctx, e.Conn, e.Config.Postgres.Slot, e.Translation)
+	set, err := e.Outbox.Resolve(ctx, e.Conn, tables.ForBackfill)
 	if err != nil {
 		return err
 	}
-	for _, def := range tables.Tables() {
+	for _, def := range preview.Tables() {
 		if !selected.HasTable(def) {
 			continue
 		}
-		maker, err := rows.NewMaker(ctx, translator, def, outbox.Were)
+		maker, err := rows.NewMaker(ctx, translator, def, set.FormerNames())
 		if err != nil {
 			return err
 		}
 		change := &maker.Change
 		maker.Snapshot, change.Transaction.CommitTime = true, time.Now()
 		var record sink.Record
-		if err := tables.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
+		if err := preview.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
 			publish, err := maker.Record(row, long, &record)
 			if event.IsRegistryAway(err) {
 				return err

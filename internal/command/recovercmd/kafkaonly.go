@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
 )
 
 // "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
@@ -78,19 +77,15 @@ func compareKafkaOnly(ctx context.Context, s *command.Session) ([]checkpoint.Kaf
 	if len(ids) == 0 {
 		return list, nil
 	}
-	tables, err := s.Tables(ctx)
-	if err != nil {
-		return nil, err
-	}
-	idColumn, err := s.IDColumn()
+	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if err != nil {
 		return nil, err
 	}
 	// What a sequence has given once, it may have given to another event since.
-	if counted, err := rows.Counted(ctx, s.Conn, tables, idColumn); err != nil || len(counted) > 0 {
+	if counted, err := s.Outbox.Counted(ctx, s.Conn, selected.Tables); err != nil || len(counted) > 0 {
 		return list, err
 	}
-	known, certain, err := rows.Known(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn, ids)
+	known, certain, err := s.Outbox.Known(ctx, s.Conn, ids)
 	if err != nil || !certain {
 		return list, err
 	}

@@ -26,13 +26,14 @@ func (r *recovering) noGap(ctx context.Context) error {
 	} else if answer != "" {
 		return r.Say(answer)
 	}
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err == nil {
-		_, err = slot.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, tables)
+		_, err = slot.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, selected.Tables)
 	}
 	if err != nil { // events may be missing soon
 		return err
 	}
+	r.WarnOfLeftOut(selected.Waiting)
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
 		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(command.OrEmpty(live.Detail))), HintText: command.OrEmpty(live.Hint)}

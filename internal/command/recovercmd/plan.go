@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -45,19 +45,24 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 			here = append(here, g)
 		}
 	}
+	set, _ := r.Outbox.Resolve(ctx, r.SlotConn, tables.ForLookup) // the plan names the renamed tables that this role can find
+	replaced := set.In(tables.Replaced)
 	var rows []string
 	for _, t := range r.tables {
-		since, some := checkpoint.MissingOf(here, slot.Table{Schema: t.Schema, Name: t.Name}.String())
+		since, some := checkpoint.MissingOf(here, t.String())
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
 		n, written := command.WrittenSince(ctx, r.SlotConn, t, r.Config.Retention.TimeColumn, since)
 		r.rows += n
 		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
-		for _, was := range r.renamed(ctx, t) {
-			n, written := command.WrittenSince(ctx, r.SlotConn, config.Table{Schema: was.Schema, Name: was.Name}, r.Config.Retention.TimeColumn, since)
+		for _, was := range replaced {
+			if was.Name != t {
+				continue
+			}
+			n, written := command.WrittenSince(ctx, r.SlotConn, was.Definition.Table, r.Config.Retention.TimeColumn, since)
 			r.rows += n
-			rows[len(rows)-1] += fmt.Sprintf(", and %s in %s, which previously had that name", written, was)
+			rows[len(rows)-1] += fmt.Sprintf(", and %s in %s, which previously had that name", written, was.Definition)
 		}
 	}
 	steps = append(steps, publishing(rows)...)
@@ -83,20 +88,6 @@ func (r *recovering) refuseFrom() error {
 	}
 	return cli.UsageError("--from would give up older events that were never published",
 		`run "walpost recover" without --from: it publishes the missing events, and requires --from only if it cannot determine which rows were published`)
-}
-
-// renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
-func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
-	idColumn, err := r.IDColumn()
-	if err != nil {
-		return nil
-	}
-	def, err := slot.FindTable(ctx, r.SlotConn, slot.Table{Schema: t.Schema, Name: t.Name})
-	if err != nil || def == nil {
-		return nil
-	}
-	older, _, _ := rows.Renamed(ctx, r.SlotConn, r.Config.Postgres.Slot, []*slot.Definition{def}, idColumn)
-	return older
 }
 
 // publishing are the steps for the rows of each table.
@@ -202,7 +193,7 @@ func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 }
 
 func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps []checkpoint.Gap) (cost Cost, err error) {
-	e := Estimate{Config: r.Config, Conn: reader.Conn}
+	e := Estimate{Config: r.Config, Conn: reader.Conn, Outbox: reader.Outbox}
 	if r.lacksSlot() && len(r.flags.Gaps) == 0 {
 		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.Config.Postgres.Slot, r.info.SystemID)
 		if err != nil {
@@ -213,10 +204,10 @@ func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps
 	for i := range gaps {
 		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
 	}
-	if e.Translation, err = reader.Translation(ctx); err != nil {
+	if e.Translator, err = e.Outbox.Translator(ctx, e.Conn); err != nil {
 		return cost, err
 	}
-	if e.Translation.NoID {
+	if e.Outbox.NoID {
 		return cost, errors.New("the records have no id header, which is needed to find events in Kafka")
 	}
 	if e.Kafka, err = r.KafkaScanner(ctx); err != nil {

@@ -24,8 +24,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/rows"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -169,20 +168,20 @@ func (r *recovering) refuseNewSlot(ctx context.Context) error {
 	if err := r.ForgottenSource(ctx); err != nil {
 		return err
 	}
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err != nil {
 		return err
 	}
-	return setup.CheckKnown(ctx, r.Conn, name, tables)
+	return setup.CheckKnown(ctx, r.Conn, name, selected.Tables)
 }
 
 // warnOfDeleting warns if the application deletes its outbox rows. That is only advice, so a failed query is ignored.
 func (r *recovering) warnOfDeleting(ctx context.Context) {
-	tables, err := r.Tables(ctx)
-	if err != nil || len(tables) == 0 {
+	selected, err := r.Outbox.Select(ctx, r.Conn)
+	if err != nil || len(selected.Tables) == 0 {
 		return
 	}
-	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, tables); len(names) > 0 {
+	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, selected.Tables); len(names) > 0 {
 		r.Warn(command.LostSlotText(names), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
 	}
 }
@@ -195,8 +194,8 @@ type recovering struct {
 	flags   Options
 	wanted  checkpoint.Wanted
 	info    *slot.Info
-	slotErr error          // the slot is missing or lost
-	tables  []config.Table // the configured ones, or those that a connector selects
+	slotErr error        // the slot is missing or lost
+	tables  []slot.Table // the configured ones, or those that a connector selects
 	gaps    []checkpoint.Gap
 	left    []int64       // open gaps that --gap does not name
 	unread  []unreadable  // what the relay needs to read, and may not
@@ -233,10 +232,8 @@ func (r *recovering) look(ctx context.Context) (err error) {
 }
 
 func (r *recovering) findTables(ctx context.Context) error {
-	tables, err := r.Tables(ctx)
-	for _, t := range tables {
-		r.tables = append(r.tables, config.Table{Schema: t.Schema, Name: t.Name})
-	}
+	selected, err := r.Outbox.Select(ctx, r.Conn)
+	r.tables = selected.Tables
 	return err
 }
 
@@ -404,24 +401,17 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 			return pg.Describe(err)
 		}
 	}
-	check, err := rows.CheckTable(r.Config)
-	if err != nil {
-		return err
-	}
 	opt := setup.Options{
-		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: rows.SlotTables(r.Config.Postgres.Tables),
-		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.Config.Messages(),
+		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: r.tables,
+		Failover: true, CheckTable: r.Outbox.CheckTable, Checkpoint: true, Messages: r.Config.Messages(),
 		Wait: max(r.flags.Wait, slot.DefaultWait),
 	}
-	if r.Connector != nil {
-		if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
-			return err
-		}
+	if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
+		return err
 	}
-	readable, err := selection.WithoutRefused(ctx, r.SlotConn, opt.Tables, opt.CheckTable)
-	if err != nil {
-		return pg.Describe(err)
-	}
+	set, _ := r.Outbox.Resolve(ctx, r.SlotConn, tables.ForSnapshot) // the set-up reports a problem that concerns all tables
+	leftOut := set.In(tables.Unfit, tables.Refused).Names()
+	readable := slices.DeleteFunc(slices.Clone(opt.Tables), func(t slot.Table) bool { return slices.Contains(leftOut, t) })
 	if len(readable) < len(opt.Tables) { // the backfill reports the others, which may be in the publication
 		opt.Tables, opt.Wider = readable, true
 	}

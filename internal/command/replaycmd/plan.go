@@ -40,6 +40,8 @@ type replayPlan struct {
 	Newer *replayNewer `json:"newer_rows"`
 	// Cleaned is null where cleanup has deleted no row that may be selected.
 	Cleaned *replayCleaned `json:"deleted_between"`
+	// Unread are the outbox tables that cannot be read.
+	Unread []string `json:"tables_left_out,omitempty"`
 
 	search      *dedup.Search
 	oldest      time.Time

@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +18,8 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -152,7 +154,7 @@ func (r *replaying) run(ctx context.Context) (err error) {
 		if err := r.plan.print(r.App); err != nil {
 			return err
 		}
-		return refused
+		return cmp.Or(refused, r.unreadError())
 	}
 	if refused != nil {
 		return refused
@@ -162,9 +164,20 @@ func (r *replaying) run(ctx context.Context) (err error) {
 		op.Run = r.before.Run
 	}
 	if err := r.Operate(ctx, op, r.publish); err != nil || r.plan.Cleaned == nil {
-		return err
+		return cmp.Or(err, r.unreadError())
 	}
 	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "to recover those events, " + withoutRows}
+}
+
+// unreadError returns an error if the replay leaves out a table.
+func (r *replaying) unreadError() error {
+	if len(r.plan.Unread) == 0 {
+		return nil
+	}
+	return &problem.Error{
+		Code: cli.Findings, Err: errors.New("the replay does not include " + health.FirstNames(r.plan.Unread)),
+		HintText: "if you need those events, fix each table as its warning says, and replay them",
+	}
 }
 
 // connect opens a second connection for the rows, which are read as slowly as they are published. The session's own
@@ -205,19 +218,19 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 // prepare finds out what makes the records, and what must not be published.
 func (r *replaying) prepare(ctx context.Context) error {
 	cfg, slotName := r.Config, r.Config.Postgres.Slot
-	translation, err := r.Translation(ctx)
-	if err != nil {
+	if err := r.Outbox.Validate(); err != nil {
 		return command.StartExit(err)
 	}
-	r.source.Translator = translation.Translator
-	outbox, err := rows.Resolve(ctx, r.Conn, slotName, translation)
-	if err != nil && outbox.Current == nil {
-		return err
-	}
-	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
+	set, err := r.Outbox.Resolve(ctx, r.Conn, tables.ForHistory)
+	if err != nil {
 		return r.RequireReadableStore(err)
 	}
-	r.source.Tables, r.source.Were = outbox.All(), outbox.Were
+	if r.source.Translator, err = r.Outbox.NewTranslator(); err != nil {
+		return err
+	}
+	r.source.Tables, r.source.Were = set.Readable(), set.FormerNames()
+	r.plan.Unread = set.LeftOut().Strings()
+	r.WarnOfLeftOut(set.LeftOut())
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {
 		r.sel.Ordered = r.sel.Order

@@ -87,6 +87,12 @@ func (s *Source) Read(ctx context.Context, from Place, r Reader) error {
 		}
 		from = Place{}
 	}
+	if from.Table != "" {
+		return &slot.Error{
+			Kind: slot.ErrTable, Text: "the run stopped in " + from.Table + ", which is no longer a readable outbox table",
+			HintText: "fix the table and resume again; or omit --resume, and select the events again",
+		}
+	}
 	return nil
 }
 

@@ -134,7 +134,7 @@ func (r *slotRun) countCursorRows(ctx context.Context) (int64, error) {
 		r.to, _, err = slot.Ended(ctx, r.Conn)
 	}
 	if err == nil {
-		err = r.findSuccessor(ctx, r.NamedTables(r.Config))
+		err = r.findSuccessor(ctx, r.Outbox.Named)
 	}
 	if err == nil && r.next != nil && r.next.proven {
 		err = r.awaitSuccessor(ctx)

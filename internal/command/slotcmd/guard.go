@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -78,7 +77,11 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		}
 		return err
 	}
-	plan, err := guard.PlanRelease(ctx, r.SlotConn, r.Conn, r.info, rows.SlotTables(r.Config.Postgres.Tables))
+	selected, err := r.Outbox.Select(ctx, r.Conn)
+	if err != nil {
+		return err
+	}
+	plan, err := guard.PlanRelease(ctx, r.SlotConn, r.Conn, r.info, selected.Tables)
 	if err != nil {
 		return exit(err)
 	}

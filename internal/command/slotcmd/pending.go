@@ -199,18 +199,18 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		return err
 	}
 	r.counted = counted
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err != nil {
 		return err
 	}
 	var published map[uint32]int64
 	if left != nil {
-		if published, err = r.publishedBySuccessor(ctx, tables, changes); err != nil {
+		if published, err = r.publishedBySuccessor(ctx, selected.Tables, changes); err != nil {
 			return err
 		}
 	}
 	for _, c := range changes {
-		name, is, err := r.outbox(ctx, c.OID, tables, left)
+		name, is, err := r.outbox(ctx, c.OID, selected.Tables, left)
 		if err != nil {
 			return err
 		}
@@ -232,11 +232,11 @@ func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Public
 	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
 		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
 	}
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err != nil {
 		return nil, err
 	}
-	now, err := slot.CheckPublication(ctx, r.SlotConn, publication.Name, tables)
+	now, err := slot.CheckPublication(ctx, r.SlotConn, publication.Name, selected.Tables)
 	switch {
 	case err == nil:
 		return now.ChangedSince(mark), nil
@@ -252,7 +252,7 @@ func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Public
 func (r *slotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
 	list, counted, err = slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
 		Slot: r.info.Name, Publication: r.Config.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
-		Updates: r.Connector != nil, Messages: r.Config.Messages() || r.Connector != nil && r.Connector.Router.MessageTopics,
+		Updates: r.Outbox.Updates, Messages: r.Outbox.Messages,
 	})
 	if err != nil {
 		return nil, false, err

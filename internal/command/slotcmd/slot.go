@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -64,12 +63,13 @@ func (r *slotRun) waiting(ctx context.Context) string {
 	case r.counted:
 		return ""
 	}
-	written := make([]string, len(r.Config.Postgres.Tables))
+	selected, unselected := r.Outbox.Select(ctx, r.Conn)
+	written := make([]string, len(selected.Tables))
 	since := ""
 	if left, err := checkpoint.Read(ctx, r.Conn, r.info.Name); err == nil && left != nil {
 		since = left.PublishedBefore
 	}
-	for i, t := range r.Config.Postgres.Tables {
+	for i, t := range selected.Tables {
 		_, rows := command.WrittenSince(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
@@ -80,7 +80,7 @@ func (r *slotRun) waiting(ctx context.Context) string {
 	if r.altered != nil {
 		why = "they cannot be counted: " + r.altered.Error()
 	}
-	if r.Config.Messages() {
+	if r.Config.Messages() || unselected != nil {
 		return fmt.Sprintf("events committed between %s and %s: %s", r.from, r.to, why)
 	}
 	return fmt.Sprintf("events committed between %s and %s: %s, and there are at most %s", r.from, r.to, why, strings.Join(written, ", "))
@@ -311,7 +311,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 
 // withoutRows returns how many of a number of pending events are known to have no row.
 func (r *slotRun) withoutRows(ctx context.Context, events int64) (int64, error) {
-	tables, err := r.Tables(ctx)
+	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err != nil {
 		return 0, err
 	}
@@ -320,11 +320,11 @@ func (r *slotRun) withoutRows(ctx context.Context, events int64) (int64, error) 
 		return 0, err
 	}
 	lacking := events
-	for _, t := range tables {
+	for _, t := range selected.Tables {
 		if lacking <= 0 {
 			break
 		}
-		rows, _, counted := command.CountWritten(ctx, r.Conn, config.Table{Schema: t.Schema, Name: t.Name}, r.Config.Retention.TimeColumn, since)
+		rows, _, counted := command.CountWritten(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
 		if lacking -= rows; !counted {
 			lacking = 0
 		}

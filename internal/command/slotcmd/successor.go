@@ -149,11 +149,11 @@ func (r *slotRun) publishedBySuccessor(ctx context.Context, tables []slot.Table,
 
 // successorHasAll reports whether the successor has published all pending events, for a slot whose WAL cannot be counted.
 func (r *slotRun) successorHasAll(ctx context.Context, left *checkpoint.Checkpoint) (bool, error) {
-	tables, err := r.Tables(ctx)
-	if err != nil || r.Connector != nil && r.Connector.Router.MessageTopics {
+	selected, err := r.Outbox.Select(ctx, r.Conn)
+	if err != nil || r.Outbox.Messages && !r.Config.Messages() {
 		return false, nil // the refusal says why the events cannot be counted
 	}
-	if err := r.findSuccessor(ctx, tables); err != nil || r.next == nil || !r.next.proven || r.next.from.StartLSN > r.from || !r.next.reads(left.Tables) {
+	if err := r.findSuccessor(ctx, selected.Tables); err != nil || r.next == nil || !r.next.proven || r.next.from.StartLSN > r.from || !r.next.reads(left.Tables) {
 		return false, err
 	}
 	if r.next.Polls() {

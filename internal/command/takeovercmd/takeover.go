@@ -1,6 +1,7 @@
 package takeovercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -18,9 +19,10 @@ import (
 	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -99,24 +101,15 @@ func Plan(ctx context.Context, a *command.App, cfg *config.Config, asked takeove
 	if err != nil || plan.Worst() == takeover.LevelDecision {
 		return plan, command.WithExitCode(a.NameServer(err, pg.Address(asked.Config), nil))
 	}
-	t, err := a.TranslationOf(ctx, cfg, asked.Config)
+	look := a.StartOptions(cfg, asked.Config, zap.NewNop())
+	look.Look = true
+	started, err := debezium.Start(ctx, look)
 	if err != nil {
 		return nil, command.WithExitCode(a.NameServer(err, pg.Address(asked.Config), nil))
 	}
 	return plan, a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) error {
-		for _, table := range t.Tables {
-			def, err := slot.FindTable(ctx, s.Conn, table)
-			if err != nil {
-				return err
-			}
-			if def == nil {
-				continue // dropped this moment
-			}
-			if err := def.Check(rows.FitsDefinition(t.Fits)); err != nil {
-				return err
-			}
-		}
-		return nil
+		set, err := started.Resolve(ctx, s.Conn, tables.ForSnapshot)
+		return cmp.Or(err, set.In(tables.Unfit, tables.Refused).Err())
 	})
 }
 

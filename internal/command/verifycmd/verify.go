@@ -96,7 +96,9 @@ type Result struct {
 }
 
 // Proven reports whether every event is known to be in Kafka.
-func (r *Result) Proven() bool { return len(r.Gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0 }
+func (r *Result) Proven() bool {
+	return len(r.Gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0 && len(r.LeftOut) == 0
+}
 
 // Uncomparable reports whether the comparison found nothing wrong and proved nothing either, because the application
 // deletes its rows.
@@ -168,7 +170,7 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 
 // warnOfSnapshotCondition warns that missing events may have been left out on purpose.
 func warnOfSnapshotCondition(s *command.Session) {
-	for _, t := range s.Config.Postgres.Tables {
+	for _, t := range s.Outbox.Adopted() {
 		if condition, _ := s.Config.SnapshotCondition(t.Schema, t.Name); condition != nil {
 			s.Warn("rows that snapshot_condition excluded count as missing: a replay would send events that the old relay has published or cancelled",
 				`before you replay, verify again with --from and a time after "walpost init"`)
@@ -179,8 +181,7 @@ func warnOfSnapshotCondition(s *command.Session) {
 
 // Compare reads the tables and the topics. It needs the session's connection for itself.
 func Compare(ctx context.Context, s *command.Session, opt verify.Options) (*verify.Report, error) {
-	translation, err := s.Translation(ctx)
-	if err != nil {
+	if err := s.Outbox.Validate(); err != nil {
 		return nil, command.StartExit(err)
 	}
 	progress, doing := cli.NewProgress(s.Stderr, nil), ""
@@ -191,11 +192,12 @@ func Compare(ctx context.Context, s *command.Session, opt verify.Options) (*veri
 		}
 		progress.Show(what, done, of)
 	}
-	report, err := wire.Compare(ctx, s.Config, s.ReadFile, s.Conn, translation, opt)
+	report, err := wire.Compare(ctx, s.Config, s.ReadFile, s.Conn, s.Outbox, opt)
 	progress.End()
 	if err != nil {
 		return nil, s.RequireReadableStore(err)
 	}
+	s.WarnOfLeftOut(report.LeftOut)
 	return report, nil
 }
 

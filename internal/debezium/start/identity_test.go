@@ -60,6 +60,7 @@ func TestWritesKeepWorking(t *testing.T) {
 					c.why = ""
 				}
 				opt := Options{Spec: spec(nil), Slot: "none", Log: zap.NewNop()}
+				opt.Select = selectorOf(opt.Spec)
 				testkit.ExecOn(t, conn, `drop table if exists out cascade; drop publication if exists p; `+table+c.create)
 
 				step, err := Plan(t.Context(), conn, opt)

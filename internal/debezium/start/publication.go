@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -25,9 +25,9 @@ type Step struct {
 // Publication says what is to be done so that the publication publishes the
 // tables; nothing when it does already.
 func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected) ([]Step, error) {
-	tables := slices.Clone(found.Others)
+	captured := slices.Clone(found.Others)
 	if !found.Unrouted() {
-		tables = slices.Concat(found.Outbox, found.Others)
+		captured = slices.Concat(found.Outbox, found.Others)
 	}
 	name := spec.PublicationName
 	p, err := slot.FindPublication(ctx, conn, name)
@@ -38,12 +38,12 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		if _, err := slot.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
 			return nil, err
 		}
-		return create(ctx, conn, spec, tables, len(found.Others) > 0 || spec.Router.TransactionTopic != "")
+		return create(ctx, conn, spec, captured, len(found.Others) > 0 || spec.Router.TransactionTopic != "")
 	}
 	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
 		return nil, err // as it is; whether it will do is for the slot to say
 	}
-	lacking, err := selection.Addable(ctx, conn, name, tables)
+	lacking, err := tables.Addable(ctx, conn, name, captured)
 	if len(lacking) == 0 {
 		return nil, err
 	}
@@ -51,10 +51,10 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	if _, err := slot.FindTables(ctx, conn, outbox); err != nil {
 		return nil, err
 	}
-	list := selection.Quoted(lacking)
+	list := tables.Quoted(lacking)
 	return []Step{{
 		Text:      "publication " + name + " is extended with " + list + "; rows written earlier are not in the stream",
-		Statement: selection.AddStatement(name, lacking),
+		Statement: tables.AddStatement(name, lacking),
 		Note:      "added " + list + "; rows written before are not in the stream",
 	}}, nil
 }
@@ -142,8 +142,8 @@ func splitOperations(spec *connectorconfig.Spec) []string {
 	return strings.Split(strings.ReplaceAll(spec.SkippedOperations, " ", ""), ",")
 }
 
-func statement(spec *connectorconfig.Spec, tables []slot.Table, operations string) string {
-	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for table " + selection.Quoted(tables) +
+func statement(spec *connectorconfig.Spec, captured []slot.Table, operations string) string {
+	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for table " + tables.Quoted(captured) +
 		" with (publish = '" + operations + "'"
 	if spec.PublishViaRoot {
 		s += ", publish_via_partition_root = true"

@@ -3,6 +3,7 @@ package start
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -10,7 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -20,6 +21,8 @@ type Options struct {
 	Slot string
 	// Tables take the place of what the connector's lists select.
 	Tables []slot.Table
+	// Select finds the published tables if some of those that the lists select cannot be added. Only Run needs it.
+	Select slot.Selector
 	// Look makes nothing that is missing.
 	Look bool
 	Log  *zap.Logger
@@ -60,8 +63,8 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 		opt.Log.Warn("the router's predicate excludes every captured table; their changes are published unrouted",
 			zap.String("hint", "if these are outbox tables, correct the predicate's pattern: "+wayToMatch(opt.Spec, found.Outbox[0])))
 	}
-	tables := found.Outbox
-	if err := snapshotHasAll(opt.Spec, tables); err != nil {
+	outbox := found.Outbox
+	if err := snapshotHasAll(opt.Spec, outbox); err != nil {
 		return nil, err
 	}
 	for _, t := range opt.Tables { // those that the lists select exist
@@ -79,14 +82,15 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	}
 	err = ensurePublication(ctx, conn, opt, found)
 	if err == nil {
-		return tables, nil
+		return outbox, nil
 	}
 	if opt.Look && !pg.IsNotPlain(err) || len(opt.Tables) > 0 || slot.IsPassing(err) && !pg.IsLocked(err) {
 		return nil, err
 	}
 	if pg.IsNotPlain(err) { // the publication gets the other tables
-		var again error
-		if found.Outbox, again = selection.WithoutRefused(ctx, conn, tables, nil); again == nil {
+		refused, again := tables.Refusals(ctx, conn, outbox, false)
+		found.Outbox = slices.DeleteFunc(slices.Clone(outbox), func(t slot.Table) bool { return refused[t] != nil })
+		if again == nil && len(found.Outbox) > 0 {
 			again = ensurePublication(ctx, conn, opt, found)
 		}
 		if again != nil && !pg.IsNotPlain(again) {
@@ -94,7 +98,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 		}
 	}
 	// A table that cannot be added does not stop the others. The relay reports it for as long as it is missing.
-	matches, again := Selector(opt.Spec).Select(ctx, conn, false)
+	matches, again := opt.Select(ctx, conn, false)
 	if again == nil {
 		_, again = slot.CheckPublication(ctx, conn, opt.Spec.PublicationName, matches.Tables)
 	}

@@ -40,7 +40,7 @@ func spec(change func(*connectorconfig.Spec)) *connectorconfig.Spec {
 
 func run(t *testing.T, dsn string, s *connectorconfig.Spec, more ...func(*Options)) (tables string, err error) {
 	t.Helper()
-	opt := Options{Spec: s, Slot: testkit.Unique("start"), Log: zap.NewNop()}
+	opt := Options{Spec: s, Select: selectorOf(s), Slot: testkit.Unique("start"), Log: zap.NewNop()}
 	for _, f := range more {
 		f(&opt)
 	}
@@ -318,7 +318,7 @@ func TestNoRight(t *testing.T) {
 	conn, err := pg.Connect(t.Context(), config, "walpost/test")
 	must.OK(t, err)
 	defer func() { _ = conn.Close(context.Background()) }()
-	_, err = Run(t.Context(), conn, Options{Spec: spec(nil), Slot: "none", Log: zap.NewNop()})
+	_, err = Run(t.Context(), conn, Options{Spec: spec(nil), Select: selectorOf(spec(nil)), Slot: "none", Log: zap.NewNop()})
 	e, ok := errors.AsType[*slot.Error](err)
 	if !ok || e.Kind != slot.ErrDenied || !strings.HasSuffix(e.Hint(), `on the database: create publication "p" for table "public"."out" with (publish = 'insert, update')`) {
 		t.Errorf("got %v", err)

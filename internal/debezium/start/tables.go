@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -153,30 +153,22 @@ func (s *Selected) Unrouted() bool {
 	return len(s.Outbox) > 0 && slices.Contains(s.Others, s.Outbox[0])
 }
 
-// Tables finds the outbox tables that the connector selects.
-func Tables(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) ([]slot.Table, error) {
-	selected, err := Select(ctx, conn, spec)
-	return selected.Outbox, err
-}
-
-// Selector compares the connector's lists with the catalog.
-func Selector(spec *connectorconfig.Spec) *selection.Selector {
-	return &selection.Selector{Publication: spec.PublicationName, Find: func(ctx context.Context, conn *pgx.Conn) (selection.Found, error) {
-		s, err := Select(ctx, conn, spec)
-		found := selection.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, Err: s.unfit}
-		found.Unfit = make(map[slot.Table]error)
-		for _, c := range s.damaged {
-			found.Outbox = append(found.Outbox, c.Table)
-			found.Unfit[c.Table] = &slot.Error{
-				Kind: slot.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
-				HintText: "add the columns, or remove the table from table.include.list",
-			}
+// Match is Select in the form of tables.Mapping.
+func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tables.Found, error) {
+	s, err := Select(ctx, conn, spec)
+	found := tables.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, Problem: s.unfit}
+	found.Unfit = make(map[slot.Table]error)
+	for _, c := range s.damaged {
+		found.Outbox = append(found.Outbox, c.Table)
+		found.Unfit[c.Table] = &slot.Error{
+			Kind: slot.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
+			HintText: "add the columns, or remove the table from table.include.list",
 		}
-		if errors.Is(err, slot.ErrTable) {
-			found.Err, err = err, nil
-		}
-		return found, err
-	}}
+	}
+	if errors.Is(err, slot.ErrTable) {
+		found.Invalid, err = err, nil
+	}
+	return found, err
 }
 
 // Select finds the tables that the connector selects. A publication that walpost leaves alone limits them further.
@@ -250,7 +242,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			}
 		}
 	}
-	selection.CheckOwners(ctx, conn, found.Outbox)
+	tables.CheckOwners(ctx, conn, found.Outbox)
 	switch {
 	case len(others) > 0:
 		text := "the connector captures non-outbox tables: " + shorten(others)
@@ -272,7 +264,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		}
 	case len(found.Outbox) == 0:
 		return found, &slot.Error{
-			Kind: selection.ErrNoTable, Text: "the connector's include and exclude lists select no table",
+			Kind: tables.ErrNoTable, Text: "the connector's include and exclude lists select no table",
 			HintText: `check table.include.list, whose regular expressions must match schema.table; "\dt *.*" in psql lists the tables`,
 		}
 	}

@@ -36,7 +36,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 		return health.CheckReport{}, err
 	}
 	var kafka *client.Client
-	brokerCreates := opt.Connector != nil && !cfg.Topics.Create
+	brokerCreates := db.outbox.AskTopics && !cfg.Topics.Create
 	if cfg.Sink == config.SinkKafka {
 		if kafka, err = connection.KafkaClient(cfg, opt.ReadFile, "check"); err != nil {
 			return health.CheckReport{}, err

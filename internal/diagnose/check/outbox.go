@@ -2,16 +2,11 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium"
-	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
@@ -20,21 +15,12 @@ import (
 
 func (d *database) checkTables(ctx context.Context) {
 	f := &d.facts
-	var err error
-	switch {
-	case d.unresolved != nil:
-		err = d.unresolved
-	case d.connector == nil:
-		d.tables = d.translation.Tables
-	case len(d.connector.Tables) > 0:
-		d.tables = d.connector.Tables
-	default:
-		d.tables, err = start.Tables(ctx, d.conn, d.connector.Spec)
-	}
+	selected, err := d.outbox.Select(ctx, d.conn)
+	d.tables, d.unselected = selected.Candidates, selected.Problem
 	defs, findErr := slot.FindTables(ctx, d.conn, d.tables)
 	for _, t := range d.tables {
 		f.TableNames = append(f.TableNames, t.String())
-		if defs[t] == nil && findErr == nil && d.connector == nil {
+		if defs[t] == nil && findErr == nil && !d.outbox.Connector {
 			f.NoTable = true
 		}
 	}
@@ -57,45 +43,12 @@ func (d *database) checkMapping(ctx context.Context) {
 	if !f.Tables.OK() || f.Messages {
 		return
 	}
-	opt := setup.Options{Tables: d.tables}
-	var err error
-	if d.connector == nil {
-		opt.CheckIDs = tablecheck.CheckIDs(d.cfg)
-		opt.CheckTable, err = rows.CheckTable(d.cfg)
-	} else {
-		if !f.Server.OK() { // a connector's start would fail for the same reason
-			return
-		}
-		d.connector.Config = d.hosts.Config()
-		var t *debezium.Translator
-		if t, err = debezium.Start(ctx, *d.connector); errors.Is(err, slot.ErrPublication) {
-			d.unpublished = err
-			return
-		} else if err == nil {
-			opt.CheckTable = rows.FitsDefinition(t.Fits)
-			d.topics.matches = t.Delivered().Topics
-		}
-	}
-	if err == nil {
-		err = setup.CheckTables(ctx, d.conn, opt)
-	}
-	if err == nil && d.connector == nil {
-		err = tablecheck.CheckSnapshotConditions(ctx, d.conn, d.cfg, d.tables)
-	}
-	if f.Mapping = outcome(err); err == nil && d.connector == nil {
-		for _, warning := range tablecheck.Warnings(ctx, d.conn, d.cfg) {
-			f.Mapping.Warnings = append(f.Mapping.Warnings, warning)
-		}
+	if f.Mapping = d.mapping.checkColumns(ctx); !f.Mapping.Ran {
+		return
 	}
 	for _, warning := range tablecheck.TraceWarnings(ctx, d.conn, d.cfg, d.tables) {
 		f.Mapping.Warnings = append(f.Mapping.Warnings, warning)
 	}
-}
-
-// snapshots reports whether the relay begins with a snapshot of the existing rows.
-func (d *database) snapshots() bool {
-	return d.cfg.Postgres.Snapshot == config.SnapshotInitial ||
-		d.connector != nil && d.cfg.Origin("postgres.snapshot") == "default" && d.connector.Spec.SnapshotMode != "no_data"
 }
 
 const (
@@ -109,7 +62,7 @@ func (d *database) checkPrivileges(ctx context.Context) {
 	f := &d.facts
 	owed, _ := checkpoint.Owed(ctx, d.conn, d.cfg.Postgres.Slot) // checkOwnTables reports a failure
 	opt := d.source.SetupOptions(setup.Options{
-		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: owed || d.snapshots() && (d.info == nil || !d.info.Exists),
+		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: owed || d.outbox.BeginsWithSnapshot(d.cfg) && (d.info == nil || !d.info.Exists),
 	})
 	lacking, err := setup.Lacking(ctx, d.conn, opt)
 	if err == nil {

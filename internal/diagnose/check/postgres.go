@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,11 +14,10 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
-	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"
@@ -35,22 +35,20 @@ const (
 
 // database gathers the facts about PostgreSQL. A check that cannot run leaves its outcome at the zero value.
 type database struct {
-	cfg       *config.Config
-	source    source.Source
-	connector *debezium.Options
-	hosts     *pg.Hosts
-	conn      *pgx.Conn
-	facts     health.CheckPostgresFacts
+	cfg     *config.Config
+	source  source.Source
+	outbox  *tables.Outbox
+	mapping mappingChecks
+	hosts   *pg.Hosts
+	conn    *pgx.Conn
+	facts   health.CheckPostgresFacts
 
-	tables      []slot.Table
-	selector    *selection.Selector // nil: the configuration names all tables
-	translation *rows.Translation   // nil if a connector cannot start
-	unresolved  error               // why the patterns give no tables
-	unpublished error               // why a connector cannot get its publication
-	info        *slot.Info
-	systemID    string
-	stored      *checkpoint.Checkpoint
-	topics      *topics
+	tables     []slot.Table
+	unselected error // a selected table is not published
+	info       *slot.Info
+	systemID   string
+	stored     *checkpoint.Checkpoint
+	topics     *topics
 }
 
 func newDatabase(opt Options) (*database, error) {
@@ -63,14 +61,20 @@ func newDatabase(opt Options) (*database, error) {
 	d := &database{cfg: cfg, source: source.Of(cfg), hosts: pg.NewHosts(at, cfg.Postgres.Slot, application)}
 	d.facts = d.source.NewCheckFacts()
 	d.facts.Now = time.Now()
+	allow, err := route.NewAllow(cfg.Topics.Allow)
+	d.topics = &topics{allow: allow, sampled: cfg.Messages()}
 	if opt.Connector != nil {
-		d.connector = new(*opt.Connector)
-		d.connector.Application, d.connector.Look = application, true
-	} else if d.translation, err = rows.OwnTranslation(cfg); err != nil {
-		return nil, err
+		options := *opt.Connector
+		options.Application, options.Look = application, true
+		d.outbox, d.mapping = debezium.NewOutbox(options), &connectorChecks{database: d, options: options}
+		return d, err
 	}
-	d.topics, err = newTopics(cfg, d.translation)
-	return d, err
+	d.outbox, d.mapping = tables.Own(cfg), ownChecks{d}
+	d.topics.matches = d.outbox.Topics
+	if !strings.Contains(cfg.Topic, "<") {
+		d.topics.names, d.topics.sampled = []string{cfg.Topic}, true
+	}
+	return d, d.outbox.Validate()
 }
 
 func (d *database) gather(ctx context.Context) {
@@ -89,27 +93,11 @@ func (d *database) gather(ctx context.Context) {
 		d.facts.Connection = pg.Describe(err)
 		return
 	}
-	for _, step := range []func(context.Context){d.checkServer, d.resolvePatterns, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.checkOlderRows, d.sampleTopics} {
+	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.checkOlderRows, d.sampleTopics} {
 		if step(ctx); d.conn.IsClosed() {
 			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
 			return
 		}
-	}
-}
-
-// resolvePatterns replaces the patterns of postgres.tables by the tables that they match.
-func (d *database) resolvePatterns(ctx context.Context) {
-	if d.connector != nil && len(d.connector.Tables) == 0 {
-		d.selector = start.Selector(d.connector.Spec)
-	}
-	if !d.cfg.Postgres.HasPatterns() {
-		return
-	}
-	d.selector = d.translation.Selector
-	cfg, err := rows.ResolvePatterns(ctx, d.conn, d.cfg, true)
-	if d.unresolved = err; err == nil {
-		d.cfg = cfg
-		d.translation, d.unresolved = rows.OwnTranslation(cfg)
 	}
 }
 

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -65,7 +63,7 @@ func (d *database) checkSource(ctx context.Context) {
 
 // checkOlderRows warns of rows from before the slot or cursor, unless the configuration decides on them.
 func (d *database) checkOlderRows(ctx context.Context) {
-	if d.stored == nil || d.snapshots() || d.cfg.Origin("postgres.snapshot") != "default" {
+	if d.stored == nil || d.outbox.BeginsWithSnapshot(d.cfg) || d.cfg.Origin("postgres.snapshot") != "default" {
 		return
 	}
 	undecided, err := checkpoint.Undecided(ctx, d.conn, d.firstShare())
@@ -88,39 +86,21 @@ func (d *database) checkCursor(ctx context.Context, o *health.CheckObject) {
 
 func (d *database) checkPublication(ctx context.Context, o *health.CheckObject) {
 	publication, err := slot.FindPublication(ctx, d.conn, o.Name)
-	if err == nil {
-		err = d.unpublished
-	}
 	if err != nil {
 		o.CheckOutcome = outcome(err)
 		return
 	}
 	// A publication that is created after its slot does not apply to the WAL that the slot retains.
 	firstStart := d.info != nil && !d.info.Exists
-	if publication == nil && firstStart && d.connector == nil {
-		o.NeverCreated = true
+	if d.mapping.planPublication(ctx, o, publication != nil, firstStart) || !d.facts.Tables.OK() {
 		return
 	}
-	if !d.facts.Tables.OK() {
+	if d.unselected != nil {
+		o.CheckOutcome = outcome(d.unselected)
 		return
-	}
-	if d.connector != nil && (publication != nil || firstStart) {
-		step, err := start.Plan(ctx, d.conn, start.Options{Spec: d.connector.Spec, Tables: d.connector.Tables})
-		if o.CheckOutcome = outcome(err); step != nil {
-			o.Statement = step.Statement
-		}
-		if err != nil || step != nil {
-			return
-		}
-	}
-	if d.selector != nil {
-		matches, err := d.selector.Select(ctx, d.conn, false)
-		if o.CheckOutcome = outcome(cmp.Or(err, matches.Err)); o.Err != nil {
-			return
-		}
 	}
 	published, err := slot.CheckPublication(ctx, d.conn, o.Name, d.tables)
-	if err == nil && d.connector == nil {
+	if err == nil && !d.outbox.Connector {
 		err = slot.CheckComplete(ctx, d.conn, published, d.tables)
 	}
 	if o.CheckOutcome = outcome(err); err == nil {
@@ -136,10 +116,7 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 	if info == nil {
 		return
 	}
-	mode := ""
-	if d.connector != nil {
-		mode = d.connector.Spec.SnapshotMode
-	}
+	mode := d.outbox.SnapshotMode
 	err := slot.CheckSlot(info, d.facts.Database)
 	switch {
 	case mode == "initial_only":
@@ -148,12 +125,12 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 	case mode == "when_needed" && (errors.Is(err, slot.ErrLost) || !info.Exists && d.stored.Known()):
 		o.Ran, o.Warnings = true, []error{fmt.Errorf("the relay recreates the slot with a snapshot (snapshot.mode=when_needed): %w", err)}
 		return
-	case !info.Exists && d.connector != nil && d.connector.Spec.SlotDropOnStop:
+	case !info.Exists && d.outbox.DropsSlot:
 		o.RelayCreates = true
 		return
 	case !info.Exists && !d.stored.Known() && (d.facts.OwnTables.OK() || d.facts.OwnTables.NeverCreated):
 		if err = setup.CheckKnown(ctx, d.conn, info.Name, d.tables); err == nil {
-			o.RelayCreates = d.connector != nil || d.snapshots()
+			o.RelayCreates = mode != "" || d.outbox.BeginsWithSnapshot(d.cfg)
 			o.NeverCreated = !o.RelayCreates
 			return
 		}
@@ -189,7 +166,7 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 	if printer := slot.OnlyPrinted(info); printer != nil {
 		o.Warnings = append(o.Warnings, printer)
 	}
-	if stranger := slot.Stranger(info); stranger != nil && d.connector != nil { // normal before a takeover
+	if stranger := slot.Stranger(info); stranger != nil && d.outbox.Predecessor != nil { // normal before a takeover
 		o.Warnings = append(o.Warnings, stranger)
 	} else if stranger != nil && err == nil {
 		o.Err = stranger

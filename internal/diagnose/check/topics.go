@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/slot"
 )
@@ -29,19 +28,6 @@ type topics struct {
 	matches    func(string) bool // whether the routing can produce a name; may be nil
 	sampled    bool              // false if the outbox could not be read
 	allow      route.Allow
-}
-
-// newTopics starts with what the configuration alone tells. own is nil for a connector.
-func newTopics(cfg *config.Config, own *rows.Translation) (*topics, error) {
-	allow, err := route.NewAllow(cfg.Topics.Allow)
-	t := &topics{allow: allow, sampled: cfg.Messages()}
-	if own != nil {
-		t.matches = own.Topics
-		if !strings.Contains(cfg.Topic, "<") {
-			t.names, t.sampled = []string{cfg.Topic}, true
-		}
-	}
-	return t, err
 }
 
 func (t *topics) add(name string) {
@@ -59,18 +45,22 @@ func (d *database) sampleTopics(ctx context.Context) {
 	if d.topics.sampled || !d.facts.Mapping.OK() || d.cfg.Sink != config.SinkKafka {
 		return
 	}
-	if d.connector == nil {
-		d.reviewTopics(ctx)
-		return
-	}
-	opt, spec := *d.connector, *d.connector.Spec
+	d.mapping.routeSample(ctx)
+}
+
+func (d *connectorChecks) routeSample(ctx context.Context) {
+	opt, spec := d.options, *d.options.Spec
 	if slices.ContainsFunc(spec.Router.After, func(c transform.Config) bool { return strings.HasSuffix(c.Class, "TimestampRouter") }) {
 		d.topics.sampled = true // the topic depends on the time of the event, so only existing topics are checked
 		return
 	}
 	// Routing converts the key, and the configured converter might register its schema.
 	spec.Key, opt.Spec = connectorconfig.ConverterSpec{Class: kafkaconnect.ClassJSON}, &spec
-	translator, err := debezium.Start(ctx, opt)
+	started, err := debezium.Start(ctx, opt)
+	if err != nil {
+		return
+	}
+	translator, err := started.NewTranslator()
 	if err != nil {
 		return
 	}
@@ -82,9 +72,8 @@ func (d *database) sampleTopics(ctx context.Context) {
 	d.topics.sampled = true
 }
 
-// reviewTopics is sampleTopics for walpost's own topic template.
-func (d *database) reviewTopics(ctx context.Context) {
-	report, err := tablecheck.ReviewTopics(ctx, d.conn, d.cfg)
+func (d ownChecks) routeSample(ctx context.Context) {
+	report, err := tablecheck.ReviewTopics(ctx, d.conn, d.cfg, d.tables)
 	d.topics.sampled, d.facts.Routes = err == nil, report.Routes
 	for _, topic := range report.Topics {
 		d.topics.add(topic)

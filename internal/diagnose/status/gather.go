@@ -13,12 +13,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"
@@ -30,13 +30,7 @@ import (
 type Gatherer struct {
 	Config   *config.Config
 	ReadFile func(path string) ([]byte, error)
-	// Tables are those that the configuration names, and Select, which may be nil, finds those that it selects by pattern.
-	Tables []slot.Table
-	Select slot.Selector
-	// IDColumn names a table's id column; nil: reused ids are not looked for.
-	IDColumn func(*decoder.Relation) string
-	// Connector says that the publication is a Debezium connector's, which may filter rows.
-	Connector bool
+	Outbox   *tables.Outbox
 	// Operations says to read the operator log too.
 	Operations bool
 	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
@@ -159,7 +153,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	}
 	f.Unstarted = left != nil && left.Epoch == 0
 	each.Err = g.source().Gather(ctx, conn, source.StatusQuery{
-		Hosts: at, Application: g.application(), Tables: g.Tables, Select: g.Select, IDColumn: g.IDColumn, Connector: g.Connector,
+		Hosts: at, Application: g.application(), Outbox: g.Outbox,
 	}, f)
 	g.queryStore(ctx, each)
 	if !inRecovery { // else other slots are on the primary

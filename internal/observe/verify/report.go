@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/record/tables"
 )
 
 // Kind of a finding.
@@ -118,6 +119,8 @@ type Report struct {
 	// counts the records that have no row for that reason, and are no findings.
 	Deleting []string
 	Rowless  int64
+	// LeftOut are outbox tables that were not compared, so that the window cannot be proven.
+	LeftOut tables.Set
 	// Mended are wrong records that are still in the topics, and for which a replay has published a right copy.
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -32,11 +33,10 @@ type Options struct {
 	Slot       string
 	Tables     []*slot.Definition
 	Were       map[uint32]slot.Table // the names that tables had which were renamed, by their OIDs
+	LeftOut    tables.Set            // outbox tables that cannot be read
 	TimeColumn string                // column that tells when a row was written; empty: see slot.WrittenAt
 	Translator route.Translator
-	// EventID reads the event's id from a record's headers; nil: it is the header id.
-	EventID func(*sink.Record) []byte
-	Kafka   Kafka
+	Kafka      Kafka
 	// Partitioner is the relay's.
 	Partitioner codec.Partitioner
 	// Topics says of a topic that events of the tables may be in it, beside those to which the
@@ -176,7 +176,7 @@ func (r *comparison) begin() {
 		}
 	}
 	r.aggregates, r.extra = newSorter(r.TempDir, byKey), newSorter(r.TempDir, byPlace)
-	r.report = Report{From: r.From, To: r.To, Records: r.report.Records, Other: r.report.Other, Trusted: r.Trusted}
+	r.report = Report{From: r.From, To: r.To, Records: r.report.Records, Other: r.report.Other, Trusted: r.Trusted, LeftOut: r.LeftOut}
 	for _, b := range r.ledger {
 		b.found, b.copies, b.doubled, b.doubles = checkpoint.Cleaned{}, checkpoint.Cleaned{}, nil, 0
 	}
@@ -209,8 +209,8 @@ func hashOf(b []byte) uint64 {
 func valueOf(id, value []byte) uint64 { return hashOf(value) + hashOf(id)*0x9e3779b97f4a7c15 }
 
 func (r *comparison) idOf(rec *sink.Record) []byte {
-	if r.EventID != nil {
-		return r.EventID(rec)
+	if t, ok := r.Translator.(route.Identifier); ok {
+		return t.EventID(rec)
 	}
 	return sink.EventID(rec.Headers)
 }
@@ -218,8 +218,8 @@ func (r *comparison) idOf(rec *sink.Record) []byte {
 // idOfScanned is idOf for a record from Kafka.
 func (r *comparison) idOfScanned(s *dedup.Record) []byte {
 	headers := codec.CastHeaders[sink.Header](s.Headers)
-	if r.EventID != nil {
-		return r.EventID(&sink.Record{Headers: headers})
+	if t, ok := r.Translator.(route.Identifier); ok {
+		return t.EventID(&sink.Record{Headers: headers})
 	}
 	return sink.EventID(headers)
 }

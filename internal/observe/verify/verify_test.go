@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit"
@@ -53,13 +53,14 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	if _, err := setup.Run(t.Context(), server, setup.Options{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
-	translation, err := rows.OwnTranslation(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
+	outbox := tables.Own(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
+	translator, err := outbox.NewTranslator()
 	must.OK(t, err)
 	none := func(context.Context, []string) (map[string]bool, error) { return nil, nil }
-	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translation.Translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}
-	if opt.Tables, _, err = rows.ReadableTables(t.Context(), opt.Conn, translation); err != nil {
-		t.Fatal(err)
-	}
+	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}
+	set, err := outbox.Resolve(t.Context(), opt.Conn, tables.ForSnapshot)
+	must.OK(t, err)
+	opt.Tables = set.Readable()
 	return opt, testkit.Connect(t, dsn)
 }
 

@@ -32,20 +32,20 @@ type Coming struct {
 
 // Peek passes each the events that a relay with this configuration will read next, until each returns false or ctx
 // ends. The slot does not move; see slot.Preview.
-func Peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
-	return peek(ctx, cfg, at, application, t, false, each)
+func Peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t route.Translator, messages bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
+	return peek(ctx, cfg, at, application, t, messages, false, each)
 }
 
 // PeekTopics is Peek for callers that need only each record's topic, which is cheaper.
-func PeekTopics(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
-	return peek(ctx, cfg, at, application, t, true, each)
+func PeekTopics(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t route.Translator, messages bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
+	return peek(ctx, cfg, at, application, t, messages, true, each)
 }
 
 // peek is Peek. With topicsOnly, an event may have nothing but its record's topic.
-func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, topicsOnly bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
-	p := peeking{translator: t.Translator, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled), topicsOnly: topicsOnly}
+func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t route.Translator, messages bool, topicsOnly bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
+	p := peeking{translator: t, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled), topicsOnly: topicsOnly}
 	return slot.Preview(ctx, slot.PreviewOptions{
-		Config: at, Application: application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: t.Messages,
+		Config: at, Application: application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: messages,
 		LongMessage: int(cfg.Relay.MaxEventBytes),
 	}, func(m *slot.Message) (bool, error) {
 		c, err := Decode(p.decoder, m)

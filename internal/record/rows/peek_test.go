@@ -1,4 +1,4 @@
-package rows
+package rows_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -28,12 +30,12 @@ func TestPeekLargeRow(t *testing.T) {
 	cfg := &config.Config{Topic: "<aggregate_type>"}
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
 	cfg.Relay.MaxEventBytes = 1 << 20
-	own, err := OwnTranslation(cfg)
+	own, err := tables.Own(cfg).NewTranslator()
 	must.OK(t, err)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
 	var got []string
-	seen, err := Peek(t.Context(), cfg, at, "walpost/test", own, func(c *Coming) (bool, error) {
+	seen, err := rows.Peek(t.Context(), cfg, at, "walpost/test", own, false, func(c *rows.Coming) (bool, error) {
 		reject, refused := errors.AsType[*event.Reject](c.Err)
 		got = append(got, c.Record.Topic+" "+strconv.FormatBool(refused && reject.TooLarge && c.EventID == id))
 		return true, nil

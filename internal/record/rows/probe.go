@@ -14,7 +14,7 @@ import (
 // Probes routes an invented row of a configured table, without topics.map. While the mapping lists several names for
 // a column, there is a probe for each, so that a rename is no change. A table that does not fit has none.
 func Probes(cfg *config.Config, rel *decoder.Relation) (probes []route.Probe) {
-	mapper, err := mapperOf(cfg, rel.Namespace, rel.Name)
+	mapper, err := MapperOf(cfg, rel.Namespace, rel.Name)
 	if err != nil {
 		return nil
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
@@ -14,33 +12,6 @@ import (
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
-
-// FittingLayout returns the columns that rel probably should have: those of its own table if that fits the mapping
-// again, or else those of the most similar outbox table that does. It returns nil if no table fits.
-func FittingLayout(ctx context.Context, conn *pgx.Conn, t *Translation, rel *decoder.Relation) (layout []decoder.Column, err error) {
-	tables := t.Current()
-	defs, err := slot.DescribeTables(ctx, conn, tables)
-	mostShared := -1
-	for _, name := range tables {
-		if defs[name] == nil {
-			continue
-		}
-		other, shared := rowchange.RelationOf(defs[name]), 0
-		for _, column := range other.Columns {
-			if slices.ContainsFunc(rel.Columns, func(c decoder.Column) bool { return c.Name == column.Name }) {
-				shared++
-			}
-		}
-		if other.OID == rel.OID {
-			shared = len(rel.Columns) + 1
-		}
-		if shared > mostShared && t.Fits(other) == nil {
-			layout = other.Columns
-			mostShared = shared
-		}
-	}
-	return layout, err
-}
 
 // refit makes the record of a row that was written while its table did not fit the mapping. The row gets the table's
 // present columns, and the values that it lacks are read from the table.

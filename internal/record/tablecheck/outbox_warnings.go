@@ -9,24 +9,23 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
 )
 
 // Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
 // are no errors: a migration may add a column later, and not every consumer reads ids and headers.
-func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*slot.Error) {
+func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
 	warn := func(text, hint string) {
 		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
 	}
-	if columns, err := Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
+	if columns, err := Unpublished(ctx, conn, cfg, tables); err == nil && len(columns) > 0 {
 		warn("PostgreSQL does not publish generated columns: events lack the values of "+strings.Join(columns, ", "),
 			"make it an ordinary column that the application or a BEFORE INSERT trigger fills")
 	}
 	warned := make(map[string]bool)
-	for _, t := range cfg.Postgres.Tables {
+	for _, table := range tables {
 		first := len(list)
-		table := slot.Table{Schema: t.Schema, Name: t.Name}
+		t, _ := cfg.Postgres.Table(table.Schema, table.Name)
 		def, err := slot.FindTable(ctx, conn, table)
 		if err != nil || def == nil {
 			continue
@@ -41,7 +40,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*
 		list = append(list, MappingWarnings(ctx, conn, cfg, def)...)
 		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)
 	}
-	counts, _ := CountUpdates(ctx, conn, cfg, rows.SlotTables(cfg.Postgres.Tables))
+	counts, _ := CountUpdates(ctx, conn, cfg, tables)
 	if updated := UpdateWarning(ctx, conn, counts); updated != nil {
 		list = append(list, updated)
 	}

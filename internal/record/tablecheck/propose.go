@@ -10,26 +10,25 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
 // ProposeMapping returns a walpost.yaml under which every configured table is an outbox. Tables that are one already keep
 // their mapping. The topic template stays, too, if it works and was chosen or serves such a table.
-func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
-		return "", err
-	}
+func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config, names []slot.Table) (_ string, err error) {
+	check := tables.Own(cfg).CheckTable
 	proposed := *cfg
 	proposed.Postgres.Tables = nil
 	var proposals []*mapping.Proposal
 	var defs []*slot.Definition
 	keepTopic := cfg.Origin("topic") != "default"
-	for _, t := range cfg.Postgres.Tables {
+	for _, name := range names {
+		t, _ := cfg.Postgres.Table(name.Schema, name.Name)
 		if slices.ContainsFunc(proposed.Postgres.Tables, func(first config.Table) bool { return t.MatchedBy != nil && first.MatchedBy == t.MatchedBy }) {
 			continue // a pattern gets the mapping of its first table
 		}
-		def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name})
+		def, err := slot.FindTable(ctx, conn, name)
 		if err != nil {
 			return "", err
 		}
@@ -58,7 +57,7 @@ func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (st
 
 // fitToRows adjusts a proposed template to the values in the tables. inUse is that of route.Sample.Fix.
 func fitToRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, topic mapping.Topic, inUse bool) mapping.Topic {
-	sample, err := sampleTopics(ctx, conn, cfg)
+	sample, err := sampleTopics(ctx, conn, cfg, rows.SlotTables(cfg.Postgres.Tables))
 	if err != nil {
 		topic.Comments = []string{"The rows could not be sampled; check their topics with walpost check."}
 		return topic
@@ -83,10 +82,7 @@ func fitToRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, topic ma
 
 // publishable checks that the tables fit the configuration, and give what its topic template needs.
 func publishable(cfg *config.Config, defs []*slot.Definition) error {
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
-		return err
-	}
+	check := tables.Own(cfg).CheckTable
 	for _, def := range defs {
 		if err := def.Check(check); err != nil {
 			return err

@@ -19,8 +19,8 @@ const splitHint = "route by aggregate type; or, if consumers need no order, use 
 
 // splitWarnings reports a routing that spreads the events of an aggregate over topics. sampled is the result of
 // route.Sample.Split.
-func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, sampled string) []*slot.Error {
-	if sampled == "" && (!routesByEventType(cfg) || !hasAggregates(ctx, conn, cfg)) {
+func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table, sampled string) []*slot.Error {
+	if sampled == "" && (!routesByEventType(cfg) || !hasAggregates(ctx, conn, cfg, tables)) {
 		return nil
 	}
 	return []*slot.Error{tableProblem(fmt.Sprintf("an aggregate's events lose their order across topics (%s): "+
@@ -36,8 +36,8 @@ func routesByEventType(cfg *config.Config) bool {
 }
 
 // hasAggregates reports whether several events can have the same key.
-func hasAggregates(ctx context.Context, conn *pgx.Conn, cfg *config.Config) bool {
-	defs, _ := slot.FindTables(ctx, conn, rows.SlotTables(cfg.Postgres.Tables))
+func hasAggregates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) bool {
+	defs, _ := slot.FindTables(ctx, conn, tables)
 	for _, def := range defs {
 		if def == nil {
 			continue

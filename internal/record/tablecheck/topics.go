@@ -27,12 +27,12 @@ type TopicReport struct {
 }
 
 // ReviewTopics routes a sample of the configured tables with walpost's own topic template.
-func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (report TopicReport, err error) {
-	sample, err := sampleTopics(ctx, conn, cfg)
+func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (report TopicReport, err error) {
+	sample, err := sampleTopics(ctx, conn, cfg, tables)
 	if err != nil {
-		return TopicReport{Warnings: splitWarnings(ctx, conn, cfg, "")}, err
+		return TopicReport{Warnings: splitWarnings(ctx, conn, cfg, tables, "")}, err
 	}
-	report.Warnings = splitWarnings(ctx, conn, cfg, sample.Split())
+	report.Warnings = splitWarnings(ctx, conn, cfg, tables, sample.Split())
 	review, hint := sample.Review(), ""
 	report.Topics, report.Routes = slices.Sorted(maps.Values(review.Topics)), describeRoutes(review)
 	if review.NeedsFix() {
@@ -77,12 +77,11 @@ func fixHint(cfg *config.Config, sample *route.Sample) string {
 	return hint
 }
 
-func sampleTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*route.Sample, error) {
+func sampleTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (*route.Sample, error) {
 	sample, err := route.NewSample(rows.RouteOptions(cfg))
 	if err != nil || !strings.Contains(cfg.Topic, "<") {
 		return sample, err
 	}
-	tables := rows.SlotTables(cfg.Postgres.Tables)
 	defs, err := slot.FindTables(ctx, conn, tables)
 	if err != nil {
 		return nil, err

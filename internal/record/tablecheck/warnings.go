@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
 )
@@ -102,12 +101,11 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	}
 	list = slices.Concat(list, topicWarnings(cfg, def, plan), Notes(cfg, def))
 	list = slices.Concat(list, delayWarnings(ctx, conn, def), olderRowsWarnings(ctx, conn, cfg, def), cloudEventsWarnings(ctx, conn, cfg, def, plan))
-	for _, t := range cfg.Postgres.Tables {
-		for _, h := range t.Headers {
-			if meant := meantHeader(h.Name); meant != "" && t.Schema == def.Schema && t.Name == def.Name {
-				warn(fmt.Sprintf("table %s provides the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
-					"if that is a typo, correct the name in the headers of the table in the configuration")
-			}
+	entry, _ := cfg.Postgres.Table(def.Schema, def.Name)
+	for _, h := range entry.Headers {
+		if meant := meantHeader(h.Name); meant != "" {
+			warn(fmt.Sprintf("table %s provides the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
+				"if that is a typo, correct the name in the headers of the table in the configuration")
 		}
 	}
 	return list
@@ -173,30 +171,22 @@ func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
 
 // Unpublished returns the generated columns that events would use if PostgreSQL published them. It can from
 // version 18 on, if the publication asks for it.
-func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (columns []string, err error) {
-	mapper, err := event.NewMapper(rows.EventTables(cfg, cfg.Postgres.Tables))
-	if err != nil {
-		return nil, err
-	}
-	tables := rows.SlotTables(cfg.Postgres.Tables)
+func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (columns []string, err error) {
 	defs, err := slot.FindTables(ctx, conn, tables)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range tables {
 		def := defs[t]
-		index, ok := mapper.Lookup(t.Schema, t.Name)
-		if def == nil || !ok {
+		if def == nil {
 			continue
 		}
-		first := len(def.Columns)
-		def.Columns = append(def.Columns, def.Generated...)
-		plan, err := mapper.Compile(rowchange.RelationOf(def), index)
-		if err != nil {
+		plan := rows.PlanOf(cfg, def)
+		if plan == nil {
 			continue // the log has said why
 		}
 		for i, c := range def.Generated {
-			if plan.Uses(first + i) {
+			if plan.Uses(len(def.Columns) + i) {
 				columns = append(columns, c.Name+" of "+t.String())
 			}
 		}

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -22,7 +21,7 @@ type table struct {
 	refused   bool  // the obstacle is one of pg.CheckSelected
 }
 
-// layout is a row of layoutsSQL. It changes with everything that Selector.Fits depends on.
+// layout is a row of layoutsSQL. It changes with everything that Mapping.Fits depends on.
 type layout struct {
 	slot.Table
 	OID     uint32
@@ -42,7 +41,7 @@ select t.schema, t.name, c.oid, c.relpersistence = 'p',
 
 // inspect reads the facts of the tables that still exist. Its number of queries grows only with the tables that
 // the publication lacks.
-func (s *Selector) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
 	outbox := setOf(found.Outbox)
 	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
 	schemas, names := split(all)
@@ -51,9 +50,11 @@ func (s *Selector) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 	if err != nil {
 		return nil, pg.Describe(err)
 	}
-	unfit, err := s.findUnfit(ctx, conn, layouts)
-	if err != nil {
-		return nil, err
+	unfit := found.Unfit
+	if unfit == nil {
+		if unfit, err = o.findUnfit(ctx, conn, layouts); err != nil {
+			return nil, err
+		}
 	}
 	lacking, err := p.Lacking(ctx, conn, all)
 	if err != nil {
@@ -67,7 +68,7 @@ func (s *Selector) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 	}
 	tables := make([]table, len(layouts))
 	for i, l := range layouts {
-		t := table{layout: l, outbox: outbox[l.Table], published: l.Logged && !lacks[l.Table], unfit: cmp.Or(found.Unfit[l.Table], unfit[l.Table])}
+		t := table{layout: l, outbox: outbox[l.Table], published: l.Logged && !lacks[l.Table], unfit: unfit[l.Table]}
 		if t.refused = refused[t.Table] != nil; t.refused {
 			t.obstacle = refused[t.Table]
 		} else if lacks[t.Table] {
@@ -81,19 +82,16 @@ func (s *Selector) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 	return tables, nil
 }
 
-// findUnfit is Unfit for the tables that have not passed with their present layout.
-func (s *Selector) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout) (map[slot.Table]error, error) {
-	if s.Fits == nil {
-		return nil, nil
-	}
-	fitted, _ := s.fitting.Load().(map[layout]bool)
+// findUnfit is CheckTables for the tables that have not passed with their present layout.
+func (o *Outbox) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout) (map[slot.Table]error, error) {
+	fitted := o.fitting.Load()
 	var unchecked []slot.Table
 	for _, l := range layouts {
-		if !fitted[l] {
+		if fitted == nil || !(*fitted)[l] {
 			unchecked = append(unchecked, l.Table)
 		}
 	}
-	unfit, err := Unfit(ctx, conn, unchecked, s.Fits)
+	unfit, err := o.CheckTables(ctx, conn, unchecked)
 	if err != nil {
 		return nil, err
 	}
@@ -101,16 +99,16 @@ func (s *Selector) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layo
 	for _, l := range layouts {
 		fitting[l] = unfit[l.Table] == nil
 	}
-	s.fitting.Store(fitting)
+	o.fitting.Store(&fitting)
 	return unfit, nil
 }
 
-// Unfit returns an error for each of the tables that is unlogged or that fits refuses. It reads no rows.
-func Unfit(ctx context.Context, conn *pgx.Conn, tables []slot.Table, fits func(*slot.Definition) error) (map[slot.Table]error, error) {
+// CheckTables returns an error for each of the tables that is unlogged or does not fit the mapping. It reads no rows.
+func (o *Outbox) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (map[slot.Table]error, error) {
 	defs, err := slot.DescribeTables(ctx, conn, tables)
 	unfit := make(map[slot.Table]error)
 	for name, def := range defs {
-		if err := def.Check(fits); err != nil {
+		if err := def.Check(o.CheckTable); err != nil {
 			unfit[name] = err
 		}
 	}

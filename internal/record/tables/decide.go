@@ -1,6 +1,6 @@
 package tables
 
-// Facts describe one table, which is identified by its OID. A Selector knows those of the catalog, and the relay adds
+// Facts describe one table, which is identified by its OID. Select knows those of the catalog, and the relay adds
 // those of the table's past.
 type Facts struct {
 	Selected  bool // the table exists, under a name that the configuration selects
@@ -37,20 +37,20 @@ const (
 	Retire          // stop checking it; its rows in the WAL are still published
 )
 
-// Missing names the rows for which a table gets a gap.
-type Missing uint8
+// MissingRows names the rows for which a table gets a gap.
+type MissingRows uint8
 
-// The values of Missing.
+// The values of MissingRows.
 const (
-	NoRows     Missing = iota
-	RecentRows         // those written since the table, or its namesake, last flowed
+	NoRows     MissingRows = iota
+	RecentRows             // those written since the table, or its namesake, last flowed
 	AllRows
 )
 
 // Decision is the result of Decide.
 type Decision struct {
 	Action  Action
-	Missing Missing
+	Missing MissingRows
 	Ask     bool // the gap waits for an operator
 }
 

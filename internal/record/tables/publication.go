@@ -35,23 +35,6 @@ func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
 	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
-// WithoutRefused leaves out the selected tables that pg.CheckSelected or fits refuses; fits may be nil. If that would
-// leave none, it returns all of them, so that the caller's own check reports the refusal.
-func WithoutRefused(ctx context.Context, conn *pgx.Conn, tables []slot.Table, fits func(*slot.Definition) error) ([]slot.Table, error) {
-	refused, err := Refusals(ctx, conn, tables, false)
-	if err != nil {
-		return tables, err
-	}
-	unfit, err := Unfit(ctx, conn, tables, fits)
-	rest := slices.DeleteFunc(slices.Clone(tables), func(t slot.Table) bool {
-		return refused[t] != nil || unfit[t] != nil && pg.IsSelected(conn, t.Schema, t.Name)
-	})
-	if len(rest) == 0 {
-		return tables, err
-	}
-	return rest, err
-}
-
 // Refusals is pg.CheckSelected by table. The map is never nil.
 func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes bool) (map[slot.Table]*slot.Error, error) {
 	names, refused := QuoteEach(tables), make(map[slot.Table]*slot.Error)
@@ -107,9 +90,9 @@ select t.schema, t.name from ` + ofTables + `, pg_publication p
    and not pg_is_in_recovery()`
 
 // addOwned adds those of the tables to the publication that the role may add, and returns them.
-func (s *Selector) addOwned(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]slot.Table, error) {
+func addOwned(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table, log *zap.Logger) ([]slot.Table, error) {
 	schemas, names := split(tables)
-	rows, _ := conn.Query(ctx, ownedSQL, schemas, names, s.Publication)
+	rows, _ := conn.Query(ctx, ownedSQL, schemas, names, publication)
 	owned, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
 	if err != nil {
 		return nil, pg.Describe(err)
@@ -117,15 +100,15 @@ func (s *Selector) addOwned(ctx context.Context, conn *pgx.Conn, tables []slot.T
 	if len(owned) == 0 {
 		return nil, nil
 	}
-	statement := AddStatement(s.Publication, owned)
+	statement := AddStatement(publication, owned)
 	switch _, err := conn.Exec(ctx, statement); {
 	case err == nil:
-		s.Log.Info("new tables added to the publication", zap.String("statement", statement))
+		log.Info("new tables added to the publication", zap.String("statement", statement))
 		return owned, nil
 	case pg.SQLState(err) == "":
 		return nil, pg.Describe(err)
 	default: // such as a migration's lock; the tables are reported, and tried again at the next look
-		s.Log.Warn("new tables not added to the publication", zap.String("statement", statement), zap.Error(pg.Describe(err)))
+		log.Warn("new tables not added to the publication", zap.String("statement", statement), zap.Error(pg.Describe(err)))
 		return nil, nil
 	}
 }

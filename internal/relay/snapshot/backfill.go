@@ -13,7 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
 )
@@ -92,7 +94,7 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 	if err != nil {
 		return "", err
 	}
-	if len(r.Translation.Current()) > 1 { // the next table follows at once
+	if len(r.Outbox.Adopted()) > 1 { // the next table follows at once
 		defer r.spare.Keep(conn, at)
 	} else {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
@@ -107,13 +109,13 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 // missing implements backfill.Rows.
 type missing struct {
 	*slot.Snapshot
-	tables      []*slot.Definition    // all outbox tables, oldest first
-	read        []*slot.Definition    // those that are selected and readable
-	were        map[uint32]slot.Table // see rows.Outbox
-	translation *rows.Translation
-	refused     rows.Refused
-	cfg         *config.Config
-	emptied     map[*slot.Definition]*slot.Error // what Rows has left out, for each table
+	tables     []*slot.Definition    // all outbox tables, oldest first
+	read       []*slot.Definition    // those that are selected and readable
+	were       map[uint32]slot.Table // see tables.Set.FormerNames
+	translator route.Translator
+	refused    tables.Set
+	cfg        *config.Config
+	emptied    map[*slot.Definition]*slot.Error // what Rows has left out, for each table
 }
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
@@ -153,9 +155,9 @@ func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
 
 // Refused implements backfill.Rows.
 func (m *missing) Refused(selected backfill.Selection) *problem.Error {
-	for _, t := range m.refused.Tables() {
-		if selected.HasTable(&slot.Definition{Table: t}) {
-			return &problem.Error{Text: t.String() + " was not read: " + m.refused[t].Text, HintText: m.refused[t].HintText + `; then "walpost recover"`}
+	for _, t := range m.refused {
+		if selected.HasTable(&slot.Definition{Table: t.Name}) {
+			return &problem.Error{Text: t.Name.String() + " was not read: " + t.Problem.Error(), HintText: problem.Hint(t.Problem) + `; then "walpost recover"`}
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -69,11 +69,10 @@ func TestSmallCountsRenamedTables(t *testing.T) {
 		"alter table outbox rename to outbox_old", "create table outbox (like outbox_old including all)")
 	cfg := &config.Config{Topic: "<aggregate_type>"}
 	cfg.Postgres.Slot, cfg.Postgres.Tables = "s", []config.Table{{Schema: "public", Name: "outbox"}}
-	own, err := rows.OwnTranslation(cfg)
-	must.OK(t, err)
+	own := tables.Own(cfg)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	r := &Reader{Config: cfg, Translation: own, Hosts: pg.NewHosts(at, "s", "walpost/test"), Application: "walpost/test"}
+	r := &Reader{Config: cfg, Outbox: own, Hosts: pg.NewHosts(at, "s", "walpost/test"), Application: "walpost/test"}
 	for limit, want := range map[int64]bool{100 << 10: false, 10 << 20: true} {
 		small, err := outboxSource{r, limit}.Small(t.Context(), backfill.Selection{})
 		if err != nil || small != want {

@@ -32,7 +32,7 @@ const (
 )
 
 func (r *Reader) mode() string {
-	mode := r.Translation.SnapshotMode
+	mode := r.Outbox.SnapshotMode
 	explicit := r.Config.Origin("postgres.snapshot") != "default"
 	switch {
 	case mode == ModeInitialOnly, mode != "" && !explicit:
@@ -86,7 +86,7 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 		return nil
 	}
 	name := r.Config.Postgres.Slot
-	oids, names, err := slot.Identify(ctx, conn, r.Translation.Current())
+	oids, names, err := slot.Identify(ctx, conn, r.Outbox.Adopted())
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
 	owed := left.owesSnapshot(mode)
 	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone || owed && left.Began > 0)
-	mayBeMissing := r.Translation.DropsSlot || mode == modeAlways || mode == modeWhenNeeded
+	mayBeMissing := r.Outbox.DropsSlot || mode == modeAlways || mode == modeWhenNeeded
 	switch {
 	case mode == ModeInitialOnly && before:
 		r.Log.Info("the snapshot was taken before (snapshot.mode=initial_only)", zap.Stringer("lsn", left.LSN))
@@ -135,7 +135,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	case owed:
 		// What an interrupted snapshot has sent is found in Kafka.
 		return planSnapshot, nil
-	case !there && (mode == modeNoData || mode == modeNone) && !r.Translation.Awaited:
+	case !there && (mode == modeNoData || mode == modeNone) && !r.Outbox.Awaited:
 		return planSlot, nil
 	case !there, mode == modeAlways:
 		return planSnapshot, nil
@@ -147,7 +147,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 		r.Log.Info("no snapshot: the rows older than the slot were already delivered", zap.String("slot", name),
 			zap.String("hint", "to repeat the snapshot, stop walpost, "+forgetSnapshot(name)+", and start again"))
 		return planNothing, nil
-	case mode == modeAsked && left.snapshot == checkpoint.SnapshotUnknown && r.Translation.SnapshotMode == "":
+	case mode == modeAsked && left.snapshot == checkpoint.SnapshotUnknown && r.Outbox.SnapshotMode == "":
 		if left.forbidden && r.Config.Postgres.Snapshot == config.SnapshotInitial {
 			// init may have noted the snapshot where this role cannot read. It is owed unless a relay has streamed.
 			if used, err := slot.Used(ctx, conn, name); err != nil || !used {
@@ -171,10 +171,10 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 	name := r.Config.Postgres.Slot
 	why := "walpost cannot determine whether the rows older than it were published"
 	known := false
-	if r.Translation.Published != nil {
+	if r.Outbox.Predecessor != nil {
 		var published bool
 		var reason string
-		if published, known, reason = r.Translation.Published(ctx); published {
+		if published, known, reason = r.Outbox.Predecessor.PublishedOlder(ctx); published {
 			r.Log.Info("no snapshot of the rows from before the slot", zap.String("slot", name), zap.String("reason", reason))
 			return planNothing, nil
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -107,9 +107,12 @@ func TestChoose(t *testing.T) {
 	} {
 		cfg := &config.Config{}
 		cfg.Postgres.Slot = "s"
-		r := &Reader{Config: cfg, Log: zap.NewNop(), Translation: &rows.Translation{Published: test.published}}
+		r := &Reader{Config: cfg, Log: zap.NewNop(), Outbox: &tables.Outbox{}}
+		if test.published != nil {
+			r.Outbox.Predecessor = predecessor{published: test.published}
+		}
 		if test.connector {
-			r.Translation.SnapshotMode = modeInitial
+			r.Outbox.SnapshotMode = modeInitial
 		}
 		what, err := r.choose(t.Context(), nil, test.mode, &slot.Info{Exists: test.slot}, test.left, false)
 		var got any = what
@@ -137,7 +140,9 @@ func TestI6AnotherSlotWaits(t *testing.T) {
 	cfg.Postgres.Slot = testkit.Unique("new")
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	r := &Reader{Config: cfg, Log: zap.NewNop(), Hosts: pg.NewHosts(at, cfg.Postgres.Slot, "walpost/test"), Translation: &rows.Translation{SnapshotMode: modeNoData, Tables: []slot.Table{{Schema: "public", Name: "outbox"}}}}
+	cfg.Postgres.Tables = []config.Table{{Schema: "public", Name: "outbox"}}
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Hosts: pg.NewHosts(at, cfg.Postgres.Slot, "walpost/test"), Outbox: tables.Own(cfg)}
+	r.Outbox.SnapshotMode = modeNoData
 	check := func(mode string, refused bool) {
 		t.Helper()
 		if err := r.checkOthers(t.Context(), conn, mode); errors.Is(err, slot.ErrUnfit) != refused || err != nil && !refused {
@@ -191,7 +196,7 @@ func TestOwedSnapshotThatTheRoleCannotRead(t *testing.T) {
 	must.OK(t, err)
 	cfg := &config.Config{}
 	cfg.Postgres.Slot, cfg.Postgres.Snapshot = name, config.SnapshotInitial
-	r := &Reader{Config: cfg, Log: zap.NewNop(), Store: checkpoint.NewStore(at, name, "walpost/test"), Translation: &rows.Translation{}}
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Store: checkpoint.NewStore(at, name, "walpost/test"), Outbox: tables.Own(cfg)}
 	defer r.Store.Close(t.Context())
 	info := &slot.Info{Exists: true}
 	left, err := r.left(t.Context(), info)

@@ -34,7 +34,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if cfg.Sink == config.SinkStdout {
 		return nil, nil // looks, and leaves everything as it is
 	}
-	if r.Translation.SnapshotMode == "" && cfg.Postgres.Snapshot != config.SnapshotInitial {
+	if r.Outbox.SnapshotMode == "" && cfg.Postgres.Snapshot != config.SnapshotInitial {
 		// A snapshot that was begun is finished, unless it is said that it is not wanted.
 		if cfg.Origin("postgres.snapshot") != "default" {
 			r.leaveOlder(ctx)
@@ -73,10 +73,10 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if what == planNothing {
 		return nil, r.inherit(ctx, conn, info)
 	}
-	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Translation.Current()); err != nil {
+	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Outbox.Adopted()); err != nil {
 		return nil, err
 	}
-	failover := r.Translation.Failover
+	failover := r.Outbox.Failover
 	if what == planSlot {
 		defer r.tellRunning(ctx)()
 		at, err := checkpoint.Begin(ctx, conn, cfg.Postgres.Slot, info.SystemID,
@@ -105,11 +105,11 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		return nil, err
 	}
 	for _, def := range tables {
-		def.Select = r.Translation.SnapshotSelects[def.Schema+"."+def.Name]
+		def.Select = r.Outbox.SnapshotSelects[def.Schema+"."+def.Name]
 	}
-	if r.delivered != nil && r.Translation.Named != nil {
+	if r.delivered != nil && r.Outbox.Predecessor != nil {
 		// Before the snapshot is taken: what is written from now on, no other tool has published.
-		if r.Named, err = r.Translation.Named(ctx, tables); err != nil {
+		if r.Named, err = r.Outbox.Predecessor.TopicsOfRows(ctx, tables); err != nil {
 			if ctx.Err() != nil || pg.IsPassing(err) {
 				return nil, err // among all topics, the events of these rows may not be found, and come twice
 			}
@@ -117,7 +117,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 				zap.String("hint", "set topics.allow to limit the scan"))
 		}
 	}
-	only := r.Translation.SnapshotMode == ModeInitialOnly
+	only := r.Outbox.SnapshotMode == ModeInitialOnly
 	// Roles may have few connections.
 	_ = conn.Close(ctx)
 	opt := slot.SnapshotOptions{

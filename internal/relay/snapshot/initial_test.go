@@ -10,10 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -28,25 +27,20 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 	testkit.Exec(t, dsn, "create table outbox (event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload text) partition by list (event_type)",
 		"create table outbox_a partition of outbox default", "create publication p for table outbox")
 	cfg := &config.Config{Topic: "<aggregate_type>", Sink: config.SinkKafka}
-	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
+	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}, {Schema: "public", Name: "outbox_a"}}
 	cfg.Postgres.Snapshot = config.SnapshotInitial
-	own, err := rows.OwnTranslation(cfg)
-	must.OK(t, err)
+	own := tables.Own(cfg)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	own.Fits, own.Delivered = func(*decoder.Relation) error { return nil }, &sink.Since{Topics: func(string) bool { return true }}
-	own.Selected = func() []slot.Table {
-		return []slot.Table{{Schema: "public", Name: "outbox"}, {Schema: "public", Name: "outbox_a"}}
-	}
 	var asked []*slot.Definition
-	own.Named = func(_ context.Context, tables []*slot.Definition) (map[string]bool, error) {
+	own.Predecessor = predecessor{topics: func(_ context.Context, tables []*slot.Definition) (map[string]bool, error) {
 		if asked == nil {
 			asked = tables
 			return nil, io.ErrUnexpectedEOF
 		}
 		return nil, errors.New("permission denied")
-	}
-	r := &Reader{Config: cfg, Log: zap.NewNop(), Translation: own, Failed: func(*pgx.ConnConfig, error) {}, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
+	}}
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Outbox: own, Failed: func(*pgx.ConnConfig, error) {}, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
 	r.Store = checkpoint.NewStore(at, name, "walpost/test")
 	defer r.Store.Close(t.Context())
 	if _, err := r.Initial(t.Context()); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -58,4 +52,20 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 	if len(asked) != 1 || asked[0].Name != "outbox" {
 		t.Errorf("asked for the topics of %v", asked)
 	}
+}
+
+// predecessor is a tables.Predecessor with given answers.
+type predecessor struct {
+	topics    func(context.Context, []*slot.Definition) (map[string]bool, error)
+	published func(context.Context) (published, known bool, why string)
+}
+
+func (predecessor) Delivered() *sink.Since { return &sink.Since{} }
+
+func (p predecessor) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+	return p.topics(ctx, defs)
+}
+
+func (p predecessor) PublishedOlder(ctx context.Context) (published, known bool, why string) {
+	return p.published(ctx)
 }

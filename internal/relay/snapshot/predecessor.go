@@ -25,8 +25,8 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 		}
 	}
 	other := func(string) bool { return false }
-	if r.Translation.Delivered != nil {
-		other = r.Translation.Delivered.Topics
+	if r.Outbox.Predecessor != nil {
+		other = r.Outbox.Topics
 	} else if len(written) == 0 {
 		return
 	}
@@ -38,7 +38,7 @@ const clockDifference = 5 * time.Minute
 
 // inherit finds the time from which another tool may have delivered events of the slot without confirming them.
 func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
-	if r.Translation.Delivered == nil || !info.Exists {
+	if r.Outbox.Predecessor == nil || !info.Exists {
 		return nil
 	}
 	if _, err := conn.Exec(ctx, "set statement_timeout = 0"); err != nil {
@@ -51,7 +51,7 @@ func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) e
 	if first.IsZero() {
 		first = info.ServerTime
 	}
-	since := *r.Translation.Delivered
+	since := *r.Outbox.Predecessor.Delivered()
 	since.Time = first.Add(-clockDifference)
 	r.delivered = &since
 	return nil

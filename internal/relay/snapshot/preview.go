@@ -6,15 +6,16 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
 )
 
 // Preview returns the rows that a backfill from transaction since would read, without a slot. It opens a second
 // connection to conn's server.
-func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t *rows.Translation, since string) (backfill.Rows, error) {
-	m, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.resolve(ctx, conn, backfill.Selection{})
+func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, outbox *tables.Outbox, translator route.Translator, since string) (backfill.Rows, error) {
+	m, err := outboxSource{Reader: &Reader{Config: cfg, Outbox: outbox, Translator: translator}}.resolve(ctx, conn, backfill.Selection{})
 	if err != nil {
 		return nil, err
 	}

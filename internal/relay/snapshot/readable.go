@@ -7,8 +7,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
 )
@@ -33,19 +34,19 @@ func (r outboxSource) resolveAt(ctx context.Context, at *pgx.ConnConfig, selecte
 
 // resolve finds the tables that a backfill reads, and those that it cannot read. The result has no snapshot yet.
 func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected backfill.Selection) (*missing, error) {
-	outbox, err := rows.ResolveReadable(ctx, conn, r.Config.Postgres.Slot, r.Translation)
-	if err == nil && len(outbox.Current) == 0 {
-		err = outbox.Refused.Err()
-	}
+	set, err := r.Outbox.Resolve(ctx, conn, tables.ForBackfill)
 	if err != nil {
 		return nil, err
 	}
-	former, err := r.former(ctx, conn, outbox.All())
+	former, err := r.former(ctx, conn, set.Readable())
 	if err != nil {
 		return nil, err
 	}
-	m := &missing{tables: append(former, outbox.All()...), were: outbox.Were, refused: rows.Refused{}, cfg: r.Config, translation: r.Translation}
-	maps.Copy(m.refused, outbox.Refused)
+	m := &missing{tables: append(former, set.Readable()...), were: set.FormerNames(), cfg: r.Config, translator: r.Translator}
+	m.refused = set.In(tables.Unfit, tables.Refused)
+	refuse := func(def *slot.Definition, text, hint string) {
+		m.refused = append(m.refused, tables.Table{Name: def.PublishedAs(), Definition: def, State: tables.Refused, Problem: problem.New(text, hint)})
+	}
 	var (
 		oid                     uint32
 		role                    string
@@ -61,18 +62,19 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		case !above && !selected.HasTable(def):
 			skipped[oid] = true
 		case !granted:
-			m.refused[def.PublishedAs()] = &slot.Error{Kind: slot.ErrDenied, Text: "permission denied",
-				HintText: "grant usage on schema " + schema + " to " + role + "; grant select on " + schema + "." + pg.QuoteIdent(def.Name) + " to " + role}
+			refuse(def, "permission denied", "grant usage on schema "+schema+" to "+role+"; grant select on "+schema+"."+pg.QuoteIdent(def.Name)+" to "+role)
 		case secured:
-			m.refused[def.PublishedAs()] = &slot.Error{Kind: slot.ErrDenied, Text: "row-level security may hide rows",
-				HintText: "alter role " + role + " bypassrls, or run the relay as the table's owner"}
+			refuse(def, "row-level security may hide rows", "alter role "+role+" bypassrls, or run the relay as the table's owner")
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, pg.Describe(err)
 	}
-	m.read = slices.DeleteFunc(slices.Clone(m.tables), func(def *slot.Definition) bool { return skipped[def.OID] || m.refused[def.PublishedAs()] != nil })
+	refused := m.refused.Names()
+	m.read = slices.DeleteFunc(slices.Clone(m.tables), func(def *slot.Definition) bool {
+		return skipped[def.OID] || slices.Contains(refused, def.PublishedAs())
+	})
 	return m, nil
 }
 

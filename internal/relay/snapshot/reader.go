@@ -10,7 +10,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -18,7 +19,8 @@ import (
 // Reader takes snapshots of the outbox tables for one relay. Fill the fields up to Log.
 type Reader struct {
 	Config      *config.Config
-	Translation *rows.Translation
+	Outbox      *tables.Outbox
+	Translator  route.Translator // the stream's, which is idle while a snapshot is read
 	Hosts       *pg.Hosts
 	Store       *checkpoint.Store
 	Application string // application_name

@@ -8,18 +8,19 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
 // initialTables returns the tables that the initial snapshot reads. For those that it must not read, it returns a gap
 // without positions, or an error if no relay would report that gap.
 func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, *checkpoint.Gap, error) {
-	tables, refused, err := rows.ReadableTables(ctx, conn, r.Translation)
+	set, err := r.Outbox.Resolve(ctx, conn, tables.ForSnapshot)
+	refused := set.In(tables.Unfit, tables.Refused)
 	if err != nil || len(refused) == 0 {
-		return tables, nil, err
+		return set.Readable(), nil, err
 	}
-	if len(tables) == 0 || r.ReadOnly || r.Translation.SnapshotMode == ModeInitialOnly {
+	if r.ReadOnly || r.Outbox.SnapshotMode == ModeInitialOnly {
 		return nil, nil, refused.Err()
 	}
 	if err := r.Store.Usable(ctx); errors.Is(err, checkpoint.ErrNoStore) {
@@ -27,15 +28,11 @@ func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Def
 	} else if err != nil {
 		return nil, nil, err
 	}
-	oids, names, err := slot.Identify(ctx, conn, refused.Tables())
-	if len(oids) == 0 {
-		return tables, nil, err
-	}
 	gap := &checkpoint.Gap{Reason: checkpoint.PublicationChanged, Only: true, Detail: "the snapshot left out a table: " + refused.Err().Error()}
-	for i, oid := range oids {
-		gap.Tables = append(gap.Tables, stored.Table{OID: oid, Name: names[i]}.String())
+	for _, t := range refused {
+		gap.Tables = append(gap.Tables, stored.Table{OID: t.Definition.OID, Name: t.Name.String()}.String())
 	}
-	return tables, gap, nil
+	return set.Readable(), gap, nil
 }
 
 // noteUnread records the gap of initialTables, if there is one.

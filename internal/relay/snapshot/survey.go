@@ -25,7 +25,7 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 	if _, err := m.Snapshot.Narrow(ctx, def, by); err != nil {
 		return s, err
 	}
-	maker, err := rows.NewMaker(ctx, m.translation.Translator, def, m.were)
+	maker, err := rows.NewMaker(ctx, m.translator, def, m.were)
 	if err != nil {
 		return s, err
 	}

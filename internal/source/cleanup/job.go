@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -25,7 +25,7 @@ import (
 // Job is the periodic cleanup beside one relay. Fill the exported fields.
 type Job struct {
 	Config      *config.Config
-	Translation *rows.Translation
+	Outbox      *tables.Outbox
 	Hosts       *pg.Hosts
 	Application string // application_name
 	Metrics     *metrics.Metrics
@@ -109,31 +109,19 @@ func (j *Job) makePartitions(ctx context.Context, db *job.Conn) (err error) {
 		return err
 	}
 	defer func() { db.CloseOnError(ctx, err) }()
-	var tables []*slot.Definition
-	names := j.Translation.Current()
-	defs, refused, err := rows.FindReadable(ctx, conn, names)
+	set, err := j.Outbox.Resolve(ctx, conn, tables.ForPartitions)
 	if err != nil {
 		return err
 	}
-	failed := refused.Err()
-	for _, t := range names {
-		if defs[t] != nil {
-			tables = append(tables, defs[t])
-		}
-	}
-	made, err := Sweeper(j.Config, conn).MakePartitions(ctx, tables)
+	made, err := Sweeper(j.Config, conn).MakePartitions(ctx, set.Readable())
 	if len(made) > 0 {
 		j.Log.Info("future partitions created", zap.Strings("made", made))
 	}
-	return errors.Join(failed, err)
+	return errors.Join(set.In(tables.Refused).Err(), err)
 }
 
 // sweep deletes published rows. slow reports that this took longer than the interval.
 func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, err error) {
-	translator, err := j.Translation.Again(ctx) // the relay's own belongs to the stream
-	if err != nil {
-		return false, err
-	}
 	conn, err := db.Open(ctx)
 	if err != nil {
 		return false, err
@@ -144,9 +132,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 		return false, err
 	}
 	began := time.Now()
-	again := *j.Translation
-	again.Translator = translator
-	tables, err := Tables(ctx, conn, &again, j.Config)
+	tables, err := Tables(ctx, conn, j.Outbox, j.Config)
 	if err != nil {
 		return false, err
 	}

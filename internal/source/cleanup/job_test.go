@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	dto "github.com/prometheus/client_model/go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -15,8 +16,6 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
@@ -76,11 +75,11 @@ func TestCleanupThatNeverSucceeds(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{}
 	cfg.Retention.Interval, cfg.Retention.Published = time.Millisecond, time.Hour
-	again := func(context.Context) (route.Translator, error) {
+	dial := func(context.Context) (*pgx.Conn, error) {
 		return nil, errors.New("nothing works")
 	}
-	j := &Job{Config: cfg, Log: zap.NewNop(), Translation: &rows.Translation{Again: again}, WALIsScarce: func() bool { return false }, Metrics: metrics.New(metrics.Options{Slot: "s"})}
-	j.cleanUp(t.Context(), nil, job.Active)
+	j := &Job{Config: cfg, Log: zap.NewNop(), WALIsScarce: func() bool { return false }, Metrics: metrics.New(metrics.Options{Slot: "s"})}
+	j.cleanUp(t.Context(), &job.Conn{Dial: dial}, job.Active)
 	families, err := j.Metrics.Registry().Gather()
 	if err != nil || !slices.ContainsFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "walpost_cleanup_last_success_timestamp_seconds" }) {
 		t.Errorf("no alert can tell: %v", err)

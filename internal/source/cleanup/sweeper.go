@@ -3,11 +3,11 @@ package cleanup
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
@@ -15,28 +15,26 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
-// Tables describes the outbox tables for a sweep. Of a selected table that could run another role's code, it gives
-// only the name and the refusal.
-func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *config.Config) ([]retention.Table, error) {
-	defs, refused, err := rows.ReadableTables(ctx, conn, t)
+// Tables describes the outbox tables for a sweep. An unfit or refused table has only its definition and the reason.
+func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *config.Config) ([]retention.Table, error) {
+	translator, err := outbox.Translator(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
-	refusedDeletes, err := selection.Refusals(ctx, conn, t.Current(), true)
+	set, err := outbox.Resolve(ctx, conn, tables.ForCleanup)
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(refused, refusedDeletes)
-	defs = slices.DeleteFunc(defs, func(def *slot.Definition) bool { return refused[def.Table] != nil })
+	defs, refused := set.Readable(), set.In(tables.Unfit, tables.Refused)
 	tables := make([]retention.Table, len(defs))
 	for i, def := range defs {
-		plan, err := rows.Compile(ctx, t.Translator, rowchange.RelationOf(def))
+		plan, err := rows.Compile(ctx, translator, rowchange.RelationOf(def))
 		if err != nil {
 			return nil, err
 		}
@@ -45,7 +43,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *confi
 			return nil, &slot.Error{Kind: slot.ErrTable, Text: "cannot determine which column of " + def.String() + " contains the event id", HintText: "set the id column in postgres.tables"}
 		}
 		c := found.Columns()
-		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: t.NoID}
+		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: outbox.NoID}
 		for _, name := range []string{"tenant_id", "tenant"} {
 			if tables[i].Tenant == "" && slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == name }) {
 				tables[i].Tenant = name
@@ -62,8 +60,8 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *confi
 			return nil, err
 		}
 	}
-	for _, name := range refused.Tables() {
-		tables = append(tables, retention.Table{Def: &slot.Definition{Table: name}, Refused: &pg.Error{Text: refused[name].Text, HintText: refused[name].HintText}})
+	for _, t := range refused {
+		tables = append(tables, retention.Table{Def: t.Definition, Refused: &pg.Error{Text: t.Problem.Error(), HintText: problem.Hint(t.Problem)}})
 	}
 	assignTenants(cfg, tables)
 	return tables, nil

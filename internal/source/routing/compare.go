@@ -46,7 +46,7 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, changes, err := w.probeRouting(ctx, active, w.Translation.Current())
+	_, changes, err := w.probeRouting(ctx, active, w.Outbox.Adopted())
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}

@@ -135,18 +135,12 @@ func (w *Watcher) probeTables(tables []*decoder.Relation) routing {
 	cfg := w.Config
 	r := routing{}
 	add := func(name, value string) { r[name] = strings.TrimPrefix(r[name]+"\n"+cmp.Or(value, "none"), "\n") }
-	if w.Connector == nil && cfg.Messages() {
+	if w.Outbox.Template != "" && cfg.Messages() {
 		add(topicOf+"logical messages", cfg.Topic)
 	}
 	for _, rel := range tables {
-		var probes []route.Probe
-		if connector := w.Connector; connector != nil {
-			probes = connector.Probe(rel, "")
-		} else {
-			probes = rows.Probes(cfg, rel)
-		}
 		table := slot.Table{Schema: rel.Namespace, Name: rel.Name}.String()
-		for _, p := range probes {
+		for _, p := range w.Outbox.Probe(rel, "") {
 			add(topicOf+table, p.Topic)
 			add(keyOf+table, p.Key)
 			add(partitionOf+table, p.Partition)
@@ -176,10 +170,10 @@ func (w *Watcher) probeMap(before, current routing, tables []*decoder.Relation, 
 			keys = append(keys, key)
 		}
 	}
-	if connector := w.Connector; connector != nil {
+	if w.Outbox.Template == "" {
 		for _, key := range keys {
 			if value, ok := strings.CutPrefix(key, "<aggregate_type>:"); ok && len(tables) > 0 {
-				for _, p := range connector.Probe(tables[0], value) {
+				for _, p := range w.Outbox.Probe(tables[0], value) {
 					add(key, p.Topic, "")
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/tables"
 )
 
 // probed is a configuration with its table.
@@ -29,7 +30,7 @@ func (p probed) compare(before routing, written ...string) (routing, []string) {
 	for name := range strings.FieldsSeq("event_id aggregate_type aggregate_id event_type payload") {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: 25})
 	}
-	return (&Watcher{Config: cfg}).compareProbes(before, []*decoder.Relation{rel}, written)
+	return (&Watcher{Config: cfg, Outbox: tables.Own(cfg)}).compareProbes(before, []*decoder.Relation{rel}, written)
 }
 
 func TestProbes(t *testing.T) {

@@ -20,7 +20,7 @@ func (w *Watcher) RecordJob() job.Job {
 	var recorded routing    // nil: not read since this instance became active
 	var probed []slot.Table // the tables at the last record
 	run := func(ctx context.Context, turn *job.Turn) (_ []health.Finding, err error) {
-		if tables := w.Translation.Current(); turn.First || !slices.Equal(tables, probed) {
+		if tables := w.Outbox.Adopted(); turn.First || !slices.Equal(tables, probed) {
 			recorded, probed = nil, tables
 		}
 		if s := w.Snapshot(); s.Ready || s.EventsPublished > 0 { // a relay that cannot publish has changed nothing

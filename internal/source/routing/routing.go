@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 )
@@ -19,8 +19,7 @@ import (
 // Watcher compares the routing of one relay with the recorded one.
 type Watcher struct {
 	Config      *config.Config
-	Translation *rows.Translation
-	Connector   *rows.Translation // nil without a connector's file
+	Outbox      *tables.Outbox
 	Hosts       *pg.Hosts
 	Store       *checkpoint.Store
 	Kafka       *sink.Kafka
@@ -55,22 +54,8 @@ func firstValue(value string) string {
 
 // configuredRouting returns the settings, which are all that earlier releases store and compare.
 func (w *Watcher) configuredRouting() routing {
-	cfg := w.Config
-	r := routing{"kafka.partitioner": cfg.Kafka.Partitioner}
-	if w.Connector != nil {
-		maps.Copy(r, w.Connector.Routing)
-		return r
-	}
-	r["topic"] = cfg.Routing()
-	r[topicRegex] = defaultTopicRegex // own settings route like a connector without these two
-	r[routingTransforms] = ""
-	for _, t := range cfg.Postgres.Tables {
-		r["columns.partition of "+t.String()] = t.Columns.Partition
-		for key, column := range map[string]string{"aggregate_type": t.Columns.AggregateType, "aggregate_id": t.Columns.AggregateID} {
-			if column != "" {
-				r["columns."+key+" of "+t.String()] = column
-			}
-		}
-	}
+	// Own settings route like a connector with the default of these two.
+	r := routing{"kafka.partitioner": w.Config.Kafka.Partitioner, topicRegex: defaultTopicRegex, routingTransforms: ""}
+	maps.Copy(r, w.Outbox.Routing)
 	return r
 }

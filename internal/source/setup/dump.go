@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -24,9 +24,9 @@ select array(
 
 // dumpWarning returns a warning if walpost's tables make an owner's pg_dump fail, or nil. The grant is left to the
 // operator, because the quarantine contains payloads.
-func dumpWarning(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (*slot.Error, error) {
+func dumpWarning(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) (*slot.Error, error) {
 	var roles []string
-	if err := conn.QueryRow(ctx, cannotDumpSQL, selection.QuoteEach(tables)).Scan(&roles); err != nil || len(roles) == 0 {
+	if err := conn.QueryRow(ctx, cannotDumpSQL, tables.QuoteEach(outbox)).Scan(&roles); err != nil || len(roles) == 0 {
 		return nil, err
 	}
 	grant := fmt.Sprintf("grant usage on schema walpost to %[1]s; grant select on all tables in schema walpost to %[1]s; "+

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -86,17 +86,17 @@ func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, opt Options, t s
 
 // exposure warns of tables that an open role can use; nil: there are none.
 func exposure(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Error, error) {
-	var roles, tables []string
-	if err := conn.QueryRow(ctx, exposedSQL, selection.QuoteEach(opt.Tables), opt.grantees()).Scan(&roles, &tables); err != nil || len(roles) == 0 {
+	var roles, exposed []string
+	if err := conn.QueryRow(ctx, exposedSQL, tables.QuoteEach(opt.Tables), opt.grantees()).Scan(&roles, &exposed); err != nil || len(roles) == 0 {
 		return nil, err
 	}
 	from := " from " + strings.Join(roles, ", ")
-	outboxes := slices.DeleteFunc(slices.Clone(tables), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
+	outboxes := slices.DeleteFunc(slices.Clone(exposed), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
 	var where, revokes []string
 	if len(outboxes) > 0 {
 		where, revokes = append(where, strings.Join(outboxes, ", ")), append(revokes, "revoke all on "+strings.Join(outboxes, ", ")+from)
 	}
-	if len(outboxes) < len(tables) {
+	if len(outboxes) < len(exposed) {
 		where, revokes = append(where, "the tables of schema walpost"), append(revokes, "revoke all on all tables in schema walpost"+from)
 	}
 	return &slot.Error{

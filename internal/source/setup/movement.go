@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -47,8 +47,8 @@ func (k partitionKey) mayChange() bool {
 
 // rowMovement warns of partition keys that an update may change. PostgreSQL then moves the row, and logical decoding
 // reports an insert that cannot be told from a new event.
-func rowMovement(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
-	rows, err := conn.Query(ctx, partitionKeysSQL, selection.QuoteEach(tables))
+func rowMovement(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) ([]*slot.Error, error) {
+	rows, err := conn.Query(ctx, partitionKeysSQL, tables.QuoteEach(outbox))
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	selection "github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -66,10 +66,10 @@ var attachWarning = &slot.Error{
 }
 
 // PartitionWarnings returns the ways in which logical decoding can lose or repeat the events of a partitioned outbox.
-func PartitionWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (warnings []*slot.Error, err error) {
+func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) (warnings []*slot.Error, err error) {
 	var defaults []string
 	var attachLoses bool
-	if err := conn.QueryRow(ctx, partitionRisksSQL, selection.QuoteEach(tables)).Scan(&defaults, &attachLoses); err != nil {
+	if err := conn.QueryRow(ctx, partitionRisksSQL, tables.QuoteEach(outbox)).Scan(&defaults, &attachLoses); err != nil {
 		return nil, failed("check the partitions of the outbox", err)
 	}
 	if len(defaults) > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/sink"
@@ -18,8 +18,7 @@ import (
 // Checks are the steps before the sessions of one relay. Each remembers whether it is done.
 type Checks struct {
 	Config      *config.Config
-	Translation *rows.Translation
-	Connector   bool          // the relay runs a connector's file
+	Outbox      *tables.Outbox
 	Selector    slot.Selector // nil: the configuration names all tables
 	Hosts       *pg.Hosts
 	Spare       *pg.Spare
@@ -34,6 +33,5 @@ type Checks struct {
 	migration           atomic.Int32 // see migrate
 	predecessorsChecked bool
 	onlyReader          bool // at the start, no other slot or cursor had read the tables
-	patternsResolved    bool
 	topicNoted          bool // the topic template
 }

@@ -37,14 +37,12 @@ func (c *Checks) findPeers(ctx context.Context, cluster string, first bool) (lis
 		return nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Translation.Current())
+	g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Outbox.Adopted())
 	if err != nil {
 		return nil, err
 	}
 	g.Own.Cluster = cluster
-	if !c.Connector {
-		g.Own.Routing = c.Config.Routing()
-	}
+	g.Own.Routing = c.Outbox.Template
 	if first {
 		if err := g.CheckDrained(ctx, conn); err != nil {
 			return nil, err

@@ -42,16 +42,16 @@ func (c *Checks) checkPredecessors(ctx context.Context) error {
 	}
 	defer c.Spare.Keep(conn, at)
 	topic := c.Config.Topic
-	if c.Connector {
+	if c.Outbox.Template == "" {
 		topic = ""
 	}
 	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
-		g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Translation.Current())
+		g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Outbox.Adopted())
 		c.onlyReader = err == nil && len(g.Others) == 0
 		if g.Alone {
 			return nil
 		}
-		return setup.CheckPredecessors(ctx, conn, c.Config.Postgres.Slot, topic, c.Translation.Current())
+		return setup.CheckPredecessors(ctx, conn, c.Config.Postgres.Slot, topic, c.Outbox.Adopted())
 	})
 	if errors.Is(err, slot.ErrUnfit) {
 		return err
@@ -66,7 +66,7 @@ func (c *Checks) checkPredecessors(ctx context.Context) error {
 // resolvePatterns finds the tables of the patterns in postgres.tables once, because a snapshot or backfill can come before
 // the first session. A connector has done that at its start.
 func (c *Checks) resolvePatterns(ctx context.Context) error {
-	if c.Selector == nil || c.Connector || c.patternsResolved {
+	if c.Selector == nil || c.Outbox.HasAdopted() {
 		return nil
 	}
 	at := c.Hosts.Config()
@@ -77,9 +77,8 @@ func (c *Checks) resolvePatterns(ctx context.Context) error {
 	}
 	defer c.Spare.Keep(conn, at)
 	matches, err := c.Selector(ctx, conn, true)
-	if err == nil && len(c.Translation.Current()) == 0 {
+	if err == nil && len(c.Outbox.Adopted()) == 0 {
 		err = matches.Err
 	}
-	c.patternsResolved = err == nil
 	return err
 }

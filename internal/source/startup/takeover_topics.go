@@ -31,7 +31,7 @@ const (
 // Reading the slot costs as much as relaying it, so it ends once every topic has come up that has recent records. On a first
 // start without a predecessor there is no such topic, and the slot is not read at all.
 func (c *Checks) Narrow(ctx context.Context, since *sink.Since) *sink.Since {
-	if c.Translation.Delivered == nil || since.All && c.Snapshots.Named == nil {
+	if c.Outbox.Predecessor == nil || since.All && c.Snapshots.Named == nil {
 		return since
 	}
 	used := c.usedTopics(ctx, since)
@@ -80,15 +80,14 @@ func (c *Checks) coming(ctx context.Context, wanted map[string]bool) (map[string
 	if complete() {
 		return topics, nil
 	}
-	own := *c.Translation
-	var err error
-	if own.Translator, err = c.Translation.Again(ctx); err != nil { // the relay's own belongs to the stream
+	translator, err := c.Outbox.NewTranslator()
+	if err != nil {
 		return nil, err
 	}
-	if extras, ok := own.Translator.(route.Extras); ok && extras.HasExtras() {
+	if extras, ok := translator.(route.Extras); ok && extras.HasExtras() {
 		return nil, errors.New("the connector also produces records other than events")
 	}
-	seen, err := rows.PeekTopics(ctx, c.Config, c.Hosts.Config(), c.Application, &own, func(next *rows.Coming) (bool, error) {
+	seen, err := rows.PeekTopics(ctx, c.Config, c.Hosts.Config(), c.Application, translator, c.Outbox.Messages, func(next *rows.Coming) (bool, error) {
 		if name := next.Record.Topic; !topics[name] {
 			if topics[name] = true; wanted[name] {
 				found++

@@ -1,7 +1,6 @@
 package startup
 
 import (
-	"context"
 	"io"
 	"maps"
 	"testing"
@@ -11,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -32,18 +31,13 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 
 	cfg := &config.Config{Topic: "<aggregate_type>"}
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
-	own, err := rows.OwnTranslation(cfg)
-	must.OK(t, err)
+	own := tables.Own(cfg)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
 	any := func(string) bool { return true }
-	own.Delivered = &sink.Since{Topics: any}
-	w := &Checks{Config: cfg, Log: zap.NewNop(), Translation: own, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
-	again := own.Again
-	own.Again = func(ctx context.Context) (route.Translator, error) {
-		own.Again = again
-		return nil, io.ErrUnexpectedEOF // a connection was lost: it is tried again
-	}
+	own.Predecessor = struct{ tables.Predecessor }{}
+	w := &Checks{Config: cfg, Log: zap.NewNop(), Outbox: own, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
+	own.Mapping = &failingOnce{Mapping: own.Mapping}
 	for _, test := range []struct {
 		all                 bool
 		named               map[string]bool
@@ -77,4 +71,18 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 	if !w.Narrow(t.Context(), &sink.Since{Topics: any}).Topics("other") {
 		t.Error("a topic is left out, and it is not known which events come")
 	}
+}
+
+// failingOnce is a mapping whose first translator fails like a lost connection.
+type failingOnce struct {
+	tables.Mapping
+	failed bool
+}
+
+func (m *failingOnce) NewTranslator() (route.Translator, error) {
+	if !m.failed {
+		m.failed = true
+		return nil, io.ErrUnexpectedEOF
+	}
+	return m.Mapping.NewTranslator()
 }

@@ -25,7 +25,7 @@ const TopicHint = `if the change was unintended, "walpost verify" lists the misr
 // Its error ends the session. A template with a mistake may be taken back while its events are in quarantine, under
 // the wrong names. Later events of their aggregates would pass them (I2).
 func (c *Checks) NoteTopic(ctx context.Context) error {
-	if c.topicNoted || c.Connector || c.ReadOnly {
+	if c.topicNoted || c.Outbox.Template == "" || c.ReadOnly {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

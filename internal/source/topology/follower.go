@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
@@ -24,7 +24,7 @@ import (
 type Options struct {
 	Config      *config.Config
 	Source      source.Failover
-	Translation *rows.Translation
+	Outbox      *tables.Outbox
 	Hosts       *pg.Hosts
 	Store       *checkpoint.Store
 	Application string // application_name

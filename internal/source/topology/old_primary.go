@@ -136,7 +136,7 @@ func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.Conn
 	}
 	server := fmt.Sprintf("the old primary at %s (timeline %d)", old.Address, old.Timeline)
 	events, diverged, err := f.Source.CountStranded(limited, source.OldPrimary{
-		Config: old.Config, Conn: conn, Current: ours, AllPending: allWaiting, Application: f.Application, Translation: f.Translation,
+		Config: old.Config, Conn: conn, Current: ours, AllPending: allWaiting, Application: f.Application, Outbox: f.Outbox,
 	}, &gap)
 	switch {
 	case events > 0 && allWaiting:

@@ -129,7 +129,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
-					Begin: begin, Tables: tables, Expected: expected, Fits: rows.FitsDefinition(rows.Fits(mapper, router)), Log: log,
+					Begin: begin, Tables: tables, Expected: expected, Fits: func(def *slot.Definition) error { return rows.CheckDefinition(def, rows.Fits(mapper, router), "") }, Log: log,
 				})
 				if err != nil {
 					return nil, err // not a typed nil in the interface

@@ -1,7 +1,6 @@
-package rows
+package tables
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -12,35 +11,34 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
-// InDatabase reports for each record found in Kafka whether the database has its event. See Known for certain.
-func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translation *Translation, events []sink.Unmatched) (there []bool, certain bool, err error) {
-	ids := make([]string, len(events))
-	for i, e := range events {
-		if translation.EventID != nil {
-			ids[i] = string(translation.EventID(&sink.Record{Headers: e.Headers}))
-			continue
-		}
-		ids[i] = string(sink.EventID(e.Headers))
-	}
+// InDatabase reports for each record found in Kafka whether the database has its event. See KnownIn for certain.
+func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []sink.Unmatched) (there []bool, certain bool, err error) {
 	there = make([]bool, len(events))
-	outbox, complete, err := resolveLeniently(ctx, conn, slotName, translation.Current())
+	set, err := o.Resolve(ctx, conn, ForLookup)
 	if err != nil {
 		return there, false, err
 	}
-	known, certain, err := outbox.Known(ctx, conn, slotName, translation.IDColumn, ids)
-	certain = certain && complete
+	translator, err := o.NewTranslator()
+	if err != nil {
+		return there, false, err
+	}
+	ids := make([]string, len(events))
+	for i, e := range events {
+		ids[i] = route.EventID(translator, e.Headers)
+	}
+	known, certain, err := o.KnownIn(ctx, conn, set, o.Slot, ids)
 	if err != nil || len(known) == 0 {
 		return there, certain, err
 	}
 	// A sequence gives an id once more that a lost event had.
-	made, err := outbox.digests(ctx, conn, translation, known)
+	made, err := o.digests(ctx, conn, translator, set, known)
 	for i, id := range ids {
 		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Digest))
 	}
@@ -49,22 +47,17 @@ func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translatio
 
 // digests returns the digests of the records that the rows with these ids make. It leaves out events that are only
 // in quarantine, and rows that make no record.
-func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Translation, known map[string]bool) (map[string][][16]byte, error) {
-	translator, err := translation.Again(ctx) // the relay's own belongs to the stream
-	if err != nil {
-		return nil, err
-	}
+func (o *Outbox) digests(ctx context.Context, conn *pgx.Conn, translator route.Translator, set Set, known map[string]bool) (map[string][][16]byte, error) {
 	ids, digests := slices.Collect(maps.Keys(known)), make(map[string][][16]byte)
-	for _, def := range o.All() {
-		c := idColumnIn(def, translation.IDColumn)
-		name := cmp.Or(o.Were[def.OID], def.Table)
-		_, ok := translator.Lookup(name.Schema, name.Name)
+	for _, t := range set.In(Current, Replaced) {
+		c := o.idColumnIn(t.Definition)
+		_, ok := translator.Lookup(t.Name.Schema, t.Name.Name)
 		if c == nil || !ok || c.Type == "uuid" { // no UUID is given twice
 			continue
 		}
 		// The connection may be pg.Pooled.
-		err = pg.InTransaction(ctx, conn, func() error {
-			return o.eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
+		err := pg.InTransaction(ctx, conn, func() error {
+			return t.eachRecord(ctx, conn, translator, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
 		})
 		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return nil, err
@@ -74,8 +67,8 @@ func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Transl
 }
 
 // idColumnIn returns a table's event id column, or nil.
-func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
-	name := idColumn(rowchange.RelationOf(def))
+func (o *Outbox) idColumnIn(def *slot.Definition) *slot.Column {
+	name := o.IDColumn(rowchange.RelationOf(def))
 	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
 	if at < 0 {
 		return nil
@@ -85,21 +78,20 @@ func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *
 
 const quarantinedSQL = `select event_id from walpost.quarantine where slot = $1 and event_id = any ($2)`
 
-// Known returns the event ids that have a row in an outbox table, renamed or not, or in quarantine. certain is
-// false if absence proves nothing: there is no table, or one is missing or unreadable, or one is empty and so may
-// have its rows deleted as soon as they are written.
-func Known(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
-	outbox, complete, err := resolveLeniently(ctx, conn, slotName, tables)
+// Known is KnownIn for all tables and the outbox's own quarantine.
+func (o *Outbox) Known(ctx context.Context, conn *pgx.Conn, ids []string) (known map[string]bool, certain bool, err error) {
+	set, err := o.Resolve(ctx, conn, ForLookup)
 	if err != nil {
 		return nil, false, err
 	}
-	known, certain, err = outbox.Known(ctx, conn, slotName, idColumn, ids)
-	return known, certain && complete, err
+	return o.KnownIn(ctx, conn, set, o.Slot, ids)
 }
 
-// Known is the function Known for tables that are resolved already.
-func (o Outbox) Known(ctx context.Context, conn *pgx.Conn, slotName string, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
-	known, certain = make(map[string]bool), len(o.Current) > 0
+// KnownIn returns the event ids that have a row in one of the tables, or in the quarantine of slotName. certain is
+// false if absence proves nothing: there is no table, or one is missing or unreadable, or one is empty and so may
+// have its rows deleted as soon as they are written.
+func (o *Outbox) KnownIn(ctx context.Context, conn *pgx.Conn, set Set, slotName string, ids []string) (known map[string]bool, certain bool, err error) {
+	known, certain = make(map[string]bool), len(set.In(Current)) > 0 && len(set.In(Unfit, Refused, Missing)) == 0
 	look := func(sql string, args ...any) error {
 		rows, err := conn.Query(ctx, sql, args...)
 		if err != nil {
@@ -112,15 +104,15 @@ func (o Outbox) Known(ctx context.Context, conn *pgx.Conn, slotName string, idCo
 	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != pgerrcode.UndefinedTable && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, false, pg.Describe(err)
 	}
-	for _, def := range o.All() {
-		c := idColumnIn(def, idColumn)
+	for _, t := range set.In(Current, Replaced) {
+		def, c := t.Definition, o.idColumnIn(t.Definition)
 		if c == nil {
 			certain = false // what was in it may have been published
 			continue
 		}
 		where, usable := byID(*c, ids)
 		err = look("select concat("+pg.QuoteIdent(c.Name)+") from "+pg.QuoteQualified(def.Schema, def.Name)+where, usable)
-		if _, renamed := o.Were[def.OID]; err == nil && len(known) == 0 && !renamed {
+		if err == nil && len(known) == 0 && t.State == Current {
 			var any bool
 			err = conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(def.Schema, def.Name)+")").Scan(&any)
 			certain = certain && any

@@ -1,27 +1,26 @@
-package rows
+package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
 // Counted returns the tables whose event ids come from a sequence.
-func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn func(*decoder.Relation) string) (counted []string, err error) {
+func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (counted []string, err error) {
 	defs, err := describeCheckingNamed(ctx, conn, tables) // slot.Sequence checks before it reads
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range tables {
-		def, c := defs[t], countedID(defs[t], idColumn)
+		def, c := defs[t], o.countedID(defs[t])
 		if c == nil {
 			continue
 		}
@@ -36,8 +35,8 @@ func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn 
 
 // Reused returns a slot.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
 // renamed outbox table.
-func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string) error {
-	lost, err := checkpoint.LastLostID(ctx, conn, slotName)
+func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+	lost, err := checkpoint.LastLostID(ctx, conn, o.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
 	}
@@ -49,7 +48,7 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 		return err
 	}
 	for _, t := range tables {
-		def, c := defs[t], countedID(defs[t], idColumn)
+		def, c := defs[t], o.countedID(defs[t])
 		if c == nil {
 			continue
 		}
@@ -67,17 +66,17 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 		if sequence == "" {
 			continue
 		}
-		older, _, err := Renamed(ctx, conn, slotName, []*slot.Definition{def}, func(*decoder.Relation) string { return c.Name })
-		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+		set, err := o.addRenamed(ctx, conn, Set{{Name: t, Definition: def}}, ForLookup)
+		if err = cmp.Or(err, set.In(Refused).Err()); err != nil {
 			return err
 		}
-		for _, o := range older {
+		for _, older := range set.In(Replaced).Readable() {
 			var given int64
-			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(o.Schema, o.Name)).Scan(&given)
+			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(older.Schema, older.Name)).Scan(&given)
 			if err == nil && last < given {
 				return &slot.Error{
 					Kind:     slot.ErrTable,
-					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that deduplicate by id drop the new ones", sequence, t, o, given),
+					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that deduplicate by id drop the new ones", sequence, t, older, given),
 					HintText: goOnBehind(sequence, given),
 				}
 			}
@@ -87,11 +86,11 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 }
 
 // countedID returns the id column of a table, which may be nil, unless no sequence can fill it.
-func countedID(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
+func (o *Outbox) countedID(def *slot.Definition) *slot.Column {
 	if def == nil {
 		return nil
 	}
-	if c := idColumnIn(def, idColumn); c != nil && c.Type != "uuid" {
+	if c := o.idColumnIn(def); c != nil && c.Type != "uuid" {
 		return c
 	}
 	return nil

@@ -1,11 +1,11 @@
-package rows
+package tables
 
 import (
 	"errors"
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/slot"
 )
@@ -15,11 +15,12 @@ import (
 func TestSequenceGoesOn(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
-	testkit.Exec(t, dsn, append([]string{"create schema walpost", `create table "Out" (id bigint generated always as identity primary key, n int)`}, checkpoint.Statements()...)...)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost", `create table "Out" (id bigint generated always as identity primary key, n int, aggregatetype text, aggregateid text, type text, payload json)`}, checkpoint.Statements()...)...)
 	testkit.Exec(t, dsn, "insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain) values ('orders', 'order', 0, 1, 1, '63', '', now(), false)",
 		`insert into "Out" (n) values (1)`)
 	conn := testkit.Connect(t, dsn)
-	err := Reused(t.Context(), conn, "orders", []slot.Table{{Schema: "public", Name: "Out"}}, func(*decoder.Relation) string { return "id" })
+	o := outboxOf(config.Table{Schema: "public", Name: "Out"})
+	err := o.Reused(t.Context(), conn, o.Named)
 	reused, ok := errors.AsType[*slot.Error](err)
 	if !ok {
 		t.Fatalf("got %v, want the statement", err)

@@ -1,4 +1,4 @@
-package rows
+package tables
 
 import (
 	"slices"
@@ -26,14 +26,15 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	cfg.Postgres.Slot, cfg.Postgres.Tables = "s", []config.Table{
 		{Schema: "public", Name: "other", Columns: config.Columns{AggregateID: "event_type"}}, {Schema: "public", Name: "outbox"},
 	}
-	own, err := OwnTranslation(cfg)
+	own := Own(cfg)
+	translator, err := own.NewTranslator()
 	must.OK(t, err)
 	conn := testkit.Connect(t, dsn)
-	tables, _, err := ReadableTables(t.Context(), conn, own)
+	set, err := own.Resolve(t.Context(), conn, ForSnapshot)
 	must.OK(t, err)
 	var events []sink.Unmatched
 	must.OK(t, pg.InTransaction(t.Context(), conn, func() error {
-		return Outbox{}.eachRecord(t.Context(), conn, own.Translator, tables[1], tables[1].Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
+		return set[1].eachRecord(t.Context(), conn, translator, set[1].Definition.Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
 			events = append(events, sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Digest: sink.Digest(r)})
 		})
 	}))
@@ -43,7 +44,7 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	testkit.Exec(t, dsn, "alter table outbox rename to outbox_old", "create table outbox (like outbox_old including all)",
 		"insert into outbox values (2, 'order', '1', 'x', 'new')", "insert into other values (9, 'order', '1', 'x', 'other')")
 
-	there, certain, err := InDatabase(t.Context(), conn, "s", own, events)
+	there, certain, err := own.InDatabase(t.Context(), conn, events)
 	must.OK(t, err)
 	if want := []bool{true, true, false, false}; !slices.Equal(there, want) || !certain {
 		t.Errorf("in the database: %v, certain %t; want %v, certain", there, certain, want)

@@ -1,12 +1,13 @@
-package rows
+package tables
 
 import (
 	"fmt"
 	"testing"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	selection "github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -41,25 +42,25 @@ func TestSelectedTablesWithCode(t *testing.T) {
 	must.OK(t, err)
 	defer func() { _ = conn.Close(ctx) }()
 
-	defs, refused, err := FindReadable(ctx, conn, append(tables, slot.Table{Schema: "t_dropped", Name: "outbox"}))
-	if got := fmt.Sprint(refused.Tables()); err != nil || got != "[t_index.outbox]" || len(defs) != 4 {
-		t.Errorf("reading: refused %s, %d readable, %v", got, len(defs), err)
+	set, err := describe(ctx, conn, append(tables, slot.Table{Schema: "t_dropped", Name: "outbox"}), false)
+	if got := fmt.Sprint(set.In(Refused).Names()); err != nil || got != "[t_index.outbox]" || len(set.Readable()) != 4 {
+		t.Errorf("reading: refused %s, %d readable, %v", got, len(set.Readable()), err)
 	}
-	refused, err = selection.Refusals(ctx, conn, tables, true)
-	if got := fmt.Sprint(refused.Tables()); err != nil || got != "[t_index.outbox t_trigger.outbox]" {
+	set, err = describe(ctx, conn, tables, true)
+	if got := fmt.Sprint(set.In(Refused).Names()); err != nil || got != "[t_index.outbox t_trigger.outbox]" {
 		t.Errorf("deleting: refused %s, %v", got, err)
 	}
 	if _, err := slot.FindTable(ctx, conn, tables[0]); !pg.IsNotPlain(err) {
 		t.Errorf("FindTable: %v", err)
 	}
-	matches, err := patternSelector(cfg).Select(ctx, conn, false)
+	matches, err := Own(cfg).Selector(true, zap.NewNop())(ctx, conn, false)
 	if err != nil || !pg.IsNotPlain(matches.Err) || len(matches.Tables) != 3 {
 		t.Errorf("Select: %+v, %v", matches, err)
 	}
 
 	_, err = conn.Exec(ctx, "set walpost.trust_table_owners = on")
 	must.OK(t, err)
-	if refused, err := selection.Refusals(ctx, conn, tables, true); err != nil || len(refused) > 0 {
+	if refused, err := Refusals(ctx, conn, tables, true); err != nil || len(refused) > 0 {
 		t.Errorf("with trusted owners: refused %v, %v", refused, err)
 	}
 }

@@ -1,0 +1,160 @@
+package debezium
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/debezium/catalog"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// NewOutbox returns the outbox of a connector. It contacts no server, and an invalid connector fails only what needs a
+// translator.
+func NewOutbox(opt Options) *tables.Outbox {
+	spec := opt.Spec
+	c := &connector{opt: opt, adopted: &adoptedTables{index: map[slot.Table]int{}}}
+	c.stream = sync.OnceValues(func() (*Translator, error) { return newTranslator(opt, c.adopted, true) })
+	allow, _ := route.NewAllow(opt.Allow) // Validate reports the error
+	routed := topics(&spec.Router)
+	c.topics = func(name string) bool { return routed(name) && allow.Has(name) }
+	return &tables.Outbox{Mapping: c, Traits: tables.Traits{
+		Slot:              opt.Slot,
+		Publication:       spec.PublicationName,
+		Named:             opt.Tables,
+		HasPatterns:       len(opt.Tables) == 0,
+		Connector:         true,
+		Messages:          spec.Router.MessageTopics,
+		Updates:           true,
+		NoID:              spec.DropsID(),
+		Timed:             spec.Router.FieldEventTimestamp == "",
+		Routing:           spec.Routing(),
+		Topics:            c.topics,
+		AskTopics:         true,
+		SnapshotMode:      spec.SnapshotMode,
+		SnapshotSelects:   spec.SnapshotSelects,
+		Failover:          spec.SlotFailover,
+		ConfirmNone:       spec.FlushManual,
+		DropsSlot:         spec.SlotDropOnStop,
+		HeartbeatQuery:    spec.HeartbeatQuery,
+		HeartbeatInterval: spec.HeartbeatInterval,
+		Predecessor:       c,
+	}}
+}
+
+// Start makes the checks and changes of a connector's start, and returns its outbox with the tables adopted. An error is
+// one of the configuration or the database unless slot.IsPassing accepts it.
+func Start(ctx context.Context, opt Options) (*tables.Outbox, error) {
+	outbox := NewOutbox(opt)
+	if err := outbox.Validate(); err != nil {
+		return nil, err
+	}
+	conn, err := pg.Connect(ctx, opt.Config, opt.Application)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	names, err := start.Run(ctx, conn, start.Options{
+		Spec: opt.Spec, Slot: opt.Slot, Tables: opt.Tables, Select: outbox.Selector(true, opt.Log), Look: opt.Look, Log: opt.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return outbox, outbox.AdoptSelection(ctx, conn, tables.Selection{Tables: names})
+}
+
+// connector is the tables.Mapping of a connector's file, and describes Debezium as the tables.Predecessor.
+type connector struct {
+	opt     Options
+	adopted *adoptedTables
+	stream  func() (*Translator, error) // the stream's translator, which also serves the checks
+	topics  func(name string) bool
+}
+
+func (c *connector) Validate() error {
+	_, err := c.stream()
+	return err
+}
+
+func (c *connector) Match(ctx context.Context, conn *pgx.Conn) (tables.Found, error) {
+	return start.Match(ctx, conn, c.opt.Spec)
+}
+
+func (c *connector) Selects(table slot.Table) bool {
+	t, err := c.stream()
+	return err == nil && t.selection.Captured(table)
+}
+
+// Adopt skips a table that does not exist.
+func (c *connector) Adopt(ctx context.Context, conn *pgx.Conn, names []slot.Table) error {
+	for _, name := range names {
+		if _, known := c.adopted.Lookup(name.Schema, name.Name); known {
+			continue
+		}
+		_, columns, err := catalog.ByName(ctx, conn, name.Schema, name.Name)
+		if errors.Is(err, catalog.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		c.adopted.add(name, columns)
+	}
+	return nil
+}
+
+func (c *connector) Adopted() []slot.Table { return c.adopted.Selected() }
+
+func (c *connector) Fits(rel *decoder.Relation) error {
+	t, err := c.stream()
+	if err != nil {
+		return err
+	}
+	return t.Fits(rel)
+}
+
+func (c *connector) IDColumn(rel *decoder.Relation) string { return c.opt.Spec.Router.IDColumn(rel) }
+
+func (c *connector) NewTranslator() (route.Translator, error) {
+	return newTranslator(c.opt, c.adopted, false)
+}
+
+func (c *connector) StreamTranslator() (route.Translator, *route.Heartbeat, error) {
+	t, err := c.stream()
+	if err != nil || c.opt.Spec.HeartbeatInterval <= 0 {
+		return t, nil, err
+	}
+	heartbeat := &route.Heartbeat{Every: c.opt.Spec.HeartbeatInterval}
+	if t.Heartbeats() {
+		heartbeat.Record = t.Heartbeat
+	}
+	return t, heartbeat, nil
+}
+
+func (c *connector) Delivered() *sink.Since {
+	since := &sink.Since{Topics: c.topics}
+	if c.opt.Spec.Router.FieldEventTimestamp != "" && !c.opt.Spec.Server {
+		since.Records = lookBack
+	}
+	return since
+}
+
+func (c *connector) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+	t, err := c.stream()
+	if err != nil {
+		return nil, err
+	}
+	return t.Named(ctx, defs)
+}
+
+func (c *connector) PublishedOlder(ctx context.Context) (published, known bool, why string) {
+	return c.opt.PublishedOlder(ctx)
+}

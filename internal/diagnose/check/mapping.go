@@ -1,0 +1,84 @@
+package check
+
+import (
+	"context"
+	"errors"
+
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/source/setup"
+	"github.com/walpost/walpost/slot"
+)
+
+// mappingChecks are the checks that differ between walpost's own configuration and a connector's file.
+type mappingChecks interface {
+	// checkColumns compares the tables with the mapping.
+	checkColumns(context.Context) health.CheckOutcome
+	// planPublication fills in o, and returns true, if init or the relay's start still has to create or extend the
+	// publication. firstStart means that there is no slot.
+	planPublication(ctx context.Context, o *health.CheckObject, exists, firstStart bool) bool
+	// routeSample finds the topics of a sample of the rows.
+	routeSample(context.Context)
+}
+
+// ownChecks are the mappingChecks of walpost's own configuration.
+type ownChecks struct{ *database }
+
+// connectorChecks are the mappingChecks of a connector's file.
+type connectorChecks struct {
+	*database
+	options     debezium.Options
+	unpublished error // why the connector cannot get its publication
+}
+
+func (c ownChecks) checkColumns(ctx context.Context) (result health.CheckOutcome) {
+	err := setup.CheckTables(ctx, c.conn, setup.Options{Tables: c.tables, CheckIDs: tablecheck.CheckIDs(c.cfg), CheckTable: c.outbox.CheckTable})
+	if err == nil {
+		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
+	}
+	if result = outcome(err); err == nil {
+		for _, warning := range tablecheck.Warnings(ctx, c.conn, c.cfg, c.tables) {
+			result.Warnings = append(result.Warnings, warning)
+		}
+	}
+	return result
+}
+
+func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome {
+	if !c.facts.Server.OK() { // the connector's start would fail for the same reason
+		return health.CheckOutcome{}
+	}
+	c.options.Config = c.hosts.Config()
+	started, err := debezium.Start(ctx, c.options)
+	if errors.Is(err, slot.ErrPublication) {
+		c.unpublished = err
+		return health.CheckOutcome{}
+	}
+	if err != nil {
+		return outcome(err)
+	}
+	c.topics.matches = started.Topics
+	return outcome(setup.CheckTables(ctx, c.conn, setup.Options{Tables: started.Adopted(), CheckTable: started.CheckTable}))
+}
+
+func (ownChecks) planPublication(_ context.Context, o *health.CheckObject, exists, firstStart bool) bool {
+	o.NeverCreated = !exists && firstStart
+	return o.NeverCreated
+}
+
+func (c *connectorChecks) planPublication(ctx context.Context, o *health.CheckObject, exists, firstStart bool) bool {
+	if c.unpublished != nil {
+		o.CheckOutcome = outcome(c.unpublished)
+		return true
+	}
+	if !c.facts.Tables.OK() || !exists && !firstStart {
+		return false
+	}
+	step, err := start.Plan(ctx, c.conn, start.Options{Spec: c.options.Spec, Tables: c.options.Tables})
+	if o.CheckOutcome = outcome(err); step != nil {
+		o.Statement = step.Statement
+	}
+	return err != nil || step != nil
+}
