@@ -38,6 +38,7 @@ func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tabl
 	if left == nil || left.PublishedBefore == "" || left.SystemID != info.SystemID {
 		return nil, Refusal("cannot determine which rows of the table were published")
 	}
+	keepsRows := false
 	for _, t := range tables {
 		if err := pg.MayRead(ctx, own, pg.QuoteQualified(t.Schema, t.Name)); pg.IsNotPlain(err) {
 			return nil, err
@@ -46,9 +47,11 @@ func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tabl
 		if err := own.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+")").Scan(&rows); err != nil {
 			return nil, Refusal("the slot's events could not be backfilled from " + t.String() + ": " + pg.Describe(err).Error() + "; this role needs SELECT on it")
 		}
-		if !rows {
-			return nil, Refusal(t.String() + " is empty, so its events may exist only in the WAL")
-		}
+		keepsRows = keepsRows || rows
+	}
+	// One empty table among others is an idle tenant. Release refuses if rows have left it since the checkpoint.
+	if !keepsRows && len(tables) > 0 {
+		return nil, Refusal(tables[0].String() + " is empty, so its events may exist only in the WAL")
 	}
 	end, before, err := slot.Ended(ctx, conn)
 	if err != nil {

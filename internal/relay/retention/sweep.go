@@ -321,6 +321,9 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 			return r, nil
 		}
 	}
+	if len(r.Kept) == 0 && r.Locked == 0 { // the rule blocks nothing in an empty table, such as a new tenant's
+		r.Blocked, r.HintText = "", ""
+	}
 	return r, nil
 }
 
