@@ -156,6 +156,9 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		Hosts: at, Application: g.application(), Outbox: g.Outbox,
 	}, f)
 	g.queryStore(ctx, each)
+	if !g.surveying { // the owner check is too expensive to repeat
+		each.Run("the tables' owners", func() error { return queryRefused(ctx, conn, f) })
+	}
 	if !inRecovery { // else other slots are on the primary
 		each.Run("other slots", func() (err error) {
 			if f.Stranded, err = setup.Stranded(ctx, conn, f.Name, f.Tables); err != nil {

@@ -123,6 +123,9 @@ var (
 	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, byOwner, "a selected table is not published",
 		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
 		"Follow the hint as the table's owner, or exclude the table."})
+	TableRefused = define("table_refused", Kind{Postgres, Attention, NoAlert, false, byOwner, "walpost does not read a selected table",
+		"A published table that a pattern or a connector's lists select could run another role's code. Its new events are streamed, but backfills, cleanup, `verify` and `replay` leave it out. Only `status` and the page check this.",
+		"Remove the object that the detail names, or add `walpost.trust_table_owners=on` to the DSN."})
 	TableLocked = define("table_locked", Kind{Postgres, Stops, Page, true, byDBA, "another session has locked a table",
 		"Another session, such as a migration, has locked an outbox table or one of walpost's tables.",
 		"Wait, or terminate the session named in the detail."})
