@@ -31,8 +31,6 @@ func TestHeartbeatQuery(t *testing.T) {
 	active.stop()
 	testkit.Await(t, "the successor's heartbeat", func() bool { return instances() == 2 })
 
-	o.exec(`create sequence failures`)
-	o.exec(`alter table beat add check (nextval('failures') < 0) not valid`)
-	testkit.Await(t, "six failures", func() bool { return query[int](o, `select last_value from failures`) >= 6 })
+	o.exec(`drop table beat`)
 	standby.await("the finding", func(s admin.Status) bool { return s.Ready && slices.Contains(s.Codes(), health.JobFailed) })
 }

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -66,7 +67,8 @@ func (f *failures) findings(j *Job) []health.Finding {
 	if f.unexplained < minFailures || time.Since(f.since) < minFailingTime {
 		return nil
 	}
-	found := health.FindingOf(health.JobFailed, fmt.Errorf("the background job %q has been failing since %s: %w", j.Name, health.Stamp(f.since), f.last))
+	text := fmt.Sprintf("the background job %q has been failing since %s: %v", j.Name, health.Stamp(f.since), f.last)
+	found := health.FindingOf(health.JobFailed, problem.New(text, health.Hint(f.last)))
 	found.Subject = j.Name
 	return []health.Finding{found}
 }

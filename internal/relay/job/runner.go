@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -139,6 +140,6 @@ func (r *Runner) takeTurn(ctx context.Context, j *Job, s *state) {
 		s.due = time.Now().Add(pause)
 	}
 	for _, f := range r.board.post(j.Name, slices.Concat(s.found, s.failures.findings(j))) {
-		r.Log.Warn("a periodic check has a finding", zap.Stringer("code", f.Code), zap.String("cause", f.Cause), zap.String("detail", f.Text), zap.String("hint", f.Hint))
+		r.Log.Warn("a periodic check has a finding", zap.Stringer("code", f.Code), zap.String("cause", f.Cause), zap.String("detail", f.Text), zap.String("hint", cmp.Or(f.Hint, f.Next)))
 	}
 }
