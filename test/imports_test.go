@@ -200,7 +200,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
-	"internal/relay/guard":      {"checkpoint", "internal/pg", "slot"},
+	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/relay/health": {
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
 		"internal/relay/retention", "sink", "slot",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -47,17 +48,38 @@ func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tabl
 		if err := own.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+")").Scan(&rows); err != nil {
 			return nil, Refusal("the slot's events could not be backfilled from " + t.String() + ": " + pg.Describe(err).Error() + "; this role needs SELECT on it")
 		}
+		if !rows && !isIdle(ctx, own, t, left) {
+			return nil, refuseEmpty(t)
+		}
 		keepsRows = keepsRows || rows
 	}
-	// One empty table among others is an idle tenant. Release refuses if rows have left it since the checkpoint.
 	if !keepsRows && len(tables) > 0 {
-		return nil, Refusal(tables[0].String() + " is empty, so its events may exist only in the WAL")
+		return nil, refuseEmpty(tables[0])
 	}
 	end, before, err := slot.Ended(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
 	return &Plan{From: left.LSN, To: end, conn: conn, own: own, slot: info.Name, publishedBefore: left.PublishedBefore, endedBefore: before}, nil
+}
+
+func refuseEmpty(t slot.Table) error {
+	return Refusal(t.String() + " is empty, so its events may exist only in the WAL")
+}
+
+// writtenSQL returns a table's OID, and whether it or a partition has ever received a row.
+const writtenSQL = `
+select $1::text::regclass::oid, bool_or(pg_relation_size(relid) > 0 or pg_stat_get_tuples_inserted(relid) > 0)
+  from (select $1::text::regclass as relid union select relid from pg_partition_tree($1::text::regclass)) tree`
+
+// isIdle reports whether an empty table can be taken for that of an idle tenant: it has never had a row, or the
+// checkpoint counts its deletions, which Release compares.
+func isIdle(ctx context.Context, conn *pgx.Conn, t slot.Table, left *checkpoint.Checkpoint) bool {
+	var oid uint32
+	var written bool
+	err := conn.QueryRow(ctx, writtenSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&oid, &written)
+	_, counted := stored.FindTable(left.Tables, oid)
+	return err == nil && (counted || !written)
 }
 
 // Release notes the gap first, and then advances the slot.
