@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,6 +118,8 @@ type Result struct {
 	// Dropped are partitions that went as a whole, Made those that are ahead of time.
 	Dropped, Made []string
 	Locked        int // pieces that were left out because another session had a lock on them
+
+	empty bool // the whole table was read, and no row is left
 }
 
 // Sweeper deletes what may go. It has its connection for itself.
@@ -259,7 +262,18 @@ func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result,
 			break
 		}
 	}
+	unblockEmpty(results)
 	return results, failed
+}
+
+// unblockEmpty clears Blocked of the empty tables, such as a new tenant's, unless all tables are blocked.
+func unblockEmpty(results []*Result) {
+	works := slices.ContainsFunc(results, func(r *Result) bool { return r.Blocked == "" })
+	for _, r := range results {
+		if works && r.empty {
+			r.Blocked, r.HintText = "", ""
+		}
+	}
 }
 
 func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
@@ -321,9 +335,7 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 			return r, nil
 		}
 	}
-	if len(r.Kept) == 0 && r.Locked == 0 { // the rule blocks nothing in an empty table, such as a new tenant's
-		r.Blocked, r.HintText = "", ""
-	}
+	r.empty = len(r.Kept) == 0 && r.Locked == 0
 	return r, nil
 }
 
