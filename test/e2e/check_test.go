@@ -5,10 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/json"
 	"encoding/pem"
 	"io"
-	"maps"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -31,90 +29,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-const checkPassword = "s3cr3t-of-the-relay"
-
-// checker runs "walpost check" and compares its lines with those of a sound installation.
-type checker struct {
-	*outbox
-	args []string
-	base map[string]health.CheckLine
-}
-
-func lineKey(code, subject string) string { return strings.TrimSpace(code + " " + subject) }
-
-// lines runs the check; a later flag wins. It also verifies the exit code, and that no secret is shown.
-func (c *checker) lines(flags ...string) (lines map[string]health.CheckLine, skipped map[string]bool) {
-	c.t.Helper()
-	stdout, stderr, code := c.runPlain(slices.Concat([]string{"check", "-o", "json"}, c.args, flags)...)
-	var report health.CheckReport
-	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
-		c.t.Fatalf("check %q: exit %d\n%s%s", flags, code, stdout, stderr)
-	}
-	if want := min(report.Count(health.Fail), 1) * 3; code != want {
-		c.t.Errorf("check %q: exit %d, want %d", flags, code, want)
-	}
-	if strings.Contains(stdout+stderr, checkPassword) || strings.Contains(stdout+stderr, kafkaserver.Password) {
-		c.t.Errorf("check %q shows a secret:\n%s%s", flags, stdout, stderr)
-	}
-	lines, skipped = map[string]health.CheckLine{}, map[string]bool{}
-	for _, l := range report.Lines {
-		lines[lineKey(l.Code, l.Subject)] = l
-		if (l.Next == "") != (l.Severity == health.Pass) {
-			c.t.Errorf("a fix belongs to exactly the lines that do not pass: %+v", l)
-		}
-	}
-	for _, s := range report.NotChecked {
-		skipped[lineKey(s.Code, s.Subject)] = true
-	}
-	return lines, skipped
-}
-
-// sound requires that every line is checked and passes, and keeps the lines.
-func (c *checker) sound(args ...string) {
-	c.t.Helper()
-	c.args = args
-	lines, skipped := c.lines()
-	for _, l := range lines {
-		if l.Severity != health.Pass || len(skipped) > 0 {
-			c.t.Fatalf("a sound installation has %+v, and skips %v", l, skipped)
-		}
-	}
-	c.base = lines
-}
-
-// only requires that exactly one line does not pass, and that the named ones are reported as not checked.
-func (c *checker) only(key string, severity health.Severity, notChecked []string, flags ...string) health.CheckLine {
-	c.t.Helper()
-	lines, skipped := c.lines(flags...)
-	if lines[key].Severity != severity {
-		c.t.Errorf("%s is %+v, want %s", key, lines[key], severity)
-	}
-	for other, l := range lines {
-		if other != key && l.Severity != health.Pass {
-			c.t.Errorf("breaking %s also changes %+v", key, l)
-		}
-	}
-	if got := slices.Sorted(maps.Keys(skipped)); !slices.Equal(got, slices.Sorted(slices.Values(notChecked))) {
-		c.t.Errorf("breaking %s skips %q, want %q", key, got, notChecked)
-	}
-	for other, l := range c.base {
-		if _, there := lines[other]; !there && len(skipped) == 0 {
-			c.t.Errorf("breaking %s drops %+v", key, l)
-		}
-	}
-	c.t.Logf("%s: %s\n    %s", key, lines[key].Text, lines[key].Next)
-	return lines[key]
-}
-
-// await waits until a change on a server shows in a line.
-func (c *checker) await(key string, severity health.Severity) {
-	c.t.Helper()
-	testkit.AwaitWithin(c.t, time.Minute, key+" to be "+string(severity), func() bool {
-		lines, _ := c.lines()
-		return lines[key].Severity == severity
-	})
-}
 
 // TestCheck breaks one thing at a time, and exactly that line changes.
 func TestCheck(t *testing.T) {

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,43 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
-
-// insertOld is insertMany for rows that were written two days ago.
-func (o *outbox) insertOld(aggregateType string, n0, count, aggregates int) {
-	o.t.Helper()
-	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
-		select gen_random_uuid(), $1, (n % $2)::text, 'Created', jsonb_build_object('n', n), now() - interval '2 days', now() - interval '2 days'
-		from generate_series($3::int, $4::int) n`, aggregateType, aggregates, n0, n0+count-1)
-}
-
-func (o *outbox) rows() int { return query[int](o, `select count(*)::int from `+o.table) }
-
-// cleanupPlan is what "cleanup --plan" says of the one table.
-type cleanupPlan struct {
-	Rows    int            `json:"deletable_rows"`
-	Kept    map[string]int `json:"kept_rows"`
-	Blocked *string
-}
-
-func (o *outbox) planCleanup() cleanupPlan {
-	o.t.Helper()
-	stdout, stderr, _ := o.run("cleanup", "--retention-published", "24h", "--plan", "-o", "json")
-	var plan struct{ Tables []cleanupPlan }
-	if err := json.Unmarshal([]byte(stdout), &plan); err != nil || len(plan.Tables) != 1 {
-		o.t.Fatalf("%v\n%s%s", err, stdout, stderr)
-	}
-	return plan.Tables[0]
-}
-
-// awaitDeletable waits until the relay has noted that so many rows are published.
-func (o *outbox) awaitDeletable(rows int) {
-	o.t.Helper()
-	testkit.Await(o.t, fmt.Sprintf("%d rows that may go", rows), func() bool {
-		// The newest rows are known to be published when others are.
-		o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values (gen_random_uuid(), 'tick', 'x', 'Tick', '{}', now())`)
-		return o.planCleanup().Rows == rows
-	})
-}
 
 // TestCleanup: published rows go, and the plan says how many. When the slot is lost afterwards,
 // the relay still fills the gap by itself, and the proof that nothing is missing covers the rows

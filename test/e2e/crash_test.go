@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -79,36 +78,4 @@ func (o *outbox) producersKnown(aggregateType string) (n int) {
 		n += len(p.ActiveProducers)
 	}
 	return n
-}
-
-// zombie runs the story; quiet is called when the second instance has published everything.
-func zombie(o *outbox, quiet func()) {
-	t := o.t
-	o.createTopic("order")
-	first := o.start()
-	first.awaitReady()
-	o.insertMany("order", 1, 30_000, 997)
-	o.awaitUnderWay("order", 3_000)
-	first.signal(syscall.SIGSTOP)
-	second := o.start()
-	second.await("the takeover", func(s admin.Status) bool { return s.Slot.Streaming })
-	o.insertMany("order", 30_001, 1_000, 997)
-	o.awaitConfirmed()
-	quiet()
-	first.signal(syscall.SIGCONT)
-	testkit.Await(t, "the end or the retreat of the frozen instance", func() bool {
-		if !first.Running() {
-			return true
-		}
-		s, ok := first.status()
-		return ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
-	})
-	if !first.Running() {
-		if code := first.wait(); code != 5 {
-			t.Errorf("the frozen instance ended with code %d, want 5", code)
-		}
-	}
-	o.awaitConfirmed()
-	second.stop()
-	o.noRepeats("order", 31_000)
 }

@@ -1,17 +1,12 @@
 package e2e
 
 import (
-	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/debezium"
-	"github.com/walpost/walpost/internal/testkit/fetch"
-	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -177,40 +172,6 @@ func TestTakeoverOfARealSnapshot(t *testing.T) {
 			t.Fatalf("event %d came %d times, %d of them from Debezium", n, seen[n], there[n])
 		}
 	}
-}
-
-// runRealDebezium starts one, and does not wait for its stream.
-func (o *outbox) runRealDebezium(connector, dir, flush string) *debezium.Process {
-	o.t.Helper()
-	p, err := debezium.Start(testkit.Context(o.t), debezium.Options{
-		Connector: readConnector(o.t, connector), Brokers: o.brokers, Dir: dir, Heap: "512m", Log: o.t.Logf,
-		Worker: map[string]string{"offset.flush.interval.ms": flush},
-	})
-	var noJava *kafkaserver.NoJavaError
-	var noJars *fetch.Error
-	if errors.As(err, &noJava) || errors.As(err, &noJars) {
-		o.t.Skip(err)
-	}
-	must.OK(o.t, err)
-	o.t.Cleanup(func() {
-		if o.t.Failed() {
-			o.t.Logf("log of Debezium:\n%s", p.LogTail())
-		}
-		if err := p.Close(); err != nil {
-			o.t.Error(err)
-		}
-	})
-	return p
-}
-
-func readConnector(t *testing.T, file string) (keys map[string]string) {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(data, &keys)
-	}
-	must.OK(t, err)
-	return keys
 }
 
 func fileSize(path string) int64 {

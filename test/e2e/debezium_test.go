@@ -16,26 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// emptyConnectorOutbox has a Debezium table with a topic, and neither publication
-// nor slot; the connector is told to make them.
-func emptyConnectorOutbox(t *testing.T, dsn string) *outbox {
-	t.Helper()
-	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
-	o.table = "public.out"
-	o.debeziumTable("out", "json")
-	o.createTopic("order")
-	return o
-}
-
-// with is what a connector has that makes what is missing.
-func with(more ...string) map[string]string {
-	keys := map[string]string{"publication.autocreate.mode": "filtered"}
-	for i := 0; i < len(more); i += 2 {
-		keys[more[i]] = more[i+1]
-	}
-	return keys
-}
-
 // TestDebeziumStart: nothing but the table is there, and PostgreSQL is not up.
 // Probes answer meanwhile; then publication and slot are made, and rows flow. The
 // same file serves init, status and config print. No output has the password.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,15 +15,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
-
-// stallAt is the environment of a relay that reads no further than its nth event. So a kill in a transaction is never too late.
-func stallAt(n int) string { return fmt.Sprintf("%s=relay.in-transaction=stall@%d", failpoint.Env, n) }
-
-// failpoints is the program with the failpoints in it.
-func failpoints(t *testing.T) string {
-	t.Helper()
-	return testkit.Program(t, "cmd/walpost", append([]string{"-tags=failpoint"}, testkit.RaceFlag()...)...)
-}
 
 // trial is an outbox under load, relayed by one process after another that has a
 // point armed.
@@ -107,19 +97,6 @@ func (r *relay) awaitAt(point string) {
 		}
 		return r.at(point)
 	})
-}
-
-// died waits for the crash at the point, and for nothing else.
-func (r *relay) died(point string) {
-	r.t.Helper()
-	testkit.Await(r.t, "the crash at "+point, func() bool { return !r.Running() })
-	status, ok := r.State().Sys().(syscall.WaitStatus)
-	if !ok || !status.Signaled() || status.Signal() != syscall.SIGKILL {
-		r.t.Fatalf("the relay ended otherwise than by a crash at %s: %v", point, r.State())
-	}
-	if n := strings.Count(r.logText(), "failpoint "+point+": crash at hit "); n != 1 {
-		r.t.Fatalf("the relay was killed, and came to %s %d times", point, n)
-	}
 }
 
 // works waits until the process has delivered new events.
@@ -308,14 +285,6 @@ func TestFailpointZombie(t *testing.T) {
 			f.finish(second)
 		})
 	}
-}
-
-// newFile makes an empty file, which a stall waits for the end of.
-func newFile(t *testing.T) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "stall")
-	must.OK(t, os.WriteFile(file, nil, 0o600))
-	return file
 }
 
 // TestFailpointUnknown: a point that does not exist ends the program.

@@ -2,21 +2,7 @@ package e2e
 
 import (
 	"testing"
-
-	"github.com/walpost/walpost/internal/testkit"
 )
-
-// onMajors runs a test on each PostgreSQL version of the matrix.
-func onMajors(t *testing.T, f func(t *testing.T, major int)) {
-	for _, major := range testkit.Majors(t) {
-		t.Run("pg"+itoa(major), func(t *testing.T) {
-			t.Parallel()
-			f(t, major)
-		})
-	}
-}
-
-func itoa(n int) string { return string([]byte{byte('0' + n/10), byte('0' + n%10)}) }
 
 // TestOrdinaryFlow: single-row and multi-row transactions, then a clean stop and
 // start without a repeat.

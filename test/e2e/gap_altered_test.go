@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -85,14 +83,6 @@ func TestI9SchemaSwapTakenBack(t *testing.T) {
 			r.stop()
 		})
 	}
-}
-
-// wantGapOf waits for a gap whose detail has a text, and demands that the relay is not ready.
-func (o *outbox) wantGapOf(r *relay, detail string) {
-	o.t.Helper()
-	r.await("a gap: "+detail, func(s admin.Status) bool {
-		return !s.Ready && slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID > 0 && strings.Contains(g.Detail, detail) })
-	})
 }
 
 // TestI9NotLoggedForAWhile: a publication of all tables, or of a schema, gives nothing of a table

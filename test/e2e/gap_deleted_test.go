@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 
@@ -10,13 +9,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
-
-// atOnce writes an event and deletes it, as applications do that publish with Debezium.
-func (o *outbox) atOnce(n int) {
-	o.t.Helper()
-	o.insertMany("order", n, 1, 1)
-	o.exec(`delete from ` + o.table + ` where payload->>'n' = '` + strconv.Itoa(n) + `'`)
-}
 
 // TestI9DeletedBeforeTheServerForgot: the slot is lost together with the server's number of
 // deleted rows. What the table does not have any more stays a gap.

@@ -1,12 +1,10 @@
 package e2e
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -21,21 +19,6 @@ func TestI9DatabaseFromADump(t *testing.T) {
 			databaseFromADump(t, major, lower)
 		}
 	})
-}
-
-// restore copies what a dump of the other database has.
-func (o *outbox) restore(old *outbox, more ...string) {
-	o.t.Helper()
-	for _, table := range append(more, "walpost.checkpoint", "walpost.checkpoint_offset", o.table) {
-		var rows bytes.Buffer
-		_, err := old.db.PgConn().CopyTo(o.t.Context(), &rows, "copy "+table+" to stdout")
-		must.OK(o.t, err)
-		_, err = o.db.PgConn().CopyFrom(o.t.Context(), &rows, "copy "+table+" from stdin")
-		must.OK(o.t, err)
-	}
-	for _, table := range append(more, o.table) {
-		o.exec(`select setval(pg_get_serial_sequence('` + table + `', 'seq'), max(seq)) from ` + table)
-	}
 }
 
 // TestI9RestoredBesideTheOld: a restored database takes the place of another one on the

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // missing are the events of the table that are not in Kafka.
@@ -25,11 +25,6 @@ func (o *outbox) missing(aggregateType string) (ids []string) {
 		}
 	}
 	return ids
-}
-
-func eventID(r topic.Record) string {
-	id, _ := r.Header("id")
-	return string(id)
 }
 
 // wantGap demands that everything which tells how the relay is tells of a gap.
@@ -196,3 +191,35 @@ func (o *outbox) awaitGapWritten() {
 	o.t.Helper()
 	testkit.Await(o.t, "a gap", func() bool { return query[bool](o, `select count(*) > 0 from walpost.gap`) })
 }
+
+// wantGapOf waits for a gap whose detail has a text, and demands that the relay is not ready.
+func (o *outbox) wantGapOf(r *relay, detail string) {
+	o.t.Helper()
+	r.await("a gap: "+detail, func(s admin.Status) bool {
+		return !s.Ready && slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID > 0 && strings.Contains(g.Detail, detail) })
+	})
+}
+
+// atOnce writes an event and deletes it, as applications do that publish with Debezium.
+func (o *outbox) atOnce(n int) {
+	o.t.Helper()
+	o.insertMany("order", n, 1, 1)
+	o.exec(`delete from ` + o.table + ` where payload->>'n' = '` + strconv.Itoa(n) + `'`)
+}
+
+// awaitNewest waits until the checkpoint has the number of the newest row.
+func (o *outbox) awaitNewest() {
+	o.t.Helper()
+	testkit.Await(o.t, "the newest row in the checkpoint", func() bool {
+		return query[bool](o, `select exists (select from walpost.checkpoint, unnest(recent) r where slot = $1 and r like '%"number":' || (select max(seq) from `+o.table+`) || ',%')`, o.slot)
+	})
+}
+
+// openGaps are the numbers of the gaps that are open.
+func (o *outbox) openGaps() []int64 {
+	o.t.Helper()
+	return query[[]int64](o, `select coalesce(array_agg(id order by id), '{}') from walpost.gap where slot = $1 and closed_at is null`, o.slot)
+}
+
+// goOnAfterLoss lets a relay publish new events to a topic that has lost records.
+const goOnAfterLoss = "--kafka-on-lost-records=continue"

@@ -4,47 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// expire removes all records of an aggregate type, as retention does.
-func (o *outbox) expire(aggregateType string) {
-	o.t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...))
-	must.OK(o.t, err)
-	defer client.Close()
-	ranges, err := topic.Ranges(o.t.Context(), o.brokers, o.topic(aggregateType))
-	must.OK(o.t, err)
-	of := kmsg.NewDeleteRecordsRequestTopic()
-	of.Topic = o.topic(aggregateType)
-	for i := range ranges {
-		p := kmsg.NewDeleteRecordsRequestTopicPartition()
-		p.Partition, p.Offset = int32(i), -1 // up to the end
-		of.Partitions = append(of.Partitions, p)
-	}
-	request := kmsg.NewDeleteRecordsRequest()
-	request.Topics, request.TimeoutMillis = append(request.Topics, of), 10_000
-	_, err = request.RequestWith(o.t.Context(), client)
-	must.OK(o.t, err)
-	if left := o.read(aggregateType); len(left) > 0 {
-		o.t.Fatalf("%d records are left", len(left))
-	}
-}
-
-// awaitNewest waits until the checkpoint has the number of the newest row.
-func (o *outbox) awaitNewest() {
-	o.t.Helper()
-	testkit.Await(o.t, "the newest row in the checkpoint", func() bool {
-		return query[bool](o, `select exists (select from walpost.checkpoint, unnest(recent) r where slot = $1 and r like '%"number":' || (select max(seq) from `+o.table+`) || ',%')`, o.slot)
-	})
-}
 
 // writtenAnew gives all rows new transaction ids, while the table is in no publication, and writes
 // count rows in that time.
@@ -159,16 +122,4 @@ func TestI9HistoryOfADump(t *testing.T) {
 	r.awaitPublished(5)
 	r.stop()
 	o.noneTwice("order", 10)
-}
-
-// noneTwice demands so many different events, and no other record.
-func (o *outbox) noneTwice(aggregateType string, count int) {
-	o.t.Helper()
-	ids, records := map[string]bool{}, o.read(aggregateType)
-	for _, rec := range records {
-		ids[eventID(rec)] = true
-	}
-	if len(ids) != count || len(records) != count {
-		o.t.Errorf("%d records of %d events, want %d", len(records), len(ids), count)
-	}
 }

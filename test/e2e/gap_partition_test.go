@@ -9,30 +9,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// partitioned is an outbox with two partitions, and a relay that has published ten events of each:
-// insertOld writes to outbox_old, and insertMany to outbox_new.
-func partitioned(t *testing.T, major int) (*outbox, *relay) {
-	t.Helper()
-	o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
-	o.exec(`create table outbox_events (seq bigserial, event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb, occurred_at timestamptz,
-		created_at timestamptz default now()) partition by range (created_at)`)
-	o.exec(`do $$ begin
-		execute format('create table outbox_old partition of outbox_events for values from (%L) to (%L)', now() - interval '9 days', now() - interval '30 hours');
-		execute format('create table outbox_new partition of outbox_events for values from (%L) to (%L)', now() - interval '30 hours', now() + interval '9 days');
-	end $$`)
-	o.must("init")
-	o.createTopic("order")
-	r := o.start("--poll-interval", "1s")
-	o.insertOld("order", 1, 10, 3)
-	o.insertMany("order", 11, 10, 3)
-	r.awaitPublished(20)
-	o.awaitConfirmed()
-	testkit.Await(t, "the relay to have counted deleted rows", func() bool {
-		return query[bool](o, `select deleted is not null from walpost.checkpoint where slot = $1`, o.slot)
-	})
-	return o, r
-}
-
 // TestI9PartitionGone: the slot is lost while rows wait in a partition, and then the partition
 // goes, as retention by other tools does it. No row was deleted, but what it had is missing.
 func TestI9PartitionGone(t *testing.T) {

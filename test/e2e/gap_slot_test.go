@@ -278,14 +278,6 @@ func TestI9AnotherSlotName(t *testing.T) {
 	})
 }
 
-// another is the outbox with a second table.
-func (o *outbox) another(sql string) *outbox {
-	o.statements(sql)
-	second := *o
-	second.table = "public.outbox_v2"
-	return &second
-}
-
 // TestSlotMadeBehindTheCommand: recover was killed while the server waited for an open transaction, and the server has
 // made the slot afterwards. The gap that is known ends there. When it is filled, there is no second one.
 func TestSlotMadeBehindTheCommand(t *testing.T) {

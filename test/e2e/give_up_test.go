@@ -8,12 +8,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// openGaps are the numbers of the gaps that are open.
-func (o *outbox) openGaps() []int64 {
-	o.t.Helper()
-	return query[[]int64](o, `select coalesce(array_agg(id order by id), '{}') from walpost.gap where slot = $1 and closed_at is null`, o.slot)
-}
-
 // TestI9GiveUpOneGap: several gaps are open, and an operator gives up one of them, as status says. The others stay.
 func TestI9GiveUpOneGap(t *testing.T) {
 	tier.Long(t, tier.Core)

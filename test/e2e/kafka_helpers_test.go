@@ -1,23 +1,19 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
+	"errors"
 	"strconv"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -89,241 +85,6 @@ func keysIn(partition, partitions, count int) []string {
 	return keys
 }
 
-// load writes transactions of one aggregate type until it is stopped.
-type load struct {
-	o             *outbox
-	aggregateType string
-	stopping      context.CancelFunc
-	done          sync.WaitGroup
-	mu            sync.Mutex
-	written       int
-}
-
-// startLoad writes perTx rows each few milliseconds, as insertMany does, from
-// n0 on.
-func (o *outbox) startLoad(aggregateType string, n0, perTx, aggregates int) *load {
-	o.t.Helper()
-	ctx, cancel := context.WithCancel(o.t.Context())
-	l := &load{o: o, aggregateType: aggregateType, stopping: cancel, written: n0 - 1}
-	db := testkit.Connect(o.t, o.dsn)
-	o.t.Cleanup(func() { l.stop() })
-	l.done.Go(func() {
-		tick := time.NewTicker(10 * time.Millisecond)
-		defer tick.Stop()
-		for ctx.Err() == nil {
-			l.mu.Lock()
-			n := l.written + 1
-			l.mu.Unlock()
-			// Not under ctx: a statement that is cancelled may have been committed.
-			_, err := db.Exec(o.t.Context(), insertManySQL(o.table), aggregateType, aggregates, n, n+perTx-1)
-			if err != nil {
-				if o.t.Context().Err() == nil {
-					o.t.Errorf("insert under load: %v", err)
-				}
-				return
-			}
-			l.mu.Lock()
-			l.written += perTx
-			l.mu.Unlock()
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-			}
-		}
-	})
-	return l
-}
-
-func insertManySQL(table string) string {
-	return `insert into ` + table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		select gen_random_uuid(), $1, (n % $2)::text, 'Created', jsonb_build_object('n', n, 'pad', repeat('x', 100)), now()
-		from generate_series($3::int, $4::int) n`
-}
-
-// count is how many have been committed, those before n0 included.
-func (l *load) count() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.written
-}
-
-// awaitMore waits until so many more have been committed.
-func (l *load) awaitMore(n int) {
-	l.o.t.Helper()
-	goal := l.count() + n
-	testkit.Await(l.o.t, fmt.Sprintf("%d more rows", n), func() bool { return l.count() >= goal })
-}
-
-// stop ends it and returns how many were committed.
-func (l *load) stop() int {
-	l.stopping()
-	l.done.Wait()
-	return l.count()
-}
-
-// checkSuffixes verifies that each partition is the sequence of its events,
-// where a start of the relay may have gone back and sent again, in order and
-// without a gap, what had been sent before. It returns how often that happened
-// in the partition with most.
-func checkSuffixes(t *testing.T, records []topic.Record) (back int) {
-	t.Helper()
-	type partition struct {
-		index map[int]int // of the first copy, by n
-		at    int         // index of the record before
-		back  int
-	}
-	partitions := map[int]*partition{}
-	for _, r := range records {
-		p := partitions[r.Partition]
-		if p == nil {
-			p = &partition{index: map[int]int{}, at: -1}
-			partitions[r.Partition] = p
-		}
-		n := number(t, r)
-		i, repeated := p.index[n]
-		switch {
-		case !repeated && p.at != len(p.index)-1:
-			t.Errorf("partition %d offset %d: the new event %d comes in the middle of repeats", r.Partition, r.Offset, n)
-			fallthrough
-		case !repeated:
-			i = len(p.index)
-			p.index[n] = i
-		case i > p.at+1:
-			t.Errorf("partition %d offset %d: repeats leave out %d events before %d", r.Partition, r.Offset, i-p.at-1, n)
-		case i <= p.at:
-			p.back++
-		}
-		p.at = i
-		back = max(back, p.back)
-	}
-	return back
-}
-
-// noRepeats checks everything of insertMany and that nothing came twice.
-func (o *outbox) noRepeats(aggregateType string, count int) {
-	o.t.Helper()
-	if repeats := checkNumbers(o.t, o.read(aggregateType), count); repeats != 0 {
-		o.t.Errorf("%d repeats of type %s", repeats, aggregateType)
-	}
-}
-
-// startMapped runs the relay with columns mapped in a file: columns is YAML in
-// one line.
-func (o *outbox) startMapped(columns string, flags ...string) *relay {
-	o.t.Helper()
-	file := filepath.Join(o.t.TempDir(), "walpost.yaml")
-	text := "postgres:\n  tables:\n    - name: " + o.table + "\n      columns: " + columns + "\n"
-	must.OK(o.t, os.WriteFile(file, []byte(text), 0o600))
-	table := o.table
-	defer func() { o.table = table }()
-	o.table = "" // the file names it
-	return o.start(append([]string{"--config", file}, flags...)...)
-}
-
-// code asks the admin listener for a path's status code and body.
-func (r *relay) code(path string) (int, string) {
-	r.t.Helper()
-	code, body, err := r.get(path)
-	must.OK(r.t, err)
-	return code, string(body)
-}
-
-// probesWhileHolding checks what the probes answer while the relay holds.
-func (r *relay) probesWhileHolding(reason string) {
-	r.t.Helper()
-	if code, body := r.code("/readyz"); code != 503 || !strings.Contains(body, reason) {
-		r.t.Errorf("/readyz: %d %q, want 503 with %s", code, body, reason)
-	}
-	if code, body := r.code("/livez"); code != 200 {
-		r.t.Errorf("/livez: %d %q, want 200", code, body)
-	}
-}
-
-// metric is the value of a series, 0 if there is none.
-func (r *relay) metric(series string) float64 {
-	r.t.Helper()
-	_, body := r.code("/metrics")
-	pattern := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + `(?:\{[^}]*\})? (\S+)$`)
-	total := 0.0
-	for _, m := range pattern.FindAllStringSubmatch(body, -1) {
-		v, err := strconv.ParseFloat(m[1], 64)
-		must.OK(r.t, err)
-		total += v
-	}
-	return total
-}
-
-// memory is a line of the kernel's account of the process, in MB.
-func (r *relay) memory(line string) float64 {
-	r.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.PID()))
-	must.OK(r.t, err)
-	m := regexp.MustCompile(`(?m)^` + line + `:\s+(\d+) kB$`).FindSubmatch(text)
-	if m == nil {
-		r.t.Fatalf("no %s in %s", line, text)
-	}
-	kB, err := strconv.Atoi(string(m[1]))
-	must.OK(r.t, err)
-	return float64(kB) * 1024 / 1e6
-}
-
-// peak logs and checks the most memory that the process ever had.
-func (r *relay) peak(what string, limit float64) {
-	r.t.Helper()
-	peak := r.memory("VmHWM")
-	r.t.Logf("%s: peak RSS %.1f MB", what, peak)
-	if peak > limit {
-		r.t.Errorf("%s: peak RSS %.1f MB is above %.0f MB", what, peak, limit)
-	}
-}
-
-// confirmedLSN is what the slot has confirmed.
-func (o *outbox) confirmedLSN() (lsn string) {
-	o.t.Helper()
-	err := o.db.QueryRow(o.t.Context(), `select confirmed_flush_lsn::text from pg_replication_slots where slot_name = $1`, o.slot).Scan(&lsn)
-	must.OK(o.t, err)
-	return lsn
-}
-
-// confirmedBelow verifies that a transaction whose commit record begins at lsn is
-// not confirmed. That the WAL below its commit record is may happen: a slow insert
-// leaves time for a keepalive there, and the server skips only commits that begin
-// below the confirmed position (SnapBuildXactNeedsSkip).
-func (o *outbox) confirmedBelow(lsn string) {
-	o.t.Helper()
-	confirmed := o.confirmedLSN()
-	var ok bool
-	must.OK(o.t, o.db.QueryRow(o.t.Context(), `select $1::pg_lsn <= $2::pg_lsn`, confirmed, lsn).Scan(&ok))
-	if !ok {
-		o.t.Errorf("confirmed %s, but the event that committed at %s is not published", confirmed, lsn)
-	}
-}
-
-// walNow is the end of the WAL: what commits later is above it.
-func (o *outbox) walNow() (lsn string) {
-	o.t.Helper()
-	must.OK(o.t, o.db.QueryRow(o.t.Context(), `select pg_current_wal_insert_lsn()::text`).Scan(&lsn))
-	return lsn
-}
-
-// value is what a status has, or the empty string.
-func value(p *string) string {
-	if p == nil {
-		return ""
-	}
-	return *p
-}
-
-// holdOf finds the hold of a topic with that reason.
-func holdOf(s admin.Status, topicName, reason string) (admin.Hold, bool) {
-	for _, h := range s.Holds {
-		if value(h.Topic) == topicName && h.Reason == reason {
-			return h, true
-		}
-	}
-	return admin.Hold{}, false
-}
-
 // awaitInSync waits until each partition of a topic has so many replicas in
 // sync.
 func awaitInSync(t *testing.T, cluster *kafkaserver.Cluster, name string, replicas int) {
@@ -344,5 +105,150 @@ func awaitInSync(t *testing.T, cluster *kafkaserver.Cluster, name string, replic
 			}
 		}
 		return true
+	})
+}
+
+func (o *outbox) topic(aggregateType string) string { return o.prefix + "." + aggregateType }
+
+// createTopic makes the topic of an aggregate type; the relay does not.
+func (o *outbox) createTopic(aggregateType string) string {
+	o.t.Helper()
+	name := o.topic(aggregateType)
+	testkit.CreateTopic(o.t, o.brokers, name, 0)
+	return name
+}
+
+// deleteTopic deletes the topic of an aggregate type.
+func (o *outbox) deleteTopic(aggregateType string) {
+	o.t.Helper()
+	testkit.DeleteTopic(o.t, o.brokers, o.topic(aggregateType))
+}
+
+// expire removes all records of an aggregate type, as retention does.
+func (o *outbox) expire(aggregateType string) {
+	o.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...))
+	must.OK(o.t, err)
+	defer client.Close()
+	ranges, err := topic.Ranges(o.t.Context(), o.brokers, o.topic(aggregateType))
+	must.OK(o.t, err)
+	of := kmsg.NewDeleteRecordsRequestTopic()
+	of.Topic = o.topic(aggregateType)
+	for i := range ranges {
+		p := kmsg.NewDeleteRecordsRequestTopicPartition()
+		p.Partition, p.Offset = int32(i), -1 // up to the end
+		of.Partitions = append(of.Partitions, p)
+	}
+	request := kmsg.NewDeleteRecordsRequest()
+	request.Topics, request.TimeoutMillis = append(request.Topics, of), 10_000
+	_, err = request.RequestWith(o.t.Context(), client)
+	must.OK(o.t, err)
+	if left := o.read(aggregateType); len(left) > 0 {
+		o.t.Fatalf("%d records are left", len(left))
+	}
+}
+
+// makeAnew deletes a topic and makes it again.
+func (o *outbox) makeAnew(aggregateType string) {
+	o.t.Helper()
+	o.deleteTopic(aggregateType)
+	testkit.Await(o.t, "the new topic", func() bool { // with ZooKeeper, the name is taken for a moment longer
+		return topic.Create(o.t.Context(), o.brokers, topic.Spec{Name: o.topic(aggregateType), Partitions: 0}) == nil
+	})
+	testkit.Await(o.t, "the end of the old records", func() bool {
+		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
+		return err == nil && have == 0
+	})
+}
+
+// leaderOf is the index of the broker that leads a partition.
+func leaderOf(t *testing.T, brokers []string, name string, partition int) int {
+	t.Helper()
+	resp, err := kafkaAdmin(t, brokers).Metadata(testkit.Context(t), &kafka.MetadataRequest{Topics: []string{name}})
+	must.OK(t, err)
+	for _, p := range resp.Topics[0].Partitions {
+		if p.ID == partition {
+			return p.Leader.ID - 1
+		}
+	}
+	t.Fatalf("%s has no partition %d", name, partition)
+	return -1
+}
+
+// startAt starts the relay with other brokers than the test uses: the flag adds
+// to the list.
+func (o *outbox) startAt(brokers []string, flags ...string) *relay {
+	o.t.Helper()
+	mine := o.brokers
+	defer func() { o.brokers = mine }()
+	o.brokers = brokers
+	return o.start(flags...)
+}
+
+// allow lets a principal do something with a topic.
+func allow(t *testing.T, cluster *kafkaserver.Cluster, principal, name string, operation kafka.ACLOperationType) {
+	t.Helper()
+	allowOn(t, cluster, kafka.ResourceTypeTopic, principal, name, operation)
+}
+
+// allowOn is allow for any kind of resource.
+func allowOn(t *testing.T, cluster *kafkaserver.Cluster, kind kafka.ResourceType, principal, name string, operation kafka.ACLOperationType) {
+	t.Helper()
+	client := kafkaAdmin(t, cluster.Addr())
+	// A starved broker is out of its own cluster for a moment.
+	testkit.Await(t, "an ACL", func() bool {
+		resp, err := client.CreateACLs(testkit.Context(t), &kafka.CreateACLsRequest{ACLs: []kafka.ACLEntry{{
+			ResourceType: kind, ResourceName: name, ResourcePatternType: kafka.PatternTypeLiteral,
+			Principal: principal, Host: "*", Operation: operation, PermissionType: kafka.ACLPermissionTypeAllow,
+		}}})
+		return err == nil && errors.Join(resp.Errors...) == nil
+	})
+}
+
+// singleTopic makes the topic of an aggregate type with one partition, so that
+// what is read back has one order.
+func (o *outbox) singleTopic(aggregateType string) {
+	o.t.Helper()
+	testkit.CreateTopic(o.t, testkit.Kafka(o.t).Addr(), o.topic(aggregateType), 1)
+}
+
+// viaBrokers returns the outbox with other brokers for the relay.
+func (o *outbox) viaBrokers(addr string) *outbox {
+	other := *o
+	other.brokers = []string{addr}
+	return &other
+}
+
+// stalledKafka is a broker that accepts connections and says nothing until its
+// proxy is resumed; then it names the shared broker, with which all goes well.
+func stalledKafka(t *testing.T) *proxy.Proxy {
+	t.Helper()
+	p := newProxy(t, testkit.Kafka(t).Addr()[0])
+	p.Stall()
+	return p
+}
+
+// produce writes a record as it is.
+func (o *outbox) produce(partition int, r *topic.Record) {
+	o.t.Helper()
+	var before int64
+	testkit.Await(o.t, "the end of "+r.Topic, func() bool {
+		var err error
+		before, err = topic.Count(o.t.Context(), o.brokers, r.Topic)
+		return err == nil
+	})
+	failed := false
+	testkit.Await(o.t, "a record in "+r.Topic, func() bool {
+		if failed { // the broker may have stored the record all the same
+			if now, err := topic.Count(o.t.Context(), o.brokers, r.Topic); err != nil || now > before {
+				return err == nil
+			}
+		}
+		response, err := kafkaAdmin(o.t, o.brokers).Produce(o.t.Context(), &kafka.ProduceRequest{
+			Topic: r.Topic, Partition: partition, RequiredAcks: kafka.RequireAll,
+			Records: kafka.NewRecordReader(kafka.Record{Time: r.Time, Key: kafka.NewBytes(r.Key), Value: kafka.NewBytes(r.Value), Headers: r.Headers}),
+		})
+		failed = err != nil || response.Error != nil
+		return !failed
 	})
 }

@@ -10,19 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// makeAnew deletes a topic and makes it again.
-func (o *outbox) makeAnew(aggregateType string) {
-	o.t.Helper()
-	o.deleteTopic(aggregateType)
-	testkit.Await(o.t, "the new topic", func() bool { // with ZooKeeper, the name is taken for a moment longer
-		return topic.Create(o.t.Context(), o.brokers, topic.Spec{Name: o.topic(aggregateType), Partitions: 0}) == nil
-	})
-	testkit.Await(o.t, "the end of the old records", func() bool {
-		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
-		return err == nil && have == 0
-	})
-}
-
 // TestI9LostAndNotInTheTable: a topic has lost events that a refill does not find. The gap stays open, and says why.
 func TestI9LostAndNotInTheTable(t *testing.T) {
 	tier.Long(t, tier.Kafka)

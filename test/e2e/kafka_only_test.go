@@ -3,7 +3,6 @@ package e2e
 import (
 	"encoding/json"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,76 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// kafkaOnly is what "walpost kafka-only" lists, by the events' ids.
-func (o *outbox) kafkaOnly() (ids []string) {
-	o.t.Helper()
-	out := o.must("kafka-only", "-o", "json")
-	var report struct {
-		Events int64
-		List   []struct {
-			EventID   string `json:"event_id"`
-			Key       string
-			Topic     string
-			Partition int
-			Offset    int64
-			Uncertain bool
-		}
-	}
-	if err := json.Unmarshal([]byte(out), &report); err != nil {
-		o.t.Fatalf("%v: %s", err, out)
-	}
-	records := o.read("order")
-	for _, e := range report.List {
-		at := slices.IndexFunc(records, func(r topic.Record) bool { return r.Partition == e.Partition && r.Offset == e.Offset })
-		if at < 0 || e.Topic != o.topic("order") || eventID(records[at]) != e.EventID || string(records[at].Key) != e.Key || e.Uncertain {
-			o.t.Errorf("%+v is not in Kafka, or not certain", e)
-		}
-		ids = append(ids, e.EventID)
-	}
-	slices.Sort(ids)
-	return ids
-}
-
-// wantKafkaOnly demands that the events of these numbers, and no others, are known to be
-// in Kafka only, and deals with them.
-func (o *outbox) wantKafkaOnly(r *relay, numbers ...int) {
-	o.t.Helper()
-	testkit.Await(o.t, "the comparison with Kafka", func() bool {
-		return strings.Contains(r.logText(), `"msg":"finished checking for events that exist only in Kafka"`)
-	})
-	var want []string
-	for _, record := range o.read("order") {
-		if slices.Contains(numbers, number(o.t, record)) {
-			want = append(want, eventID(record))
-		}
-	}
-	slices.Sort(want)
-	if got := o.kafkaOnly(); !slices.Equal(got, want) || len(want) != len(numbers) {
-		o.t.Errorf("listed %q, want %q", got, want)
-	}
-	r.awaitReady()
-	_, stderr, code := o.run("status")
-	if code != 3 || !strings.Contains(stderr, "not in this database any more") || !strings.Contains(stderr, "walpost kafka-only") {
-		o.t.Errorf("status: exit %d\n%s", code, stderr)
-	}
-	o.must("kafka-only", "--close", "refunded")
-	o.wantNothingKafkaOnly(r)
-}
-
-func (o *outbox) wantNothingKafkaOnly(r *relay) {
-	o.t.Helper()
-	r.awaitReady()
-	o.must("status")
-	if out := o.must("kafka-only"); out != "no event is known to be in Kafka only\n" {
-		o.t.Errorf("kafka-only: %s", out)
-	}
-	if n := query[int](o, `select count(*) from walpost.checkpoint where slot like $1 || '%' and compare_to is not null`, o.slot); n != 0 {
-		o.t.Error("still to be compared")
-	}
-}
 
 // TestKafkaOnly: the relay is not there when the database goes back, by a failover or a
 // restore. The next one names exactly the events that only Kafka has.

@@ -12,16 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// insertLarge writes one event with a payload of about size bytes.
-func (o *outbox) insertLarge(aggregateType, key string, n, size int) (id string) {
-	o.t.Helper()
-	err := o.db.QueryRow(o.t.Context(), `insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		values (gen_random_uuid(), $1, $2, 'Created', jsonb_build_object('n', $3::int, 'pad', repeat('x', $4)), now())
-		returning event_id::text`, aggregateType, key, n, size).Scan(&id)
-	must.OK(o.t, err)
-	return id
-}
-
 // These tests are of a relay without quarantine.
 
 // TestLargePayloads: 1 MB passes where the topic allows it; 10 MB above the

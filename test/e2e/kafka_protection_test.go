@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/segmentio/kafka-go"
-
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -174,18 +172,4 @@ func TestCheckpointLocked(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 300)
 	checkNumbers(t, o.read("late"), 100)
-}
-
-// leaderOf is the index of the broker that leads a partition.
-func leaderOf(t *testing.T, brokers []string, name string, partition int) int {
-	t.Helper()
-	resp, err := kafkaAdmin(t, brokers).Metadata(testkit.Context(t), &kafka.MetadataRequest{Topics: []string{name}})
-	must.OK(t, err)
-	for _, p := range resp.Topics[0].Partitions {
-		if p.ID == partition {
-			return p.Leader.ID - 1
-		}
-	}
-	t.Fatalf("%s has no partition %d", name, partition)
-	return -1
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -110,16 +109,6 @@ func TestKafkaSecurity(t *testing.T) {
 	t.Run("acl", func(t *testing.T) { testACL(t, cluster, login("SCRAM-SHA-256", right)) })
 }
 
-// startAt starts the relay with other brokers than the test uses: the flag adds
-// to the list.
-func (o *outbox) startAt(brokers []string, flags ...string) *relay {
-	o.t.Helper()
-	mine := o.brokers
-	defer func() { o.brokers = mine }()
-	o.brokers = brokers
-	return o.start(flags...)
-}
-
 // testACL: WRITE is missing on one topic of two.
 func testACL(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -172,24 +161,4 @@ func testACL(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
 	if code == 0 || !strings.Contains(stderr, hidden+": this principal may not describe it") || strings.Contains(stdout, "replay") {
 		t.Errorf("verify: exit %d\n%s%s", code, stdout, stderr)
 	}
-}
-
-// allow lets a principal do something with a topic.
-func allow(t *testing.T, cluster *kafkaserver.Cluster, principal, name string, operation kafka.ACLOperationType) {
-	t.Helper()
-	allowOn(t, cluster, kafka.ResourceTypeTopic, principal, name, operation)
-}
-
-// allowOn is allow for any kind of resource.
-func allowOn(t *testing.T, cluster *kafkaserver.Cluster, kind kafka.ResourceType, principal, name string, operation kafka.ACLOperationType) {
-	t.Helper()
-	client := kafkaAdmin(t, cluster.Addr())
-	// A starved broker is out of its own cluster for a moment.
-	testkit.Await(t, "an ACL", func() bool {
-		resp, err := client.CreateACLs(testkit.Context(t), &kafka.CreateACLsRequest{ACLs: []kafka.ACLEntry{{
-			ResourceType: kind, ResourceName: name, ResourcePatternType: kafka.PatternTypeLiteral,
-			Principal: principal, Host: "*", Operation: operation, PermissionType: kafka.ACLPermissionTypeAllow,
-		}}})
-		return err == nil && errors.Join(resp.Errors...) == nil
-	})
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// goOnAfterLoss lets a relay publish new events to a topic that has lost records.
-const goOnAfterLoss = "--kafka-on-lost-records=continue"
-
 // loseOrders recreates the topic of orders under a relay, after 10 events. Ten more wait when it returns.
 func (o *outbox) loseOrders() *relay {
 	o.t.Helper()

@@ -15,14 +15,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// summaries gives the key, the value and the headers of each record of a topic.
-func summaries(o *outbox, name string) (list []string) {
-	for _, rec := range o.read(name) {
-		list = append(list, fmt.Sprintf("%q %q %q", content(rec.Key), content(rec.Value), headers(rec)))
-	}
-	return list
-}
-
 func writeConfig(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "walpost.yaml")

@@ -30,17 +30,6 @@ func messageOutbox(t *testing.T, major int) *outbox {
 	return bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr()).initAs("message")
 }
 
-// emitSQL writes an event for each n, as insertMany does.
-const emitSQL = `select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
-	'event_id', gen_random_uuid(), 'aggregate_type', $1::text, 'aggregate_id', (n % $2::int)::text, 'event_type', 'Created',
-	'payload', jsonb_build_object('n', n, 'pad', repeat('x', 100)), 'occurred_at', now())::text)
-	from generate_series($3::int, $4::int) n`
-
-func (o *outbox) emitMany(q querier, aggregateType string, n0, count, aggregates int) {
-	o.t.Helper()
-	testkit.ExecOn(o.t, q, emitSQL, aggregateType, aggregates, n0, n0+count-1)
-}
-
 // TestMessageFlow: events that are in no table, with kills in between. What was rolled back, also to
 // a savepoint, is no event.
 func TestMessageFlow(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -24,24 +23,6 @@ func (o *outbox) logged() []string {
 	list, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	must.OK(o.t, err)
 	return list
-}
-
-// limited is the outbox for a role that has these grants and no others.
-func (o *outbox) limited(grants ...string) *outbox {
-	o.t.Helper()
-	role := testkit.Unique("operator")
-	o.exec(`create role ` + role + ` login replication password 'secret'`)
-	o.t.Cleanup(func() {
-		execAfter(o.t, o.dsn, `drop owned by `+role)
-		execAfter(o.t, o.dsn, `drop role `+role)
-	})
-	for _, grant := range grants {
-		o.exec(grant + ` to ` + role)
-	}
-	other := *o
-	other.dsn = testkit.Postgres(o.t, kafkaMajor).DSNAs(query[string](o, `select current_database()`), role, "secret")
-	other.db = testkit.Connect(o.t, other.dsn)
-	return &other
 }
 
 // TestRelayEndsNoHold: the relay's role reads the holds, and changes none. The hint names the grant for a role that may.

@@ -2,22 +2,13 @@ package e2e
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/walpost/walpost/internal/command/drill/judge"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/runner"
-	"github.com/walpost/walpost/internal/testkit/topic"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
 // outbox is a database of its own with an outbox table, a publication, a slot
@@ -86,234 +77,73 @@ func (o *outbox) flags() []string {
 	return flags
 }
 
-// run runs a command of the binary to its end.
-func (o *outbox) run(args ...string) (stdout, stderr string, code int) {
-	o.t.Helper()
-	return o.runPlain(append(args, o.flags()...)...)
-}
-
-// runPlain runs a command of the binary, without the outbox's own flags.
-func (o *outbox) runPlain(args ...string) (stdout, stderr string, code int) {
-	o.t.Helper()
-	if len(args) > 0 && args[0] == "run" { // another test may have the default port; a later flag wins
-		args = slices.Concat([]string{"run", "--admin-listen", "127.0.0.1:0"}, args[1:])
-	}
-	ran, err := runner.Command(testkit.Context(o.t), binary(o.t, false), nil, args...)
-	if ran.Code < 0 {
-		o.t.Fatal(err)
-	}
-	return plain(ran.Stdout, args), plain(ran.Stderr, args), ran.Code
-}
-
-// plain takes out of a text what walpost adds to the commands in its hints: those of the process's own flags that tell which relay
-// is meant.
-func plain(text string, args []string) string {
-	all, without := "", "" // a command that names the source itself gets the others
-	for _, name := range []string{"config", "debezium", "worker", "source", "slot", "publication", "mark-column", "shares", "table"} {
-		added := ""
-		for i, arg := range args {
-			value, given := strings.CutPrefix(arg, "--"+name+"=")
-			if arg == "--"+name && i+1 < len(args) {
-				value, given = args[i+1], true
-			}
-			switch {
-			case !given:
-			case name == "table" && !strings.Contains(value, "."):
-				added += " --table public." + value
-			case name == "table":
-				added += " --table " + value
-			default: // the last one wins
-				added = " --" + name + " " + value
-			}
-		}
-		if all += added; name != "source" {
-			without += added
-		}
-	}
-	for _, added := range []string{all, without} {
-		if added != "" {
-			text = strings.ReplaceAll(text, added, "")
-		}
-	}
-	return text
-}
-
-// must is run for what has to succeed.
-func (o *outbox) must(args ...string) string {
-	o.t.Helper()
-	stdout, stderr, code := o.run(args...)
-	if code != 0 {
-		o.t.Fatalf("walpost %s: exit %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
-	}
-	return stdout
-}
-
 func (o *outbox) exec(sql string, args ...any) {
 	o.t.Helper()
 	testkit.ExecOn(o.t, o.db, sql, args...)
 }
 
-// event is what a test writes and expects.
-type event struct {
-	id, aggregateType, aggregateID string
-	n                              int // in the payload, ascending per aggregate
-}
-
-func (e event) payload() string { return fmt.Sprintf(`{"n": %d}`, e.n) }
-
-func newEvent(aggregateType, aggregateID string, n int) event {
-	return event{uuid.NewString(), aggregateType, aggregateID, n}
-}
-
-// querier is a connection or a transaction.
-type querier interface {
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-}
-
-// insert writes events in one transaction.
-func (o *outbox) insert(events ...event) {
-	o.t.Helper()
-	tx, err := o.db.Begin(o.t.Context())
-	must.OK(o.t, err)
-	o.insertIn(tx, events...)
-	must.OK(o.t, tx.Commit(o.t.Context()))
-}
-
-func (o *outbox) insertIn(q querier, events ...event) {
-	o.t.Helper()
-	for _, e := range events {
-		_, err := q.Exec(o.t.Context(), `insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-			values ($1, $2, $3, 'Created', $4, now())`, e.id, e.aggregateType, e.aggregateID, e.payload())
-		must.OK(o.t, err)
-	}
-}
-
-// insertMany writes rows n0 … n0+count-1 of one aggregate type in one
-// transaction, over so many aggregates; their payload is {"n": n, "pad": …}.
-func (o *outbox) insertMany(aggregateType string, n0, count, aggregates int) {
-	o.t.Helper()
-	if o.source == "message" {
-		o.emitMany(o.db, aggregateType, n0, count, aggregates)
-		return
-	}
-	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		select gen_random_uuid(), $1, (n % $2)::text, 'Created', jsonb_build_object('n', n, 'pad', repeat('x', 100)), now()
-		from generate_series($3::int, $4::int) n`, aggregateType, aggregates, n0, n0+count-1)
-}
-
-func (o *outbox) topic(aggregateType string) string { return o.prefix + "." + aggregateType }
-
-// createTopic makes the topic of an aggregate type; the relay does not.
-func (o *outbox) createTopic(aggregateType string) string {
-	o.t.Helper()
-	name := o.topic(aggregateType)
-	testkit.CreateTopic(o.t, o.brokers, name, 0)
-	return name
-}
-
-// deleteTopic deletes the topic of an aggregate type.
-func (o *outbox) deleteTopic(aggregateType string) {
-	o.t.Helper()
-	testkit.DeleteTopic(o.t, o.brokers, o.topic(aggregateType))
-}
-
-// read returns what has arrived for an aggregate type.
-func (o *outbox) read(aggregateType string) []topic.Record {
-	o.t.Helper()
-	return testkit.ReadAll(o.t, o.brokers, o.topic(aggregateType))
-}
-
-// awaitCount waits until at least n records have arrived.
-func (o *outbox) awaitCount(aggregateType string, n int) {
-	o.t.Helper()
-	testkit.Await(o.t, fmt.Sprintf("%d records in %s", n, o.topic(aggregateType)), func() bool {
-		return topic.Has(o.t.Context(), o.brokers, o.topic(aggregateType), n)
-	})
-}
-
-// awaitUnderWay waits for about n records. It reads none, so a fault that follows still comes while the relay publishes.
-func (o *outbox) awaitUnderWay(aggregateType string, n int) {
-	o.t.Helper()
-	testkit.Await(o.t, fmt.Sprintf("%d offsets in %s", n, o.topic(aggregateType)), func() bool {
-		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
-		return err == nil && have >= int64(n)
-	})
-}
-
-// number is the n of a payload.
-func number(t *testing.T, r topic.Record) int {
+// partitioned is an outbox with two partitions, and a relay that has published ten events of each:
+// insertOld writes to outbox_old, and insertMany to outbox_new.
+func partitioned(t *testing.T, major int) (*outbox, *relay) {
 	t.Helper()
-	var p struct{ N int }
-	if err := json.Unmarshal(r.Value, &p); err != nil {
-		t.Fatalf("payload %q: %v", r.Value, err)
-	}
-	return p.N
-}
-
-// check verifies that records are exactly events (first copies in order per
-// aggregate), each key in one partition, and returns how many came more than
-// once.
-func check(t *testing.T, records []topic.Record, events []event) (repeats int) {
-	t.Helper()
-	events = slices.SortedStableFunc(slices.Values(events), func(a, b event) int { return a.n - b.n })
-	numbers := make(map[string]int, len(events))
-	for i, e := range events {
-		numbers[e.id] = i + 1
-	}
-	return checkOrder(t, records, len(events), func(r topic.Record) int {
-		n := numbers[eventID(r)]
-		if n > 0 {
-			if e := events[n-1]; string(r.Key) != e.aggregateID || string(r.Value) != e.payload() {
-				t.Errorf("event %s: key %q, value %q; want %q, %q", e.id, r.Key, r.Value, e.aggregateID, e.payload())
-			}
-		}
-		return n
+	o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
+	o.exec(`create table outbox_events (seq bigserial, event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb, occurred_at timestamptz,
+		created_at timestamptz default now()) partition by range (created_at)`)
+	o.exec(`do $$ begin
+		execute format('create table outbox_old partition of outbox_events for values from (%L) to (%L)', now() - interval '9 days', now() - interval '30 hours');
+		execute format('create table outbox_new partition of outbox_events for values from (%L) to (%L)', now() - interval '30 hours', now() + interval '9 days');
+	end $$`)
+	o.must("init")
+	o.createTopic("order")
+	r := o.start("--poll-interval", "1s")
+	o.insertOld("order", 1, 10, 3)
+	o.insertMany("order", 11, 10, 3)
+	r.awaitPublished(20)
+	o.awaitConfirmed()
+	testkit.Await(t, "the relay to have counted deleted rows", func() bool {
+		return query[bool](o, `select deleted is not null from walpost.checkpoint where slot = $1`, o.slot)
 	})
+	return o, r
 }
 
-// checkNumbers verifies n0 … n0+count-1 of insertMany the same way.
-func checkNumbers(t *testing.T, records []topic.Record, count int) (repeats int) {
+// another is the outbox with a second table.
+func (o *outbox) another(sql string) *outbox {
+	o.statements(sql)
+	second := *o
+	second.table = "public.outbox_v2"
+	return &second
+}
+
+// privateOutbox is one on a server that the test may stop.
+func privateOutbox(t *testing.T, opts pgserver.Options) (*outbox, *pgserver.Server) {
 	t.Helper()
-	return checkOrder(t, records, count, func(r topic.Record) int { return number(t, r) })
+	opts.FsyncOff = true // servers are killed here, machines are not
+	server := testkit.PrivatePostgres(t, opts)
+	return newOutboxAt(t, server.DSN("postgres"), testkit.Kafka(t).Addr()), server
 }
 
-// checkOrder is the part of both that does not depend on what tells the number of a record's event.
-func checkOrder(t *testing.T, records []topic.Record, count int, numberOf func(topic.Record) int) (repeats int) {
+// newPolledOutbox is one that is read with queries.
+func newPolledOutbox(t *testing.T, dsn string) *outbox {
 	t.Helper()
-	j, place := judge.New(count), make(map[string]int)
-	for _, r := range records {
-		key, n := r.Topic+"/"+string(r.Key), numberOf(r)
-		switch j.Record(key, n) {
-		case judge.Stranger:
-			t.Errorf("record %s of %s, number %d, was never committed", eventID(r), r.Topic, n)
-			continue
-		case judge.Late:
-			t.Errorf("key %s: event %d behind %d", key, n, j.Newest(key))
-		}
-		if p, ok := place[key]; ok && p != r.Partition {
-			t.Errorf("key %s is in partitions %d and %d", key, p, r.Partition)
-		}
-		place[key] = r.Partition
-	}
-	if missing := j.Missing(); len(missing) > 0 {
-		t.Errorf("%d of %d events are missing, first those with the numbers %v", len(missing), count, missing[:min(len(missing), 20)])
-	}
-	return j.Count(judge.Repeat)
+	return bareOutbox(t, dsn, testkit.Kafka(t).Addr()).initAs("poll")
 }
 
-// confirmed waits until the slot has confirmed everything that is in the WAL
-// now.
-func (o *outbox) awaitConfirmed() {
-	o.t.Helper()
-	if o.polled {
-		o.awaitPolled()
-		return
+// beforeSlot is an outbox with rows, a topic and no slot.
+func beforeSlot(t *testing.T, dsn string, rows int) *outbox {
+	t.Helper()
+	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
+	o.createTopic("order")
+	o.must("init", "--create-table")
+	o.dropSlot()
+	o.exec(`delete from walpost.checkpoint`) // it was never there
+	if rows > 0 {
+		o.insertMany("order", 1, rows, 97)
 	}
-	var now string
-	must.OK(o.t, o.db.QueryRow(o.t.Context(), `select pg_current_wal_insert_lsn()::text`).Scan(&now))
-	testkit.Await(o.t, "confirmation of "+now, func() bool {
-		var ok bool
-		err := o.db.QueryRow(o.t.Context(), `select confirmed_flush_lsn >= $1::pg_lsn from pg_replication_slots where slot_name = $2`, now, o.slot).Scan(&ok)
-		return err == nil && ok
-	})
+	return o
+}
+
+// outboxOf makes an outbox of a source on the shared servers.
+func outboxOf(t *testing.T, source string) *outbox {
+	t.Helper()
+	return bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr()).initAs(source)
 }

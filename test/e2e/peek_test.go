@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,34 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// peeked is what "walpost peek -o json" prints.
-type peeked struct {
-	Events []struct {
-		Quarantine *int64 `json:"quarantine_id"`
-		EventID    string `json:"event_id"`
-		Aggregate  string
-		Topic      string
-		Age        float64 `json:"age_seconds"`
-		WaitsFor   string  `json:"waits_for"`
-	}
-	Slot struct{ Complete bool }
-}
-
-// peek gives event ids with what they wait for, in order.
-func (o *outbox) peek(flags ...string) (p peeked, list []string) {
-	o.t.Helper()
-	out := o.must(append([]string{"peek", "-o", "json"}, flags...)...)
-	must.OK(o.t, json.Unmarshal([]byte(out), &p))
-	for _, e := range p.Events {
-		list = append(list, e.EventID+" "+e.Aggregate+" "+e.Topic)
-	}
-	return p, list
-}
 
 func (o *outbox) line(e event) string {
 	return e.id + " " + e.aggregateType + "/" + e.aggregateID + " " + o.topic(e.aggregateType)

@@ -15,14 +15,6 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// copied is the outbox in a copy of its server's disk.
-func (o *outbox) copied(server *pgserver.Server) *outbox {
-	o.t.Helper()
-	snapshot, err := server.Snapshot(o.t.Context())
-	must.OK(o.t, err)
-	return o.at(testkit.PrivatePostgres(o.t, pgserver.Options{Major: server.Major(), FsyncOff: true, Data: snapshot.Data()}))
-}
-
 // TestCloneDoesNotStopProduction: a copy of the disk is used as staging, with the same
 // Kafka and topics of its own.
 func TestCloneDoesNotStopProduction(t *testing.T) {

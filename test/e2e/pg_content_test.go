@@ -14,31 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// headers are those of a record as text, in order; null is "<null>".
-func headers(r topic.Record) []string {
-	var list []string
-	for _, h := range r.Headers {
-		value := string(h.Value)
-		if h.Value == nil {
-			value = "<null>"
-		}
-		list = append(list, h.Key+"="+value)
-	}
-	return list
-}
-
-// content is a value as text; null is "<null>".
-func content(b []byte) string {
-	if b == nil {
-		return "<null>"
-	}
-	return string(b)
-}
-
-const goldenID = "0190d5b8-1c2d-7e3f-8a4b-5c6d7e8f9a0b"
 
 // TestRecordOfTheOwnTable: every byte of a record of the table that init makes,
 // all its columns set, text of many scripts in each.

@@ -167,13 +167,6 @@ func TestRenamedColumn(t *testing.T) {
 	r.stop()
 }
 
-func text(s *string) []byte {
-	if s == nil {
-		return nil
-	}
-	return []byte(*s)
-}
-
 // TestRejectedRow: without quarantine a row that makes no event holds; it is named, what came before
 // it is delivered and confirmed, and a stop is not held up.
 func TestRejectedRow(t *testing.T) {

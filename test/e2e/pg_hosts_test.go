@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -12,39 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
-
-// viaHosts returns the outbox whose relay knows these addresses.
-func (o *outbox) viaHosts(addresses ...string) *outbox {
-	o.t.Helper()
-	u, err := url.Parse(o.dsn)
-	must.OK(o.t, err)
-	u.Host = strings.Join(addresses, ",")
-	other := *o
-	other.dsn = u.String()
-	return &other
-}
-
-// at returns the outbox on another server that has the same database.
-func (o *outbox) at(server *pgserver.Server) *outbox {
-	o.t.Helper()
-	other := o.viaHosts(server.Addr())
-	other.reconnect()
-	return other
-}
-
-// failOver stops a server and promotes a copy of it. The old one is left stopped.
-func failOver(t *testing.T, old *pgserver.Server) *pgserver.Server {
-	t.Helper()
-	must.OK(t, old.Stop(t.Context(), pgserver.Fast))
-	newer := testkit.PrivatePostgres(t, pgserver.Options{Major: old.Major(), FsyncOff: true, Data: old.Dir(), Standby: true})
-	must.OK(t, newer.Promote(t.Context()))
-	return newer
-}
-
-func startAgain(t *testing.T, server *pgserver.Server) {
-	t.Helper()
-	must.OK(t, server.StartAgain(t.Context()))
-}
 
 // TestNewestPrimary: an old primary that comes back among the hosts of the DSN is
 // never streamed from while the newest one has rows, whether it is there at the

@@ -81,28 +81,6 @@ func TestPublicationBroken(t *testing.T) {
 	})
 }
 
-// wantAll demands that every row of a Debezium table is in Kafka.
-func (o *outbox) wantAll(aggregateType string) {
-	o.t.Helper()
-	there := map[string]bool{}
-	for _, r := range o.read(aggregateType) {
-		there[eventID(r)] = true
-	}
-	for _, id := range query[[]string](o, `select array_agg(id::text) from `+o.table) {
-		if !there[id] {
-			o.t.Errorf("event %s is missing", id)
-		}
-	}
-}
-
-// statements runs them one by one, each in a transaction of its own.
-func (o *outbox) statements(sql string) {
-	o.t.Helper()
-	for _, one := range strings.Split(strings.ReplaceAll(sql, "PUB", o.slot), "; ") {
-		o.exec(one)
-	}
-}
-
 // TestPublicationChangedBack: what was changed and changed back between two looks is a
 // gap, which the relay fills from the table.
 func TestPublicationChangedBack(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -25,15 +24,6 @@ func stopFast(t *testing.T, server *pgserver.Server) {
 	if err := server.Stop(ctx, pgserver.Fast); err != nil {
 		t.Fatalf("fast shutdown: %v", err)
 	}
-}
-
-// stalledKafka is a broker that accepts connections and says nothing until its
-// proxy is resumed; then it names the shared broker, with which all goes well.
-func stalledKafka(t *testing.T) *proxy.Proxy {
-	t.Helper()
-	p := newProxy(t, testkit.Kafka(t).Addr()[0])
-	p.Stall()
-	return p
 }
 
 // TestFastShutdown: an administrator can stop the server while events are stuck,

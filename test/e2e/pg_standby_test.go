@@ -14,14 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-func standbyOf(t *testing.T, primary *pgserver.Server, o pgserver.StandbyOptions) *pgserver.Server {
-	t.Helper()
-	standby, err := primary.Standby(t.Context(), o)
-	must.OK(t, err)
-	t.Cleanup(func() { must.OK(t, standby.Close()) })
-	return standby
-}
-
 // TestStandbyForAMoment: a proxy leads to a standby for a moment, at the start and while
 // the relay streams, as in a switchover.
 func TestStandbyForAMoment(t *testing.T) {
@@ -123,16 +115,6 @@ func TestDecodingStandbyIsPromoted(t *testing.T) {
 		t.Error("the new standby does not have the slot")
 	}
 	o.noRepeats("order", 30)
-}
-
-// onStandby is an outbox whose relay decodes on a standby.
-func onStandby(t *testing.T, major int) (o, there *outbox, primary, standby *pgserver.Server) {
-	t.Helper()
-	primary = testkit.PrivatePostgres(t, pgserver.Options{Major: major, FsyncOff: true})
-	standby = standbyOf(t, primary, pgserver.StandbyOptions{})
-	o = bareOutbox(t, primary.DSN("postgres"), testkit.Kafka(t).Addr())
-	o.createTopic("order")
-	return o, o.viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "standby"), primary, standby
 }
 
 // TestI9AdvancedOnAStandby: after a kill the relay finds out whether the slot was advanced, also
@@ -553,17 +535,6 @@ func TestAsynchronousFailover(t *testing.T) {
 		}
 		r.stop()
 	}
-}
-
-// awaitSynced waits until the standby has a usable copy of the slot.
-func awaitSynced(t *testing.T, o *outbox, standby *pgserver.Server) {
-	t.Helper()
-	there := testkit.Connect(t, standby.DSN("postgres"))
-	testkit.Await(t, "the slot on the standby", func() bool {
-		var usable bool
-		err := there.QueryRow(t.Context(), `select synced and not temporary and invalidation_reason is null from pg_replication_slots where slot_name = $1`, o.slot).Scan(&usable)
-		return err == nil && usable
-	})
 }
 
 // TestTakenForASynchronousStandby: with synchronous_standby_names = '*' every commit waits

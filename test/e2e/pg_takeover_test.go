@@ -13,26 +13,6 @@ import (
 // takeover is how soon after the slot is free the standby must stream.
 const takeover = 5 * time.Second
 
-// awaitWaiting waits until the relay is a standby, and checks what its probes
-// say.
-func (o *outbox) awaitWaiting(r *relay) {
-	o.t.Helper()
-	r.await("waiting for the slot", func(s admin.Status) bool {
-		return s.State == "waiting_for_slot" && s.StandbyReady && s.Slot.ActivePID != nil
-	})
-	holder := query[int32](o, `select active_pid from pg_replication_slots where slot_name = $1`, o.slot)
-	code, body := r.readyz("")
-	if code != 503 || body.Ready || body.State != "waiting_for_slot" || body.Reason != "waiting_for_slot" || body.HolderPID != holder {
-		o.t.Errorf("readyz: %d %+v, want 503 with the holder's PID %d", code, body, holder)
-	}
-	if code, body := r.readyz("?standby=ok"); code != 200 || !body.Ready {
-		o.t.Errorf("readyz?standby=ok: %d %+v", code, body)
-	}
-	if code, _, err := r.get("/livez"); code != 200 || err != nil {
-		o.t.Errorf("livez: %d, %v", code, err)
-	}
-}
-
 func (r *relay) awaitTakeover() {
 	r.t.Helper()
 	testkit.AwaitWithin(r.t, takeover, "takeover", func() bool {

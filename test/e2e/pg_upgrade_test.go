@@ -48,15 +48,6 @@ func TestUpgradeFindsTheSlotRead(t *testing.T) {
 	}
 }
 
-// committedBehindSlot counts the transactions for which pg_upgrade would refuse the slot.
-func (o *outbox) committedBehindSlot() int {
-	o.t.Helper()
-	end := query[string](o, `select pg_current_wal_insert_lsn()::text`)
-	o.exec(`create extension pg_walinspect`)
-	return query[int](o, `select count(*) from pg_replication_slots, pg_get_wal_records_info(confirmed_flush_lsn, $2)
-		where slot_name = $1 and resource_manager = 'Transaction' and record_type like 'COMMIT%'`, o.slot, end)
-}
-
 // upgradeTo runs pg_upgrade on the stopped server of an outbox.
 func upgradeTo(t *testing.T, server *pgserver.Server, major int) error {
 	t.Helper()

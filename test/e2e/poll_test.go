@@ -22,23 +22,6 @@ import (
 // noSlots are the settings of a server that gives no slot.
 var noSlots = map[string]string{"wal_level": "replica"}
 
-// newPolledOutbox is one that is read with queries.
-func newPolledOutbox(t *testing.T, dsn string) *outbox {
-	t.Helper()
-	return bareOutbox(t, dsn, testkit.Kafka(t).Addr()).initAs("poll")
-}
-
-// awaitPolled waits until the cursor has passed everything that the table has.
-func (o *outbox) awaitPolled() {
-	o.t.Helper()
-	testkit.Await(o.t, "the cursor", func() bool {
-		var ok bool
-		err := o.db.QueryRow(o.t.Context(), `select cardinality(window_end) = 0 and not exists (select from `+o.table+` where not pg_visible_in_snapshot(tx, done_snapshot))
-			from walpost.poll_cursor`).Scan(&ok)
-		return err == nil && ok
-	})
-}
-
 // TestPoll: the server gives no slot, and is of the oldest version. The events arrive, and after a clean stop nothing is done again.
 func TestPoll(t *testing.T) {
 	tier.Long(t, tier.Sources)

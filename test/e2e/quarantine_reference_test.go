@@ -14,18 +14,6 @@ import (
 
 var byReference = []string{"--quarantine-by-reference", "--quarantine-topic-missing-after", "1s"}
 
-// startWithMissingTopic starts a relay, and lets so many events of five aggregates wait for the topic "late".
-func (o *outbox) startWithMissingTopic(events int, flags ...string) *relay {
-	o.t.Helper()
-	o.createTopic("order")
-	r := o.start(flags...)
-	o.insertMany("order", 1, 1, 1)
-	r.awaitPublished(1)
-	o.insertMany("late", 1, events, 5)
-	o.awaitQuarantined("topic", events)
-	return r
-}
-
 func (o *outbox) wantCopies(n int) {
 	o.t.Helper()
 	if copies := query[int](o, `select count(value)::int from walpost.quarantine`); copies != n {

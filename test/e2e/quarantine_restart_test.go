@@ -12,21 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// refusingLarge is an outbox whose topic doc takes no event of 2 MB, and whose topic order is there.
-func refusingLarge(t *testing.T) *outbox {
-	t.Helper()
-	o := newOutbox(t, kafkaMajor)
-	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1})
-	o.createTopic("order")
-	return o
-}
-
-// takeLarge lets it take them.
-func (o *outbox) takeLarge() {
-	o.t.Helper()
-	alterTopic(o.t, o.brokers, o.topic("doc"), "max.message.bytes", "20000000")
-}
-
 // TestQuarantineAnotherSlotName: a slot gets another name. What it has in quarantine stays with it, because its relay
 // may only be stopped, and comes along when the slot is dropped. Newer events wait behind it.
 func TestQuarantineAnotherSlotName(t *testing.T) {

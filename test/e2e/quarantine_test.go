@@ -14,47 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// quarantined counts the events in quarantine, by state.
-func (o *outbox) quarantined(state string) int {
-	o.t.Helper()
-	return query[int](o, `select count(*) from walpost.quarantine where slot in ($1, $1 || '.poll') and state = $2`, o.slot, state)
-}
-
-func (o *outbox) awaitQuarantined(state string, n int) {
-	o.t.Helper()
-	testkit.Await(o.t, fmt.Sprintf("%d events that are %s", n, state), func() bool { return o.quarantined(state) == n })
-}
-
-// retryAll has everything tried again until nothing is left: a broker takes a topic's new
-// setting over a moment after it has said so.
-func (o *outbox) retryAll() {
-	o.t.Helper()
-	testkit.Await(o.t, "an empty quarantine", func() bool {
-		_, _, _ = o.run("quarantine", "retry", "--all")
-		return o.quarantined("refused")+o.quarantined("behind") == 0
-	})
-}
-
-// inOrder demands that each of the n events of an aggregate type is there once, and
-// those of each aggregate in their order.
-func (o *outbox) inOrder(aggregateType string, n int) {
-	o.t.Helper()
-	seen, last := make(map[int]int), make(map[string]int)
-	for _, rec := range o.read(aggregateType) {
-		k := number(o.t, rec)
-		if seen[k]++; seen[k] > 1 {
-			o.t.Errorf("%s: event %d came %d times", aggregateType, k, seen[k])
-		}
-		if k < last[string(rec.Key)] {
-			o.t.Errorf("%s: event %d of %s came behind %d", aggregateType, k, rec.Key, last[string(rec.Key)])
-		}
-		last[string(rec.Key)] = k
-	}
-	if len(seen) != n {
-		o.t.Errorf("%s: %d events arrived, want %d", aggregateType, len(seen), n)
-	}
-}
-
 // TestQuarantine: an event that Kafka refuses holds only its own aggregate. When the
 // topic takes it, one command publishes it and what came after it, in order.
 func TestQuarantine(t *testing.T) {

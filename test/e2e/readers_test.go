@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -16,14 +15,6 @@ func bothSources(t *testing.T) (streamed, polled *outbox) {
 	polled.polled = true
 	streamed.source = "slot"
 	return streamed, polled
-}
-
-// wantExit runs a command, and checks its exit code and that its output has a text.
-func (o *outbox) wantExit(code int, text string, args ...string) {
-	o.t.Helper()
-	if stdout, stderr, got := o.run(args...); got != code || !strings.Contains(stdout+stderr, text) {
-		o.t.Fatalf("%s: exit %d, want %d with %q:\n%s%s", args, got, code, text, stdout, stderr)
-	}
 }
 
 // TestSwitchSources follows docs/polling.md twice in each direction under load. The second time, the old relay is killed before the drain.

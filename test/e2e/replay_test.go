@@ -17,22 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
-	"github.com/walpost/walpost/sink"
 )
-
-// split tells what relays have published from what was published again, both in the order
-// of each partition. The header that marks the latter is taken off.
-func split(records []topic.Record) (first, again []topic.Record) {
-	for _, r := range records {
-		if n := len(r.Headers); n > 0 && r.Headers[n-1].Key == sink.ReplayHeader {
-			r.Headers = r.Headers[:n-1]
-			again = append(again, r)
-		} else {
-			first = append(first, r)
-		}
-	}
-	return first, again
-}
 
 // same demands that each record is one that a relay has published, byte for byte, and gives
 // their numbers.

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,7 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
-	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -109,14 +106,6 @@ func saysWhatIsOff(t *testing.T, o *outbox, r *relay, s admin.Status, off, becau
 			t.Errorf("the log says %q: %v", warning, got)
 		}
 	}
-}
-
-// scramLogin are the flags for a listener with SASL.
-func scramLogin(t *testing.T) []string {
-	t.Helper()
-	password := filepath.Join(t.TempDir(), "password")
-	must.OK(t, os.WriteFile(password, []byte(kafkaserver.Password), 0o600))
-	return []string{"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", password}
 }
 
 // killUnderRights kills a relay that has only these rights several times, and

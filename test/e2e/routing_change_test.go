@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -41,21 +40,4 @@ func TestRoutingChange(t *testing.T) {
 	o.shows(r, healthy)
 	growWhileStopped(21)
 	o.shows(r, situation{health.RoutingChanged, "from 20 to 21", health.Code{}})
-}
-
-// acknowledgeRouting waits until the relay has recorded its nth change of routing, and acknowledges it.
-func (o *outbox) acknowledgeRouting(n int) {
-	o.t.Helper()
-	testkit.Await(o.t, "a change of routing", func() bool {
-		return query[int](o, `select count(*)::int from walpost.operator_log where slot = $1 and outcome = 'routing changed'`, o.slot) >= n
-	})
-	o.must("maintenance", "acknowledge", "--reason", "intended")
-}
-
-// awaitRoutingRecorded waits until the operator log has a name or value of the routing.
-func (o *outbox) awaitRoutingRecorded(value string) {
-	o.t.Helper()
-	testkit.Await(o.t, "the operator log to have "+value, func() bool {
-		return query[bool](o, `select exists (select from walpost.operator_log where slot = $1 and $2 = any(arguments))`, o.slot, value)
-	})
 }

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
-	"html"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,55 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
-
-// situation is what status, the page and /readyz must say.
-type situation struct {
-	code   health.Code // of the verdict
-	words  string      // in the first line
-	reason health.Code // of /readyz; zero: it answers 200
-}
-
-var (
-	pageVerdict = regexp.MustCompile(`(?s)data-code="(\w+)".*?<h1>(.*?)</h1>`)
-	tags        = regexp.MustCompile(`<[^>]*>`)
-)
-
-// shows waits until all three agree on a situation, and returns the output of status. flags are for status.
-func (o *outbox) shows(r *relay, want situation, flags ...string) (output string) {
-	t := o.t
-	t.Helper()
-	testkit.Await(t, "the page and /readyz to show "+want.code.String(), func() bool {
-		var ready struct{ Reason health.Code }
-		code, body, err := r.get("/readyz")
-		if err != nil || json.Unmarshal(body, &ready) != nil || ready.Reason != want.reason || (code == 200) != (want.reason == health.Code{}) {
-			return false
-		}
-		_, body, _ = r.get("/")
-		m := pageVerdict.FindStringSubmatch(string(body))
-		return m != nil && m[1] == want.code.String() && strings.Contains(html.UnescapeString(tags.ReplaceAllString(m[2], "")), want.words)
-	})
-	command := append([]string{"status", "--admin-listen", r.Admin()}, flags...)
-	stdout, stderr, exit := o.run(command...)
-	t.Logf("%s%s", stdout, stderr)
-	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == health.OK) {
-		t.Errorf("status exits with %d, and its first line must have %q", exit, want.words)
-	}
-	var report struct {
-		Verdict  health.Verdict
-		Findings []health.Finding
-	}
-	data, _, _ := o.run(append(command, "-o", "json")...)
-	must.OK(t, json.Unmarshal([]byte(data), &report))
-	if report.Verdict.Code != want.code {
-		t.Errorf("verdict %+v, want %s", report.Verdict, want.code)
-	}
-	for _, f := range report.Findings {
-		if strings.Count(stdout+stderr, f.Text) > 1 {
-			t.Errorf("said more than once: %s", f.Text)
-		}
-	}
-	return stdout + stderr
-}
 
 // TestTenSituations: the first line of status and of the page names the cause, and agrees with /readyz.
 func TestTenSituations(t *testing.T) {

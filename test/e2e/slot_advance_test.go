@@ -146,24 +146,6 @@ func TestSlotAdvancedPastDeletedRows(t *testing.T) {
 	r.stop()
 }
 
-// awaitAhead waits until the relay has confirmed more than its checkpoint says.
-func (o *outbox) awaitAhead() {
-	o.t.Helper()
-	testkit.Await(o.t, "a slot that is further than the checkpoint", func() bool {
-		o.exec(`select pg_logical_emit_message(true, 'noise', repeat('x', 1000))`)
-		return query[bool](o, `select confirmed_flush_lsn > lsn from pg_replication_slots, walpost.checkpoint where slot_name = $1 and slot = $1`, o.slot)
-	})
-}
-
-// advance moves the slot of a relay that was killed to the end of the WAL.
-func (o *outbox) advance() {
-	o.t.Helper()
-	testkit.Await(o.t, "a slot that nobody uses", func() bool {
-		return query[bool](o, `select not active from pg_replication_slots where slot_name = $1`, o.slot)
-	})
-	o.exec(`select pg_replication_slot_advance($1, pg_current_wal_lsn())`, o.slot)
-}
-
 // TestI9SlotAdvancedCompacted: the same, where the topic keeps the last event of a key: one that was never there
 // is not taken for one that was replaced.
 func TestI9SlotAdvancedCompacted(t *testing.T) {

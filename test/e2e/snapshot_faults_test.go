@@ -12,30 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// beforeSlot is an outbox with rows, a topic and no slot.
-func beforeSlot(t *testing.T, dsn string, rows int) *outbox {
-	t.Helper()
-	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
-	o.createTopic("order")
-	o.must("init", "--create-table")
-	o.dropSlot()
-	o.exec(`delete from walpost.checkpoint`) // it was never there
-	if rows > 0 {
-		o.insertMany("order", 1, rows, 97)
-	}
-	return o
-}
-
-func (o *outbox) slots() int {
-	o.t.Helper()
-	return query[int](o, "select count(*) from pg_replication_slots where slot_name = $1", o.slot)
-}
-
-func (r *relay) awaitStream() {
-	r.t.Helper()
-	r.await("the stream", func(s admin.Status) bool { return s.Slot.Streaming })
-}
-
 // TestSnapshotKilled: the relay is killed between the steps of its first start. Its
 // successor knows what to do, and sends nothing twice.
 func TestSnapshotKilled(t *testing.T) {
@@ -146,14 +122,6 @@ func TestSnapshotTimeouts(t *testing.T) {
 			t.Errorf("PostgreSQL %d: %d snapshots were taken", major, n)
 		}
 	}
-}
-
-// asRole returns the outbox with a relay that connects as another role.
-func (o *outbox) asRole(role string) *outbox {
-	other := *o
-	_, host, _ := strings.Cut(o.dsn, "@")
-	other.dsn = "postgres://" + role + "@" + host
-	return &other
 }
 
 // TestSnapshotRowSecurity: a policy that hides rows from the relay's role is an

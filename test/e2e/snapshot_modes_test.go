@@ -8,20 +8,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// connectorOutbox has a table and a publication for a connector, rows, a topic,
-// and no slot.
-func connectorOutbox(t *testing.T, rows int) *outbox {
-	t.Helper()
-	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
-	o.dropSlot()
-	o.exec(`delete from walpost.checkpoint`) // it was never there
-	o.createTopic("order")
-	if rows > 0 {
-		o.debeziumRows(1, rows, 97)
-	}
-	return o
-}
-
 // TestSnapshotModes: what a connector's snapshot.mode does to a slot that is
 // there, used, in use or gone.
 func TestSnapshotModes(t *testing.T) {

@@ -43,37 +43,6 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// outboxOf makes an outbox of a source on the shared servers.
-func outboxOf(t *testing.T, source string) *outbox {
-	t.Helper()
-	return bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr()).initAs(source)
-}
-
-// initAs makes what a source needs in the database.
-func (o *outbox) initAs(source string) *outbox {
-	o.t.Helper()
-	if source == "message" {
-		o.table, o.source = "", source
-		o.must("init")
-		return o
-	}
-	o.polled = source == "poll"
-	o.must("init", "--create-table")
-	return o
-}
-
-// order writes an event of that aggregate type, as a row or as a message.
-func (o *outbox) order(q querier, aggregateID, payload string) {
-	o.t.Helper()
-	const event = `select gen_random_uuid() as event_id, 'order' as aggregate_type, $1::text as aggregate_id, 'Created' as event_type,
-		$2::text::jsonb as payload, now() as occurred_at`
-	sql := `insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) ` + event
-	if o.source == "message" {
-		sql = `select pg_logical_emit_message(true, 'outbox', to_jsonb(e)::text) from (` + event + `) e`
-	}
-	testkit.ExecOn(o.t, q, sql, aggregateID, payload)
-}
-
 func sourceContent(t *testing.T, source string) {
 	o := outboxOf(t, source)
 	o.singleTopic("order")

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"strings"
@@ -9,67 +8,11 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// verified is what "verify -o json" says.
-type verified struct {
-	Events   int
-	Deleted  int `json:"deleted_rows"`
-	Counts   map[string]int
-	Text     string
-	Replay   string
-	Gaps     []struct{ Reason string }
-	Settled  []struct{ What, By, Reason string }
-	Findings []struct {
-		Kind      string
-		ID        string `json:"event_id"`
-		Topic     string
-		Partition *int
-		Offset    *int64
-		Key       string
-		Surplus   int
-		Mend      string
-	}
-}
-
-func (o *outbox) verify(code int, flags ...string) (v verified) {
-	o.t.Helper()
-	stdout, stderr, got := o.run(append([]string{"verify", "--settle", "0s", "-o", "json"}, flags...)...)
-	if err := json.Unmarshal([]byte(stdout), &v); err != nil || got != code {
-		o.t.Fatalf("verify: exit %d, want %d, %v\n%s%s", got, code, err, stdout, stderr)
-	}
-	return v
-}
-
-// produce writes a record as it is.
-func (o *outbox) produce(partition int, r *topic.Record) {
-	o.t.Helper()
-	var before int64
-	testkit.Await(o.t, "the end of "+r.Topic, func() bool {
-		var err error
-		before, err = topic.Count(o.t.Context(), o.brokers, r.Topic)
-		return err == nil
-	})
-	failed := false
-	testkit.Await(o.t, "a record in "+r.Topic, func() bool {
-		if failed { // the broker may have stored the record all the same
-			if now, err := topic.Count(o.t.Context(), o.brokers, r.Topic); err != nil || now > before {
-				return err == nil
-			}
-		}
-		response, err := kafkaAdmin(o.t, o.brokers).Produce(o.t.Context(), &kafka.ProduceRequest{
-			Topic: r.Topic, Partition: partition, RequiredAcks: kafka.RequireAll,
-			Records: kafka.NewRecordReader(kafka.Record{Time: r.Time, Key: kafka.NewBytes(r.Key), Value: kafka.NewBytes(r.Value), Headers: r.Headers}),
-		})
-		failed = err != nil || response.Error != nil
-		return !failed
-	})
-}
 
 var moreVerified = flag.Int("verify-events", 0, "how many more events TestVerify has around its faults")
 
@@ -481,17 +424,6 @@ func TestVerifyLateReplay(t *testing.T) {
 		t.Errorf("without the rows: %+v", v)
 	}
 	r.stop()
-}
-
-// replayFound does what verify says below its findings.
-func (o *outbox) replayFound() {
-	o.t.Helper()
-	stdout, _, code := o.run("verify", "--settle", "0s")
-	_, command, found := strings.Cut(stdout, "This publishes the missing or wrong events, after the topics' existing records:\nwalpost ")
-	if code != 3 || !found {
-		o.t.Fatalf("exit %d:\n%s", code, stdout)
-	}
-	o.must(strings.Fields(command)...)
 }
 
 // TestVerifyWrongTopics: a relay had another configuration for a while. One command mends it for

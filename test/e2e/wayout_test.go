@@ -13,16 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// says demands an exit code and words of a command, and gives all that it has printed.
-func (o *outbox) says(code int, words string, command ...string) string {
-	o.t.Helper()
-	stdout, stderr, got := o.run(command...)
-	if got != code || !strings.Contains(stdout+stderr, words) {
-		o.t.Errorf("%v: exit %d, want %d and %q\n%s%s", command, got, code, words, stdout, stderr)
-	}
-	return stdout + stderr
-}
-
 // TestI9PolledTableDropped: rows waited in a table that is gone. Each command on the way to the end of the gap says so.
 func TestI9PolledTableDropped(t *testing.T) {
 	tier.Long(t, tier.Sources)
