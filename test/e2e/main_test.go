@@ -1,4 +1,3 @@
-// Package e2e runs the real binary between a real PostgreSQL and a real Kafka.
 package e2e
 
 import (
