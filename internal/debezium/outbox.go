@@ -68,7 +68,7 @@ func Start(ctx context.Context, opt Options) (*tables.Outbox, error) {
 	if err != nil {
 		return nil, err
 	}
-	return outbox, outbox.AdoptSelection(ctx, conn, tables.Selection{Tables: names})
+	return outbox, outbox.AdoptSelection(ctx, conn, names, nil)
 }
 
 // connector is the tables.Mapping of a connector's file, and describes Debezium as the tables.Predecessor.

@@ -361,3 +361,15 @@ func TestEveryTopicIsAllowed(t *testing.T) {
 		t.Errorf("a heartbeat: got %v, %v", made, err)
 	}
 }
+
+// TestCommandsSeeTablesThatAStartAdds checks a selected table that has left the connector's own publication.
+func TestCommandsSeeTablesThatAStartAdds(t *testing.T) {
+	t.Parallel()
+	tr, dsn, err := startTranslator(t, nil)
+	must.OK(t, err)
+	testkit.Exec(t, dsn, "alter publication p drop table second")
+	selected, err := NewOutbox(tr.opt).Select(t.Context(), testkit.Connect(t, dsn))
+	if err != nil || len(selected.Tables) != 2 || len(selected.Published) != 1 || !errors.Is(selected.Problem, slot.ErrPublication) {
+		t.Errorf("got %+v, %v", selected, err)
+	}
+}

@@ -120,7 +120,7 @@ const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz fr
 // queryPublication resolves the outbox tables and checks what depends on them.
 func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
 	selected, err := q.Outbox.Select(ctx, conn)
-	if f.Tables = selected.Tables; len(f.Tables) > 0 { // a running relay continues with these
+	if f.Tables = selected.Published; len(f.Tables) > 0 { // a running relay continues with these
 		f.Unpublished, err = selected.Problem, nil
 	}
 	if err == nil {

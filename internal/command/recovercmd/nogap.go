@@ -33,7 +33,6 @@ func (r *recovering) noGap(ctx context.Context) error {
 	if err != nil { // events may be missing soon
 		return err
 	}
-	r.WarnOfLeftOut(selected.Waiting)
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
 		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(command.OrEmpty(live.Detail))), HintText: command.OrEmpty(live.Hint)}

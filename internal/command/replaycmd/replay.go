@@ -229,7 +229,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 		return err
 	}
 	r.source.Tables, r.source.Were = set.Readable(), set.FormerNames()
-	r.plan.Unread = set.LeftOut().Strings()
+	r.plan.Unread = set.In(tables.Rejected, tables.Unfit, tables.Refused).Strings() // a table that only waits to be added has nothing to replay
 	r.WarnOfLeftOut(set.LeftOut())
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {

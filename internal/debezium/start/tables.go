@@ -156,7 +156,7 @@ func (s *Selected) Unrouted() bool {
 // Match is Select in the form of tables.Mapping.
 func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tables.Found, error) {
 	s, err := Select(ctx, conn, spec)
-	found := tables.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, Problem: s.unfit}
+	found := tables.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, AddsAtStart: s.extend, Problem: s.unfit}
 	found.Unfit = make(map[slot.Table]error)
 	for _, c := range s.damaged {
 		found.Outbox = append(found.Outbox, c.Table)

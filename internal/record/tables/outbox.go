@@ -20,8 +20,9 @@ type Outbox struct {
 	Mapping
 	Traits
 
-	fitting atomic.Pointer[map[layout]bool] // the tables that fitted the mapping at the last Select
-	waiting atomic.Pointer[Set]             // Selection.Waiting at the last adoption; nil before the first
+	fitting  atomic.Pointer[map[layout]bool] // the tables that fitted the mapping at the last Select
+	waiting  atomic.Pointer[Set]             // Selection.Waiting at the last adoption; nil before the first
+	followed atomic.Bool                     // a relay has a Selector
 }
 
 // Mapping is walpost's own configuration or a connector's file.

@@ -117,7 +117,7 @@ func (o *Outbox) applyMapping(ctx context.Context, conn *pgx.Conn, set Set, purp
 	}
 	missing := set.In(Missing).Err()
 	switch {
-	case missing != nil && !o.HasPatterns: // with patterns, a dropped table must not stop the other tenants
+	case slices.ContainsFunc(set.In(Missing).Names(), o.isNamed) && !o.followed.Load(): // in a relay it must not stop the tenants
 		return nil, missing
 	case len(set.In(Current)) > 0:
 		return removePartitions(ctx, conn, set)

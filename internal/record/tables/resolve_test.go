@@ -82,6 +82,7 @@ func TestResolveFails(t *testing.T) {
 	good := config.Table{Schema: "public", Name: "good"}
 	for name, o := range map[string]*Outbox{
 		"a named table is missing": outboxOf(good, config.Table{Schema: "public", Name: "none"}),
+		"it is, beside a pattern":  outboxOf(config.Table{Schema: "public", Name: "go*", Pattern: true}, config.Table{Schema: "public", Name: "none"}),
 		"a named table is unfit":   outboxOf(good, config.Table{Schema: "public", Name: "unfit"}),
 		"no selected table fits":   outboxOf(config.Table{Schema: "public", Name: "unf*", Pattern: true}),
 	} {

@@ -25,6 +25,8 @@ type Found struct {
 	// Unfit has those of Outbox that lack a column. If it is nil, Select checks each table with Mapping.Fits.
 	Unfit  map[slot.Table]error
 	Extend bool // walpost may add tables to the publication
+	// AddsAtStart reports that every start does so, even that of a command, so that these tables count as the outbox.
+	AddsAtStart bool
 
 	Problem error // a further table is selected, and cannot be published
 	Invalid error // no relay can start with this selection, and Outbox may be incomplete
@@ -32,9 +34,11 @@ type Found struct {
 
 // Selection is the result of Select.
 type Selection struct {
-	// Tables are the named tables, followed by the selected ones that are published. If there are none of either, they
-	// are the unpublished ones, so that a check of the publication fails.
+	// Tables are the outbox of a command: Published, and the Unpublished ones if Found.AddsAtStart is set.
 	Tables []slot.Table
+	// Published are the named tables, followed by the selected ones that are published. If there are none of either,
+	// they are the unpublished ones, so that a check of the publication fails.
+	Published []slot.Table
 	// Waiting are the selected tables whose rows do not reach the stream. Their definitions have only name and OID.
 	Waiting Set
 	// Candidates are the tables that a set-up considers, published or not: the named ones, followed by the selected ones
@@ -62,11 +66,12 @@ func (o *Outbox) Selector(readOnly bool, log *zap.Logger) slot.Selector {
 	if !o.HasPatterns {
 		return nil
 	}
+	o.followed.Store(true)
 	var logged atomic.Value // the text of the last problem
 	return func(ctx context.Context, conn *pgx.Conn, active bool) (slot.Matches, error) {
 		s, err := o.compare(ctx, conn, active && !readOnly, log)
 		if err == nil {
-			err = o.AdoptSelection(ctx, conn, s)
+			err = o.AdoptSelection(ctx, conn, s.Published, s.Waiting)
 		}
 		switch {
 		case err != nil:
@@ -77,7 +82,7 @@ func (o *Outbox) Selector(readOnly bool, log *zap.Logger) slot.Selector {
 		case logged.Swap(s.Problem.Error()) != s.Problem.Error():
 			log.Error("a selected table is not published", zap.Error(s.Problem), zap.String("hint", problem.Hint(s.Problem)))
 		}
-		matches := slot.Matches{Tables: s.Tables[len(o.Named):], Err: s.Problem}
+		matches := slot.Matches{Tables: s.Published[len(o.Named):], Err: s.Problem}
 		for _, t := range s.Waiting {
 			matches.Waiting = append(matches.Waiting, slot.WaitingTable{Table: t.Name, OID: t.Definition.OID})
 		}
@@ -86,11 +91,11 @@ func (o *Outbox) Selector(readOnly bool, log *zap.Logger) slot.Selector {
 }
 
 // AdoptSelection makes the tables of a selection those of Resolve and of the translators, in addition to earlier ones.
-func (o *Outbox) AdoptSelection(ctx context.Context, conn *pgx.Conn, s Selection) error {
-	if err := o.Adopt(ctx, conn, s.Tables); err != nil {
+func (o *Outbox) AdoptSelection(ctx context.Context, conn *pgx.Conn, names []slot.Table, waiting Set) error {
+	if err := o.Adopt(ctx, conn, names); err != nil {
 		return err
 	}
-	o.waiting.Store(&s.Waiting)
+	o.waiting.Store(&waiting)
 	return nil
 }
 
@@ -106,13 +111,13 @@ func (o *Outbox) adoptOnce(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return err
 	}
-	return o.AdoptSelection(ctx, conn, s)
+	return o.AdoptSelection(ctx, conn, s.Tables, s.Waiting)
 }
 
 // compare compares the configuration with the catalog and the publication. With extend, it adds the tables that it may.
 func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *zap.Logger) (Selection, error) {
 	if !o.HasPatterns {
-		return Selection{Tables: o.Named, Candidates: o.Named}, nil
+		return Selection{Tables: o.Named, Published: o.Named, Candidates: o.Named}, nil
 	}
 	found, err := o.Match(ctx, conn)
 	if err != nil {
@@ -126,6 +131,7 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 	s.Candidates = slices.DeleteFunc(slices.Concat(o.Named, found.Outbox), func(t slot.Table) bool { return found.Unfit[t] != nil })
 	if p == nil {
 		s.Tables = slices.Concat(o.Named, found.Outbox)
+		s.Published = s.Tables
 		return s, nil
 	}
 	inspected, err := o.inspect(ctx, conn, p, found)
@@ -152,35 +158,42 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 			return Selection{}, err
 		}
 	}
-	s.Tables = slices.Clone(o.Named)
+	s.Published = slices.Clone(o.Named)
 	s.Problem = cmp.Or(fault, s.Problem)
 	s.addTables(inspected, added)
+	s.Tables = s.Published
+	if found.AddsAtStart {
+		s.Tables = slices.Concat(s.Published, s.Waiting.In(Unpublished).Names())
+	}
 	return s, nil
 }
 
-// addTables appends each inspected outbox table to Tables or Waiting.
+// addTables appends each inspected outbox table to Published or Waiting.
 func (s *Selection) addTables(inspected []table, added []slot.Table) {
 	var readable []slot.Table
 	for _, t := range inspected {
 		switch {
 		case !t.outbox:
 		case t.published || slices.Contains(added, t.Table):
-			s.Tables = append(s.Tables, t.Table)
+			s.Published = append(s.Published, t.Table)
 		default:
-			def := &slot.Definition{Table: t.Table, OID: t.OID}
-			s.Waiting = append(s.Waiting, Table{Name: t.Table, Definition: def, State: Unpublished, Problem: cmp.Or(t.obstacle, t.unfit, s.Problem)})
+			waiting := Table{Name: t.Table, Definition: &slot.Definition{Table: t.Table, OID: t.OID}, State: Unpublished, Problem: s.Problem}
+			if cause := cmp.Or(t.obstacle, t.unfit); cause != nil {
+				waiting.State, waiting.Problem = Rejected, cause
+			}
+			s.Waiting = append(s.Waiting, waiting)
 			if !t.refused {
 				readable = append(readable, t.Table)
 			}
 		}
 	}
-	if len(s.Tables) > 0 {
+	if len(s.Published) > 0 {
 		return
 	}
 	if s.Problem != nil {
 		s.Problem = &nonePublishedError{s.Problem, s.Waiting}
 	}
-	s.Tables, s.Waiting = readable, nil
+	s.Published, s.Waiting = readable, nil
 }
 
 // nonePublishedError is the Problem of a selection without a published table.

@@ -15,6 +15,7 @@ const (
 	Replaced                 // it was renamed, and a current table has its name
 	Retired                  // it was renamed out of a pattern
 	Unpublished              // it is selected, and the publication lacks it
+	Rejected                 // it is selected, and must not be added to the publication
 	Unfit                    // it is unlogged, or does not fit the mapping
 	Refused                  // reading it could run the code of a less trusted role
 	Missing                  // it does not exist
@@ -45,7 +46,7 @@ func (s Set) Readable() (defs []*slot.Definition) {
 }
 
 // LeftOut returns the tables that Readable lacks.
-func (s Set) LeftOut() Set { return s.In(Unpublished, Unfit, Refused, Missing) }
+func (s Set) LeftOut() Set { return s.In(Unpublished, Rejected, Unfit, Refused, Missing) }
 
 // Names returns the names under which the tables are published.
 func (s Set) Names() (names []slot.Table) {
