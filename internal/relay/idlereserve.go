@@ -8,7 +8,7 @@ import "github.com/jackc/pglogrepl"
 //
 // The callers of the methods in this file hold writeLock.
 const (
-	// idleSegments covers the switch after a save, and the one after the server's next checkpoint.
+	// idleSegments covers the switch after a save, and those after the server's next two checkpoints.
 	idleSegments = 3
 	// idleSegmentBytes bounds what an idle server writes to a new segment.
 	idleSegmentBytes = 64 << 10
@@ -30,17 +30,19 @@ func (c *checkpointer) isWithinIdleReserve(mark pglogrepl.LSN) bool {
 
 // nextIdleReserve returns the reserve for a save that only a segment switch has caused, and otherwise zero.
 func (c *checkpointer) nextIdleReserve(mark pglogrepl.LSN, progress bool) pglogrepl.LSN {
-	saved, span := pglogrepl.LSN(c.saved.Load()), idleSegments*c.emptySegmentSize(mark)
+	saved, size := pglogrepl.LSN(c.saved.Load()), c.emptySegmentSize(mark)
 	switch {
 	case mark == 0: // the stored position stays, and the slot may have used its reserve
 		return c.idleReserve
-	case progress || span == 0 || saved == 0 || mark < saved+checkpointBytes:
+	case progress || size == 0 || saved == 0 || mark < saved+checkpointBytes:
 		return 0
-	case c.idleReserve > 0:
-		// Renewed reserves end at the same position for all relays of a server, which would otherwise wake each other in turn.
-		return span - mark%span - 1
 	}
-	return span
+	used := mark % size
+	if c.idleReserve > 0 {
+		// Renewed reserves end at the same position for all relays of a server, which would otherwise wake each other in turn.
+		used = mark % ((idleSegments + 1) * size)
+	}
+	return idleSegments*size + idleSegmentBytes - used
 }
 
 // lowerLimit withdraws an idle reserve before a smaller one is saved, so that the slot never exceeds the stored reserve.

@@ -57,13 +57,14 @@ func TestI4SegmentSwitches(t *testing.T) {
 			mark, limit pglogrepl.LSN
 		}{
 			{"writes", segment / 2, segment/2 + reserve},
-			{"a switch", segment, 4 * segment},
-			{"the switch after the save", 2 * segment, 4 * segment},
-			{"a server checkpoint", 2*segment + 200, 4 * segment},
-			{"the switch after the checkpoint", 3 * segment, 4 * segment},
-			{"the end of the reserve", 4*segment + 200, 6*segment - 1},
-			{"the end that all relays share", 6 * segment, 9*segment - 1},
-			{"writes again", 6*segment + checkpointBytes, 6*segment + checkpointBytes + reserve},
+			{"a switch", segment, 4*segment + idleSegmentBytes},
+			{"the switch after the save", 2 * segment, 4*segment + idleSegmentBytes},
+			{"a server checkpoint", 2*segment + 200, 4*segment + idleSegmentBytes},
+			{"the switch after the checkpoint", 3 * segment, 4*segment + idleSegmentBytes},
+			{"the end of the reserve", 4*segment + 200, 4*segment + idleSegmentBytes},
+			{"a renewal", 5 * segment, 7*segment + idleSegmentBytes},
+			{"the renewal that all relays share", 8 * segment, 11*segment + idleSegmentBytes},
+			{"writes again", 8*segment + checkpointBytes, 8*segment + checkpointBytes + reserve},
 		} {
 			b.keepalive(step.mark)
 			time.Sleep(3 * checkpointInterval)
@@ -76,8 +77,8 @@ func TestI4SegmentSwitches(t *testing.T) {
 				t.Fatalf("%s: a save without a position changed the limit to %s", step.name, store.lastLimit())
 			}
 		}
-		must.OK(t, b.relay.write(t.Context(), 7*segment, map[sink.Partition]int64{{Topic: "t"}: 1}))
-		if store.lastLimit() != 7*segment+reserve {
+		must.OK(t, b.relay.write(t.Context(), 9*segment, map[sink.Partition]int64{{Topic: "t"}: 1}))
+		if store.lastLimit() != 9*segment+reserve {
 			t.Errorf("a save for events has the limit %s", store.lastLimit())
 		}
 	})
