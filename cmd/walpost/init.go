@@ -191,7 +191,9 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 			Gaps     []admin.Gap  `json:"gaps"`
 			Older    int          `json:"older_rows"` // 1001: more than 1000
 			Next     string       `json:"next"`
-		}{result.Steps, start, admin.GapsFrom(result.Gaps), result.Older, next})
+			// Undecided means that next needs --snapshot initial or --snapshot none.
+			Undecided bool `json:"older_rows_undecided,omitempty"`
+		}{result.Steps, start, admin.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
 	}
 	table := cli.NewTable(a.Stdout)
 	for _, s := range result.Steps {

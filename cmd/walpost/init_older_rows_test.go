@@ -25,6 +25,9 @@ func TestOlderRowsAreDecidedFirst(t *testing.T) {
 					t.Errorf("step %d, %s, does not offer the choice: %+v", i, command, got)
 				}
 			}
+			if got := execute(t, env, "init", "-o", "json"); !strings.Contains(got.stdout, `"older_rows_undecided": true`) {
+				t.Errorf("the JSON of init lacks the question: %+v", got)
+			}
 			const finding = `"code": "older_rows"`
 			if got := execute(t, env, "check", "-o", "json"); got.code != 0 || !strings.Contains(got.stdout, finding) {
 				t.Errorf("check does not warn: %+v", got)

@@ -156,6 +156,7 @@ update walpost.checkpoint c set published_before = coalesce(published_before, ne
 -- A role with REPLICATION can read every table in the cluster through its own slot, and drop
 -- any slot: protect this password like a superuser's. Give the role one line in pg_hba.conf,
 -- and set sslmode=verify-full for the relay, so that only this server receives the password.
+-- A role that runs pg_dump needs to read the schema walpost: see docs/production.md.
 -- For the grants, add --grant-relay ROLE and --grant-writer ROLE to this command.
 
 reset search_path;

@@ -127,6 +127,7 @@ func grantSteps(opt Options) (steps []step) {
 
 // printGrants prints the statements of Grant, or how to get them.
 func printGrants(opt Options, line func(string)) {
+	line("-- A role that runs pg_dump needs to read the schema walpost: see docs/production.md.")
 	steps := grantSteps(opt)
 	if len(steps) == 0 {
 		line("-- For the grants, add --grant-relay ROLE and --grant-writer ROLE to this command.")
