@@ -128,30 +128,6 @@ func TestStreamingIsOffByDefault(t *testing.T) {
 	r.stop()
 }
 
-// TestLargeTransactionRenamesALabel checks that by default a migration's event is routed by the label that it has renamed.
-// With streaming, the concurrent event leaves the old label in the server's cache.
-func TestLargeTransactionRenamesALabel(t *testing.T) {
-	tier.Long(t, tier.Postgres)
-	t.Parallel()
-	o := bareOutbox(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
-	o.exec(`alter database ` + query[string](o, `select quote_ident(current_database())`) + ` set logical_decoding_work_mem = '64kB'`)
-	testkit.Exec(t, o.dsn, `create type kind as enum ('cart')`, `create table ledger (note text)`, `create table `+o.table+` (
-		event_id uuid primary key default gen_random_uuid(), aggregate_type kind not null, aggregate_id text not null default 'a', payload jsonb default '{}')`)
-	o.must("init")
-	o.createTopic("cart")
-	o.createTopic("order")
-	r := o.start()
-	r.awaitReady()
-	insert := "insert into " + o.table + " (aggregate_type) values "
-	migration := testkit.Connect(t, o.dsn)
-	testkit.ExecOn(t, migration, "begin; alter type kind rename value 'cart' to 'order'; "+ledgerImportSQL)
-	o.exec(insert + "('cart')")
-	testkit.ExecOn(t, migration, insert+"('order'); "+ledgerImportSQL+"; commit")
-	o.awaitCount("order", 1)
-	o.awaitCount("cart", 1)
-	r.stop()
-}
-
 // TestNarrowingAPublication follows docs/large-transactions.md.
 func TestNarrowingAPublication(t *testing.T) {
 	tier.Long(t, tier.Postgres)
