@@ -67,19 +67,19 @@ func refuseEmpty(t slot.Table) error {
 	return Refusal(t.String() + " is empty, so its events may exist only in the WAL")
 }
 
-// writtenSQL returns a table's OID, and whether it or a partition has ever received a row.
+// writtenSQL returns a table's OID, whether it or a partition has blocks, and whether an insert was counted.
 const writtenSQL = `
-select $1::text::regclass::oid, bool_or(pg_relation_size(relid) > 0 or pg_stat_get_tuples_inserted(relid) > 0)
+select $1::text::regclass::oid, bool_or(pg_relation_size(relid) > 0), bool_or(pg_stat_get_tuples_inserted(relid) > 0)
   from (select $1::text::regclass as relid union select relid from pg_partition_tree($1::text::regclass)) tree`
 
-// isIdle reports whether an empty table can be taken for that of an idle tenant: it has never had a row, or the
-// checkpoint counts its deletions, which Release compares.
+// isIdle reports whether an empty table is that of an idle tenant. Its blocks show a recent row at once, whereas the
+// statistics lag. Release finds the rows that a vacuum has removed since, if the checkpoint counts the table's deletions.
 func isIdle(ctx context.Context, conn *pgx.Conn, t slot.Table, left *checkpoint.Checkpoint) bool {
 	var oid uint32
-	var written bool
-	err := conn.QueryRow(ctx, writtenSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&oid, &written)
+	var hasBlocks, hadRows bool
+	err := conn.QueryRow(ctx, writtenSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&oid, &hasBlocks, &hadRows)
 	_, counted := stored.FindTable(left.Tables, oid)
-	return err == nil && (counted || !written)
+	return err == nil && !hasBlocks && (counted || !hadRows)
 }
 
 // Release notes the gap first, and then advances the slot.
