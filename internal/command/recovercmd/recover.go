@@ -234,6 +234,11 @@ func (r *recovering) look(ctx context.Context) (err error) {
 func (r *recovering) findTables(ctx context.Context) error {
 	selected, err := r.Outbox.Select(ctx, r.Conn)
 	r.tables = selected.Tables
+	for _, t := range selected.Waiting.In(tables.Unpublished) {
+		if !slices.Contains(r.tables, t.Name) {
+			r.Warn("the plan does not include "+t.Name.String()+", which the publication lacks", "the next relay adds and backfills that table, or reports it")
+		}
+	}
 	return err
 }
 

@@ -176,7 +176,7 @@ func (r *replaying) unreadError() error {
 	}
 	return &problem.Error{
 		Code: cli.Findings, Err: errors.New("the replay does not include " + health.FirstNames(r.plan.Unread)),
-		HintText: "if you need those events, fix each table as its warning says, and replay them",
+		HintText: "if you need those events, fix the tables, and select the events in a new replay",
 	}
 }
 
@@ -228,8 +228,8 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if r.source.Translator, err = r.Outbox.NewTranslator(); err != nil {
 		return err
 	}
-	r.source.Tables, r.source.Were = set.Readable(), set.FormerNames()
-	r.plan.Unread = set.In(tables.Rejected, tables.Unfit, tables.Refused).Strings() // a table that only waits to be added has nothing to replay
+	r.source.Tables, r.source.Were = r.sel.keepReadable(set), set.FormerNames()
+	r.plan.Unread = r.sel.Unread
 	r.WarnOfLeftOut(set.LeftOut())
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {

@@ -2,10 +2,12 @@ package replaycmd
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -34,6 +36,19 @@ type Selection struct {
 	Fills string `json:"fills,omitempty"`
 	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
 	Rate *float64 `json:"rate,omitempty"`
+	// Unread are the outbox tables that the run leaves out.
+	Unread []string `json:"tables_left_out,omitempty"`
+}
+
+// keepReadable adds the tables that cannot be read to Unread, and returns the others. A table that was fixed since the
+// run began stays out, because the run may have passed it. One that only waits to be published has nothing to replay.
+func (s *Selection) keepReadable(set tables.Set) []*slot.Definition {
+	for _, name := range set.In(tables.Rejected, tables.Unfit, tables.Refused).Strings() {
+		if !slices.Contains(s.Unread, name) {
+			s.Unread = append(s.Unread, name)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(set), func(t tables.Table) bool { return slices.Contains(s.Unread, t.Name.String()) }).Readable()
 }
 
 // Empty says that nothing limits what is published.
