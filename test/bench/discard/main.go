@@ -29,7 +29,6 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -120,12 +119,6 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		SlotName: opt.slot,
 		Instance: "discard",
 		Source: relay.Source{
-			Streaming: true,
-			CheckCatalog: func() error {
-				return pg.Borrow(ctx, monitor, func(ctx context.Context, conn *pgx.Conn) error {
-					return source.CheckCatalog(ctx, conn, opt.slot, opt.publication)
-				})
-			},
 			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
