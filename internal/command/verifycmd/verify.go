@@ -102,7 +102,9 @@ func (r *Result) Proven() bool {
 
 // Uncomparable reports whether the comparison found nothing wrong and proved nothing either, because the application
 // deletes its rows.
-func (r *Result) Uncomparable() bool { return len(r.Deleting) > 0 && len(r.Gaps) == 0 && !r.Wrong() }
+func (r *Result) Uncomparable() bool {
+	return len(r.Deleting) > 0 && len(r.Gaps) == 0 && !r.Wrong() && len(r.LeftOut) == 0
+}
 
 // RecoverFirst reports whether "walpost recover" publishes what is missing, so that no replay should.
 func (r *Result) RecoverFirst() bool {
