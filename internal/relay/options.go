@@ -159,6 +159,8 @@ type Options struct {
 	Translator route.Translator
 	// Selects reports whether a pattern selects a table of that name. It is nil if the configuration names all tables.
 	Selects func(slot.Table) bool
+	// Connector reports that a connector's lists select the tables, and so leave other published ones out on purpose.
+	Connector bool
 	// FittingLayout is tables.Outbox.FittingLayout. It is required with Selects.
 	FittingLayout func(context.Context, *decoder.Relation) ([]decoder.Column, error)
 	Metrics       Metrics

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -184,12 +183,8 @@ func (p *publication) noteLeftOut(now *slot.Published, server *slot.Info, gap ch
 // notPassedOver says of a table that the last relays did not pass over its rows, or have noted a gap for that. With a
 // connector's configuration they publish each table that its lists select, and leave others out on purpose.
 func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(slot.PublishedTable) bool {
-	_, adopts := p.opt.Translator.(route.Adopter)
-	if _, own := p.opt.Translator.(*route.Rows); own {
-		adopts = false // it passes over tables that no pattern matches
-	}
 	return func(t slot.PublishedTable) bool {
-		return adopts || slices.Contains(stored.Tables, entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
+		return p.opt.Connector || slices.Contains(stored.Tables, entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
 			return g.Reason == checkpoint.TableUnknown && slices.Contains(g.Tables, t.Table.String())
 		})
 	}
@@ -216,7 +211,7 @@ func published(tables []slot.PublishedTable) (entries []string) {
 // configured. If the table has the columns of an outbox, it notes a gap. With a connector's
 // configuration it does not: that names its tables, and leaves others out on purpose.
 func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relation, table slot.Table, exists bool, at pglogrepl.LSN) {
-	if _, own := p.opt.Translator.(*route.Rows); !own || p.opt.Store == nil {
+	if p.opt.Connector || p.opt.Source.Messages || p.opt.Store == nil {
 		return
 	}
 	looks := false

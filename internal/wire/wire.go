@@ -150,6 +150,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CopyDetector:   w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:          w.store,
 		Translator:     translator,
+		Connector:      outbox.Connector,
 		Heartbeat:      heartbeat,
 		Metrics:        m,
 		DrainTimeout:   cfg.Relay.DrainTimeout,
