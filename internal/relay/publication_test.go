@@ -77,9 +77,7 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 	t.Parallel()
 	for _, adopts := range []bool{false, true} {
 		r := setup(t).relay
-		if adopts {
-			r.opt.Translator = &adopting{Translator: r.opt.Translator}
-		}
+		r.opt.Connector = adopts
 		publication := slot.Publication{Name: "p", OID: 1, AllTables: true}
 		before := &slot.Published{Publication: publication, Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "a"}, OID: 11, Always: true}}}
 		now := &slot.Published{Publication: publication, Tables: append(before.Tables, slot.PublishedTable{

@@ -78,11 +78,8 @@ type tableAnswer struct {
 	codes  string // of those findings
 }
 
-// Expected values that match several results.
-const (
-	unchecked = "*" // any tables or codes
-	nonzero   = -1  // any exit code but 0
-)
+// unchecked is an expected list of tables that matches every value.
+const unchecked = "*"
 
 // tableAnswers are answers by the name of the command.
 type tableAnswers map[string]tableAnswer
@@ -108,7 +105,7 @@ var plainAnswers = tableAnswers{
 }
 
 // skipsB is the answer of a command that handles a, and reports that it cannot read b.
-var skipsB = tableAnswer{exit: nonzero, events: 1, tables: unchecked, blames: "b"}
+var skipsB = tableAnswer{exit: 3, events: 1, tables: unchecked, blames: "b"}
 
 // tableDifferences are the answers that differ from plainAnswers. Configurations and commands are separated by commas.
 // A later row overrides an earlier one.
@@ -133,24 +130,21 @@ var tableDifferences = []struct {
 	{"unfit", "named", "recover", tableAnswer{tables: "a b"}},
 	{"unfit", "named, pattern", "validate", tableAnswer{exit: 2, blames: "b"}},
 	{"unfit", "named, pattern", "kafka-only", tableAnswer{events: 11}},
-	{"unfit", "named, pattern", "peek", tableAnswer{events: 13, tables: "b"}},
+	{"unfit", "all", "peek", tableAnswer{events: 13, tables: "b"}},
 	{"unfit", "pattern", "check", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "mapping publication"}},
-	{"unfit", "pattern", "cleanup", tableAnswer{exit: 3, tables: "a b", blames: "b"}},
+	{"unfit", "pattern, literal, expression", "cleanup", tableAnswer{exit: 3, tables: "a b", blames: "b"}},
 	{"unfit", "pattern, literal, expression", "init", tableAnswer{tables: "a"}},
 	{"unfit", "pattern, literal, expression", "status", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "table_unpublished"}},
 	{"unfit", "pattern, literal, expression", "verify, replay plan, replay", skipsB},
 	{"unfit", "pattern, literal, expression", "recover", tableAnswer{events: 1, tables: "a b"}},
 	{"unfit", "literal, expression", "check", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "publication"}},
-	{"unfit", "literal, expression", "cleanup", tableAnswer{tables: "a"}},
-	{"unfit", "literal, expression", "kafka-only", tableAnswer{events: 10}},
-	{"unfit", "literal, expression", "peek", tableAnswer{events: 3}},
 
 	{"refused", "all", "check", tableAnswer{exit: 3, tables: "b", blames: "b", codes: "table"}},
 	{"refused", "all", "release", tableAnswer{exit: 1, blames: "b"}},
 	{"refused", "named, literal", "validate, init, verify, replay plan, replay, cleanup, kafka-only", tableAnswer{exit: 1, blames: "b"}},
 	{"refused", "named, literal", "recover", tableAnswer{tables: "a b"}},
 	{"refused", "pattern, expression", "validate, init", tableAnswer{exit: 2, blames: "b"}},
-	{"refused", "pattern, expression", "status", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: unchecked}},
+	{"refused", "pattern, expression", "status", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "table_refused"}},
 	{"refused", "pattern, expression", "verify, replay plan, replay", skipsB},
 	{"refused", "pattern, expression", "cleanup", tableAnswer{exit: 3, tables: "a b", blames: "b"}},
 	{"refused", "pattern, expression", "kafka-only", tableAnswer{events: 11}},
@@ -200,14 +194,8 @@ func TestCommandsAgreeOnTables(t *testing.T) {
 
 // matches reports whether the answer equals want in every checked field.
 func (a tableAnswer) matches(want tableAnswer) bool {
-	if want.exit == nonzero && a.exit != 0 {
-		a.exit = nonzero
-	}
 	if want.tables == unchecked {
 		a.tables = unchecked
-	}
-	if want.codes == unchecked {
-		a.codes = unchecked
 	}
 	return a == want
 }
@@ -320,7 +308,8 @@ func (c *matrixCell) answer(command string) (answer tableAnswer, output string) 
 	args := strings.Fields(strings.ReplaceAll(command, "ROW", c.row))
 	stdout, stderr, exit := c.runPlain(slices.Concat(args, c.args, []string{"-o", "json"})...)
 	var result struct {
-		Events   any // a number or a list
+		Events   any      // a number or a list
+		LeftOut  []string `json:"tables_left_out"`
 		Cost     struct{ Events int }
 		Findings []struct{ Code, Severity, Text string }
 	}
@@ -343,6 +332,7 @@ func (c *matrixCell) answer(command string) (answer tableAnswer, output string) 
 	if args[0] != "status" { // its errors repeat its findings
 		complaints = errorLine.FindAllString(stderr, -1)
 	}
+	complaints = append(complaints, result.LeftOut...)
 	for _, f := range result.Findings {
 		// Every cell has quarantined rows, and a column that is not mapped.
 		usual := f.Severity == "pass" || f.Code == "quarantined" || f.Code == "mapping" && f.Severity == "warn"
