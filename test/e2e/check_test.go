@@ -90,7 +90,7 @@ func TestCheck(t *testing.T) {
 
 	// Polling, logical messages and a connector.
 	o.must("init", "--source", "poll", "--grant-relay", "Relay")
-	c.sound(append(relayFlags, "--source", "poll")...)
+	c.sound(append(relayFlags, "--source", "poll", "--snapshot", "none")...)
 	o.exec(`revoke select on outbox_events from "Relay"`)
 	o.exec(c.only("privileges", health.Fail, []string{"topics"}).Next)
 	messages := []string{"--source", "message", "--slot", "messages", "--publication", "messages", "--dsn", o.dsn, "--topic", name, "--brokers", cluster.Addr()[0]}
