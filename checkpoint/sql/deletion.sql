@@ -56,7 +56,7 @@ update walpost.checkpoint set deleted = @rows, counted_in = @period,
        recent = array(select kept.entry from {{stored.Recent(recent)}} kept
                        where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)
                          and kept.entry <> all ({{stored.CountedTables(recent)}})) || @counted::text[] || @newest::text[],
-       parts = @parts::jsonb, dropped = dropped or exists (select from jsonb_array_elements(parts) p where not {{stored.HasPartition(@parts::jsonb, p)}}),
+       parts = @parts::jsonb, dropped = dropped or {{stored.PartitionsExcept(parts, @parts::jsonb)}} is not null,
        written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
  where slot = @slot and epoch = @epoch
    {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = timeline{{end}}
@@ -65,9 +65,9 @@ update walpost.checkpoint set deleted = @rows, counted_in = @period,
 
 -- name: addPartitions
 -- addPartitions appends the partitions that the checkpoint lacks.
-update walpost.checkpoint set parts = parts || (select jsonb_agg(p) from jsonb_array_elements(@parts::jsonb) p where not {{stored.HasPartition(parts, p)}}),
+update walpost.checkpoint set parts = parts || {{stored.PartitionsExcept(@parts::jsonb, parts)}},
        written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
- where slot = @slot and epoch = @epoch and exists (select from jsonb_array_elements(@parts::jsonb) p where not {{stored.HasPartition(parts, p)}});
+ where slot = @slot and epoch = @epoch and {{stored.PartitionsExcept(@parts::jsonb, parts)}} is not null;
 
 -- name: markGapsWithDeletions
 -- markGapsWithDeletions records in the open gaps that rows are being deleted. A crash resets the server's count, and the doubt
@@ -91,14 +91,14 @@ select deleted, counted_in, deletes, recent from walpost.checkpoint where slot =
 with present as materialized (
   select {{stored.Partitions(select t.oid from walpost.checkpoint join {{stored.Tables(tables)}} t on slot = @slot union select unnest(@tables::bigint[])::oid)}} as parts),
 gone as materialized (
-  select g.id, p, g.published_before from present, walpost.gap g, jsonb_array_elements(g.parts) p
-   where slot = @slot and closed_at is null and not {{stored.HasPartition(present.parts, p)}})
+  select g.id, p, g.published_before from present, walpost.gap g, jsonb_array_elements({{stored.PartitionsExcept(g.parts, present.parts)}}) p
+   where slot = @slot and closed_at is null)
 select id as gap, coalesce(c.oid::regclass::text, p ->> 'Name') as name, p ->> 'Parent' as parent,
-       present.parts @> jsonb_build_array(jsonb_build_object('OID', p -> 'OID')) as emptied, c.oid is not null as exists,
-       {{if ledger}}exists (select from walpost.cleaned where dropped @> array[(p ->> 'OID')::bigint]){{else}}false{{end}} as cleaned,
+       p ? 'OID' and p -> 'OID' in (select jsonb_array_elements(parts) -> 'OID' from present) as emptied, c.oid is not null as exists,
+       {{if ledger}}p ? 'OID' and (p ->> 'OID')::bigint in (select unnest(dropped) from walpost.cleaned where dropped <> '{}'){{else}}false{{end}} as cleaned,
        coalesce(published_before::text, '') as published_before, coalesce(pg_partition_root(c.oid)::text, '') as root
-  from present, gone left join pg_class c on c.oid::bigint = (p ->> 'OID')::bigint
- where not exists (select from gone other where other.id = gone.id and other.p -> 'Name' = gone.p -> 'Parent')
+  from gone left join pg_class c on c.oid = (p ->> 'OID')::oid
+ where (id, p -> 'Parent') not in (select other.id, other.p -> 'Name' from gone other)
 union all
 select id, '', '', false, false, false, '', '' from present, walpost.gap g
  where slot = @slot and closed_at is null and g.parts is null and present.parts <> '[]'

@@ -11,9 +11,11 @@ on conflict (source_table, slice) do update set events = excluded.events, id_sum
 -- name: addDroppedPartition
 -- addDroppedPartition adds a partition to the ledger, and removes those that no checkpoint or open gap lists.
 update walpost.cleaned set dropped = @partition::text::regclass::oid::bigint || array(
-         select d from unnest(dropped) d where exists (
-           select from (select parts from walpost.checkpoint union all select parts from walpost.gap where closed_at is null) k
-            where k.parts @> jsonb_build_array(jsonb_build_object('OID', d))))
+         select unnest(dropped)
+         intersect
+         select (jsonb_array_elements(parts) ->> 'OID')::bigint
+           from (select parts from walpost.checkpoint union all select parts from walpost.gap where closed_at is null) lists
+          order by 1 desc)
  where source_table = @table and slice = '-infinity';
 
 -- name: readLedger

@@ -20,8 +20,11 @@ func PartitionNamesSQL(list string) string {
 	return `(select coalesce(jsonb_agg(p - 'OID' - 'File'), '[]') from jsonb_array_elements(` + list + `) p)`
 }
 
-// HasPartitionSQL is the condition that a list has an entry's partition with the same file. An entry without an OID is
-// compared by name.
-func HasPartitionSQL(list, entry string) string {
-	return `(` + list + ` @> jsonb_build_array(case when ` + entry + ` ? 'OID' then ` + entry + ` - 'Name' - 'Parent' else ` + entry + ` - 'Parent' end))`
+// PartitionsExceptSQL lists the entries of a list whose partition another list lacks, or has with a different file. An entry
+// without an OID is compared by name. The result is null if there is no such entry, or if either list is null.
+// PostgreSQL hashes the subquery of NOT IN, whereas @> would search the other list once for each entry.
+func PartitionsExceptSQL(list, other string) string {
+	return `(select jsonb_agg(entry) from jsonb_array_elements(` + list + `) entry
+  where ` + other + ` is not null and case when entry ? 'OID' then entry - 'Name' - 'Parent' else entry -> 'Name' end not in (
+    select unnest(array[known - 'Name' - 'Parent', known -> 'Name']) from jsonb_array_elements(` + other + `) known))`
 }

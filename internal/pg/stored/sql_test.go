@@ -1,6 +1,7 @@
 package stored
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -70,6 +71,28 @@ func TestSQL(t *testing.T) {
 		same(t, "unpublished", []bool{
 			value[bool](t, conn, has, mark, a), value[bool](t, conn, has, withA, b), value[bool](t, conn, has, withBoth, a), value[bool](t, conn, has, withBoth, b),
 		}, []bool{false, false, true, true})
+	})
+
+	t.Run("partitions", func(t *testing.T) {
+		const a, b = `{"OID": 1, "File": 1, "Name": "a", "Parent": "p"}`, `{"OID": 2, "File": 2, "Name": "b", "Parent": "p"}`
+		except := PartitionsExceptSQL("list", "other")
+		const from = " from (select $1::text::jsonb as list, $2::text::jsonb as other offset 0) lists"
+		for entry, missing := range map[string]bool{
+			a: false,
+			`{"OID": 1, "File": 1, "Name": "renamed", "Parent": "q"}`: false,
+			`{"OID": 1, "File": 3, "Name": "a", "Parent": "p"}`:       true,
+			`{"OID": 3, "File": 3, "Name": "a", "Parent": "p"}`:       true,
+			`{"Name": "a", "Parent": "q"}`:                            false,
+			`{"Name": "c", "Parent": "p"}`:                            true,
+		} {
+			equal(t, entry, value[bool](t, conn, except+" is not null"+from, "["+entry+"]", "["+a+","+b+"]"), missing)
+		}
+		equal(t, "the difference", value[string](t, conn, except+"::text"+from, "["+a+","+b+"]", "["+a+"]"), "["+b+"]")
+		equal(t, "an unknown list", value[bool](t, conn, except+" is null"+from, "["+a+"]", nil), true)
+
+		var plan string
+		must.OK(t, conn.QueryRow(t.Context(), "explain (format yaml) select "+except+from, "[]", "[]").Scan(&plan))
+		equal(t, "the other list is read once in "+plan, strings.Contains(plan, "hashed SubPlan"), true)
 	})
 
 	t.Run("topic id", func(t *testing.T) {
