@@ -52,8 +52,8 @@ func TestTablesOfOtherTools(t *testing.T) {
 	}
 }
 
-// TestCleanupNeedsACondition: a framework's state blocks cleanup until the configuration has a condition, as the
-// proposed mapping does.
+// TestCleanupNeedsACondition: a framework's state blocks cleanup until the configuration has a condition. The
+// proposed mapping has one only as a comment.
 func TestCleanupNeedsACondition(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
@@ -61,14 +61,14 @@ func TestCleanupNeedsACondition(t *testing.T) {
 	testkit.Exec(t, dsn, `create type progress as enum ('FAILED', 'SENT');
 		create table box (id uuid primary key, listener_id text, serialized_event text, at timestamptz default now(), "${HOME} it's $1 status" progress)`)
 	proposal := execute(t, env, "init", "--table=box").stdout
-	for _, want := range []string{`retention_condition: '"${$}{HOME} it''s $1 status" in (''SENT'')'`, "- listener_id\n", "# Spring Modulith writes one row for each listener"} {
+	for _, want := range []string{`# retention_condition: '"${$}{HOME} it''s $1 status" in (''SENT'')'`, "- listener_id\n", "# Spring Modulith writes one row for each listener"} {
 		if !strings.Contains(proposal, want) {
 			t.Fatalf("the proposal lacks %s:\n%s", want, proposal)
 		}
 	}
 	with, without := filepath.Join(t.TempDir(), "with.yaml"), filepath.Join(t.TempDir(), "without.yaml")
-	must.OK(t, os.WriteFile(with, []byte(proposal), 0o600))
-	must.OK(t, os.WriteFile(without, []byte(strings.Replace(proposal, "retention_condition:", "#", 1)), 0o600))
+	must.OK(t, os.WriteFile(without, []byte(proposal), 0o600))
+	must.OK(t, os.WriteFile(with, []byte(strings.Replace(proposal, "# retention_condition:", "retention_condition:", 1)), 0o600))
 	if got := execute(t, env, "init", "--config", with); got.code != 0 {
 		t.Fatalf("init: %+v", got)
 	}
@@ -84,6 +84,33 @@ func TestCleanupNeedsACondition(t *testing.T) {
 		testkit.Exec(t, dsn, c.sql)
 		if got := execute(t, env, "cleanup", "--plan", "--config", c.file, "--retention-condition", c.condition); got.code != 3 || !strings.Contains(got.stderr, c.want) {
 			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+// TestCleanupNeedsATimeColumn checks the remedy that check and cleanup give if the application fills a row's time itself.
+func TestCleanupNeedsATimeColumn(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	env := []string{"WALPOST_DSN=" + dsn, "WALPOST_SLOT=" + testkit.Unique("time"), "WALPOST_ADMIN_LISTEN=off", "WALPOST_RETENTION_PUBLISHED=72h", "WALPOST_SINK=stdout"}
+	testkit.Exec(t, dsn, `create table outbox_events (id uuid primary key, aggregatetype text, aggregateid text not null, type text, payload text, created_at bigint)`)
+	if got := execute(t, env, "init"); got.code != 0 {
+		t.Fatalf("init: %+v", got)
+	}
+	for _, c := range []struct{ sql, column, want string }{
+		{"", "", "add column created_at_tz "},
+		{"", "created_at", `"created_at" has type bigint`},
+		{"create domain moment as timestamp; alter table outbox_events add written moment, add day date", "", "written, day"},
+		{"", "missing", "written, day"},
+		{"", "written", ""},
+	} {
+		testkit.Exec(t, dsn, c.sql)
+		for _, command := range []string{"check", "cleanup"} {
+			got := execute(t, append(env, "WALPOST_RETENTION_TIME_COLUMN="+c.column), command)
+			output := strings.Join(strings.Fields(got.stdout+got.stderr), " ")
+			if !strings.Contains(output, c.want) || strings.Contains(output, "retention.time_column") != (c.want != "") {
+				t.Errorf("%s, %+v: %+v", command, c, got)
+			}
 		}
 	}
 }

@@ -127,7 +127,7 @@ func RetentionCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 	}
 	return "", &pg.Error{
 		Text:     "another tool seems to track its work in " + columnList(state) + ", and may still need the rows",
-		HintText: fmt.Sprintf("set retention.condition to select the rows that the tool has finished with%s, or to 'true' to delete rows in any state", example),
+		HintText: fmt.Sprintf("set retention.condition to select the rows that the tool has finished with%s, or to 'true' if the tool is retired", example),
 	}, nil
 }
 
@@ -139,15 +139,15 @@ func columnList(columns []Column) string {
 	return strings.Join(names, ", ")
 }
 
-// proposeCondition adds a retention condition to the proposal for a table with these state columns.
+// proposeCondition suggests a retention condition for a table with these state columns. It is only a comment: if walpost
+// replaces the tool that sets the state, no new row would ever meet the condition.
 func (p *Proposal) proposeCondition(state []Column) {
 	if len(state) == 0 {
 		return
 	}
-	p.Table.RetentionCondition = guessCondition(state)
-	why := "guessed; cleanup deletes only these rows"
-	if p.Table.RetentionCondition == "" {
-		why = "cleanup needs a condition that selects finished rows"
+	condition := "<condition that selects finished rows>"
+	if guess := guessCondition(state); guess != "" {
+		condition = config.YAMLText(guess)
 	}
-	p.Why["retention_condition"] = why + ", because another tool seems to track its work in " + columnList(state) + "; 'true' deletes rows in any state"
+	p.Why["retention_condition"] = condition + "  # for cleanup, if another tool keeps updating " + columnList(state) + "; use 'true' if walpost replaces that tool"
 }

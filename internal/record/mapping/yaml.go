@@ -45,9 +45,9 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 		if len(t.Ignore) > 0 {
 			line(6, "ignore: "+config.YAMLList(t.Ignore, config.YAMLText), "not sent; list a column under headers to send it")
 		}
-		if why := p.Why["retention_condition"]; t.RetentionCondition != "" {
-			line(6, "retention_condition: "+config.YAMLText(t.RetentionCondition), why)
-		} else if why != "" {
+		if t.RetentionCondition != "" {
+			line(6, "retention_condition: "+config.YAMLText(t.RetentionCondition), "")
+		} else if why := p.Why["retention_condition"]; why != "" {
 			line(6, "# retention_condition: "+why, "")
 		}
 		if t.SnapshotCondition != "" {

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/slot"
 )
@@ -21,8 +22,12 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		if err != nil || def == nil {
 			continue
 		}
-		if _, refused, _ := mapping.RetentionCondition(ctx, conn, cfg, def); refused != nil {
-			list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + t.String() + " can be deleted: " + refused.Text, HintText: refused.HintText})
+		_, noCondition, _ := mapping.RetentionCondition(ctx, conn, cfg, def)
+		_, noTime, _ := mapping.RetentionTime(ctx, conn, cfg, def)
+		for _, refused := range []*pg.Error{noCondition, noTime} {
+			if refused != nil {
+				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + t.String() + " can be deleted: " + refused.Text, HintText: refused.HintText})
+			}
 		}
 	}
 	return list

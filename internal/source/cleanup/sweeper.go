@@ -1,8 +1,8 @@
 package cleanup
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -49,16 +49,14 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 				tables[i].Tenant = name
 			}
 		}
-		if tables[i].Condition, tables[i].Refused, err = mapping.RetentionCondition(ctx, conn, cfg, def); err != nil {
+		var noCondition, noTime *pg.Error
+		if tables[i].Condition, noCondition, err = mapping.RetentionCondition(ctx, conn, cfg, def); err != nil {
 			return nil, err
 		}
-		if tables[i].Written, err = slot.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err != nil {
-			if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable {
-				e.HintText = "alter table " + pg.QuoteQualified(def.Schema, def.Name) + " add column created_at timestamptz not null default now() (this is fast, " +
-					"and existing rows get the current time); or set retention.time_column to an existing column"
-			}
+		if tables[i].Written, noTime, err = mapping.RetentionTime(ctx, conn, cfg, def); err != nil {
 			return nil, err
 		}
+		tables[i].Refused = cmp.Or(noCondition, noTime)
 	}
 	for _, t := range refused {
 		tables = append(tables, retention.Table{Def: t.Definition, Refused: &pg.Error{Text: t.Problem.Error(), HintText: problem.Hint(t.Problem)}})

@@ -1,0 +1,63 @@
+package mapping
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// RetentionTime returns the SQL expression from which cleanup takes a row's age. If refused is set, the table has no
+// usable time, and no row may be deleted.
+func RetentionTime(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (sql string, refused *pg.Error, err error) {
+	name, columns := cfg.Retention.TimeColumn, slices.Concat(def.Columns, def.Generated)
+	var cause string
+	switch at := indexOfColumn(columns, name); {
+	case name == "":
+		if sql, err = slot.WrittenAt(ctx, conn, def, ""); !errors.Is(err, slot.ErrTable) {
+			return sql, nil, err
+		}
+		cause = "the age of the rows is unknown, because no column defaults to the current time"
+	case at < 0:
+		cause = "retention.time_column " + pg.QuoteIdent(name) + " does not exist in the table"
+	case !hasTimeType(columns[at]):
+		cause = "retention.time_column " + pg.QuoteIdent(name) + " has type " + columns[at].Type + ", but must be a timestamp or a date"
+	default:
+		return pg.QuoteIdent(name), nil, nil
+	}
+	return "", &pg.Error{Text: cause, HintText: timeColumnHint(def.Table, columns, name)}, nil
+}
+
+// timeColumnHint lists the columns that retention.time_column can name. If there is none, it gives the statement that adds one.
+func timeColumnHint(table slot.Table, columns []slot.Column, configured string) string {
+	var candidates []Column
+	for _, c := range columns {
+		if hasTimeType(c) {
+			candidates = append(candidates, Column{Name: c.Name})
+		}
+	}
+	if len(candidates) > 0 {
+		return "set retention.time_column to the column that records when a row was inserted; candidates: " + columnList(candidates)
+	}
+	name := cmp.Or(configured, "created_at")
+	for indexOfColumn(columns, name) >= 0 {
+		name += "_tz"
+	}
+	return "alter table " + pg.QuoteQualified(table.Schema, table.Name) + " add column " + pg.QuoteIfNeeded(name) +
+		" timestamptz not null default now(); then set retention.time_column to that column. This is fast, and existing rows get the current time"
+}
+
+func indexOfColumn(columns []slot.Column, name string) int {
+	return slices.IndexFunc(columns, func(c slot.Column) bool { return c.Name == name })
+}
+
+func hasTimeType(c slot.Column) bool {
+	base := Column{Type: cmp.Or(c.BaseOID, c.TypeOID)}
+	return base.isTimeOrDate()
+}
