@@ -28,6 +28,12 @@ const (
 	SnapshotInitial = "initial"
 )
 
+// The values of Postgres.OnLostSlot.
+const (
+	LostSlotStop    = "stop"
+	LostSlotRecover = "recover"
+)
+
 // The SASL mechanisms that can be configured.
 const (
 	SASLPlain       = "PLAIN"
@@ -106,6 +112,7 @@ type Postgres struct {
 	ConfirmInterval time.Duration // shortest time between two confirmations
 	PollInterval    time.Duration // how often slot, publication and tables are looked at
 	Streaming       bool          // large transactions are read with protocol 2
+	OnLostSlot      string        // LostSlotStop or LostSlotRecover
 	Snapshot        string        // SnapshotNone or SnapshotInitial
 	SnapshotOrder   string        // column or expression; empty: the table tells
 	MarkColumn      string        // with SourcePoll: has the time when a row was published; empty: there is none

@@ -56,7 +56,7 @@ func TestDefaults(t *testing.T) {
 			Slot: "walpost", Publication: "walpost",
 			Tables:         []Table{{Schema: "public", Name: "outbox_events"}},
 			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second,
-			Snapshot: SnapshotNone, Shares: 1,
+			OnLostSlot: LostSlotStop, Snapshot: SnapshotNone, Shares: 1,
 		},
 		Kafka: Kafka{
 			ClientID: "walpost-walpost", Compression: "none", Partitioner: "murmur2",
@@ -104,7 +104,7 @@ func TestEverythingSet(t *testing.T) {
 					Headers: []Header{{Column: "tenant", Name: "tenant"}, {Column: "trace", Name: "traceparent", Required: true}},
 				},
 			},
-			StatusInterval: 5 * time.Second, ConfirmInterval: 50 * time.Millisecond, PollInterval: time.Minute, Streaming: true,
+			StatusInterval: 5 * time.Second, ConfirmInterval: 50 * time.Millisecond, PollInterval: time.Minute, Streaming: true, OnLostSlot: LostSlotRecover,
 			Snapshot: SnapshotInitial, SnapshotOrder: "version", Shares: 1,
 		},
 		Kafka: Kafka{

@@ -83,6 +83,12 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Postgres.Streaming },
 		},
 		{
+			Name: "postgres.on_lost_slot", Flag: "on-lost-slot", Group: groupPostgres, Default: LostSlotStop,
+			Enum: []string{LostSlotStop, LostSlotRecover},
+			Help: "when the slot is missing or invalidated: stop for an operator, or recreate it and backfill",
+			at:   func(c *Config) any { return &c.Postgres.OnLostSlot },
+		},
+		{
 			Name: "postgres.snapshot", Flag: "snapshot", Group: groupPostgres, Default: SnapshotNone, Global: true,
 			Enum: []string{SnapshotNone, SnapshotInitial},
 			Help: "whether to publish, once, the rows that predate the slot",

@@ -21,6 +21,7 @@ postgres:
   confirm_interval: 50ms
   poll_interval: 1m
   streaming: true
+  on_lost_slot: recover
   snapshot: initial
   snapshot_order: version
 kafka:
