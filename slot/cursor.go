@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -34,128 +36,144 @@ type Selection struct {
 	Order string
 }
 
-// Cursor reads rows in their order, as slowly as its caller likes. The server keeps a list
-// of where they are, and no snapshot: it may clean its tables up meanwhile. Rows that are
-// deleted, updated or moved before their turn are left out.
+// filter returns the conditions on columns. written is the SQL for a row's time.
+func (sel Selection) filter(def *Definition, written string) (conditions []string) {
+	var alternatives []string
+	for _, values := range sel.Any {
+		var terms []string
+		for _, column := range slices.Sorted(maps.Keys(values)) {
+			term := pg.QuoteIdent(column) + " = " + pg.QuoteLiteral(values[column])
+			if sel.Others && !def.takes(column, values[column]) {
+				term = "false"
+			}
+			terms = append(terms, term)
+		}
+		alternatives = append(alternatives, strings.Join(terms, " and "))
+	}
+	if len(alternatives) > 0 {
+		conditions = append(conditions, strings.Join(alternatives, " or "))
+	}
+	if !sel.From.IsZero() {
+		conditions = append(conditions, written+" >= "+quoteTime(sel.From))
+	}
+	if !sel.To.IsZero() {
+		conditions = append(conditions, written+" < "+quoteTime(sel.To))
+	}
+	return conditions
+}
+
+// Cursor reads rows in order, as slowly as its caller likes. The server keeps a list of their locations and no snapshot,
+// so vacuum is not held back. Rows that are deleted, updated or moved before their turn are left out.
 //
-// It has its connection for itself, and belongs to one goroutine.
+// It needs the connection for itself, and is not safe for concurrent use.
 type Cursor struct {
-	conn  *pgx.Conn
-	def   *Definition
-	order namedOrder
-	time  string
-	total int64
-	refs  []ref
-	last  string
+	conn    *pgx.Conn
+	def     *Definition
+	sel     Selection
+	located rowSet // the rows that pass sel's filter, whenever they were written
+	order   namedOrder
+	time    string
+	total   int64
+	last    string
 }
 
 const cursorName = "walpost_rows"
 
-// OpenCursor selects the rows, and sorts them. What is wrong with the selection comes back
-// as an *Error.
+// OpenCursor selects and sorts the rows. It closes the connection's other cursors and removes its statement timeout.
+// A faulty selection is reported as an *Error.
 func OpenCursor(ctx context.Context, conn *pgx.Conn, def *Definition, sel Selection) (*Cursor, error) {
-	c := &Cursor{conn: conn, def: def}
-	where, err := c.where(ctx, &sel)
-	if err != nil {
+	c := &Cursor{conn: conn, def: def, sel: sel}
+	if err := c.declare(ctx, false); err != nil {
 		return nil, err
-	}
-	if _, err := conn.Exec(ctx, readingSettings+"; reset enable_seqscan; reset enable_hashjoin; reset enable_mergejoin"); err != nil {
-		return nil, c.refused(&sel, err)
-	}
-	if c.order, err = orderOf(ctx, conn, def, sel.Order, where); err != nil {
-		return nil, c.refused(&sel, err)
-	}
-	for _, statement := range []string{
-		"close all", "begin isolation level repeatable read read only",
-		"declare " + cursorName + " scroll cursor with hold for select " + refColumns + " from " + def.from() + where + " order by " + c.order.By,
-		// The rows are found by their place, whatever the planner thinks of that.
-		"commit", "set enable_seqscan = off; set enable_hashjoin = off; set enable_mergejoin = off",
-	} {
-		if _, err := conn.Exec(ctx, statement); err != nil {
-			return nil, c.refused(&sel, err)
-		}
-	}
-	tag, err := conn.Exec(ctx, "move forward all in "+cursorName)
-	if err == nil {
-		c.total = tag.RowsAffected()
-		_, err = conn.Exec(ctx, "move absolute 0 in "+cursorName)
-	}
-	if err != nil {
-		return nil, describe("count the rows of "+def.String(), err)
 	}
 	return c, nil
 }
 
-func (c *Cursor) where(ctx context.Context, sel *Selection) (string, error) {
-	terms := slices.Clone(c.def.uncopied)
-	if sel.WrittenBefore != "" {
-		terms = append(terms, "not ("+pg.WrittenAfter(sel.WrittenBefore)+")")
+// Rewind returns to the first row, even after another Cursor has used the connection. It scans the table again only if
+// the rows are no longer where they were.
+func (c *Cursor) Rewind(ctx context.Context) error {
+	total := c.total
+	if err := c.declare(ctx, false); err != nil || c.total == total {
+		return err
 	}
-	if len(sel.Any) > 0 {
-		var any []string
-		for _, values := range sel.Any {
-			var all []string
-			for column, value := range values {
-				if sel.Others && !c.def.takes(column, value) {
-					all = append(all, "false")
-					continue
-				}
-				all = append(all, pg.QuoteIdent(column)+" = "+pg.QuoteLiteral(value))
-			}
-			slices.Sort(all)
-			any = append(any, strings.Join(all, " and "))
+	c.located, c.order = rowSet{}, namedOrder{}
+	return c.declare(ctx, false)
+}
+
+// declare selects the rows and declares the server's cursor in one snapshot, which it then releases. It keeps an order
+// that was chosen before, unless fullCheck asks to check the whole table for a restarted sequence.
+func (c *Cursor) declare(ctx context.Context, fullCheck bool) error {
+	if _, err := c.conn.Exec(ctx, readingSettings+"; set statement_timeout = 0; close all; "+resetPlanner); err != nil {
+		return c.explain(err)
+	}
+	err := pgx.BeginTxFunc(ctx, c.conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+		rows, err := c.selected(ctx, c.sel)
+		if err != nil {
+			return err
 		}
-		terms = append(terms, "("+strings.Join(any, " or ")+")")
+		if fullCheck {
+			rows.blocks = ""
+		}
+		if fullCheck || c.order.By == "" {
+			if c.order, err = rows.order(ctx, c.sel.Order); err != nil {
+				return err
+			}
+		}
+		// The user's SQL may refer to the table itself. And a stored Place needs ties to be broken as before, which depends on
+		// the order in which partitions are read.
+		if c.def.isExpression(c.sel.Order) || c.def.Partitioned && !c.order.unique {
+			rows.blocks = ""
+		}
+		_, err = tx.Exec(ctx, fmt.Sprintf("declare %s scroll cursor with hold for select %s from %s order by %s", cursorName, refColumns, rows, c.order.By))
+		return err
+	})
+	if err != nil {
+		return c.explain(err)
 	}
+	tag, err := c.conn.Exec(ctx, forceTIDScans+"; move forward all in "+cursorName)
+	if err != nil {
+		return c.explain(err)
+	}
+	c.total, c.last = tag.RowsAffected(), ""
+	return c.moveTo(ctx, 0)
+}
+
+// selected returns the rows of a selection, and locates them unless the previous selection had the same filter.
+func (c *Cursor) selected(ctx context.Context, sel Selection) (rows rowSet, err error) {
 	if !sel.From.IsZero() || !sel.To.IsZero() {
-		var err error
 		if c.time, err = WrittenAt(ctx, c.conn, c.def, sel.TimeColumn); err != nil {
-			return "", err
-		}
-		for _, bound := range []struct {
-			is string
-			at time.Time
-		}{{" >= ", sel.From}, {" < ", sel.To}} {
-			if !bound.at.IsZero() {
-				terms = append(terms, c.time+bound.is+pg.QuoteLiteral(bound.at.UTC().Format("2006-01-02 15:04:05.999999+00")))
-			}
+			return rows, err
 		}
 	}
-	if len(terms) == 0 {
-		return "", nil
+	rows = rowSet{conn: c.conn, def: c.def, conditions: sel.filter(c.def, c.time)}
+	if !slices.Equal(rows.conditions, c.located.conditions) {
+		if rows.blocks, err = rows.locate(ctx); err != nil {
+			return rows, err
+		}
+		c.located = rows
 	}
-	return " where " + strings.Join(terms, " and "), nil
+	rows.blocks = c.located.blocks
+	rows.contiguous = len(sel.Any) == 0 && sel.TimeColumn == "" && len(c.def.uncopied) == 0
+	if sel.WrittenBefore != "" {
+		rows = rows.where("not (" + pg.WrittenAfter(sel.WrittenBefore) + ")")
+	}
+	return rows.where(c.def.uncopied...), nil
 }
 
-// Span is how many rows there are, and when the first and the last of them were written; zero: nothing tells.
-type Span struct {
-	Rows        int64
-	First, Last time.Time
-}
-
-// Newer are the rows of the Selection that only WrittenBefore leaves out. It counts those that were written before a later
-// transaction.
+// Newer counts the rows that only sel.WrittenBefore leaves out, and that were written before the later point than.
 func (c *Cursor) Newer(ctx context.Context, sel Selection, than string) (s Span, err error) {
 	newer := pg.WrittenAfter(sel.WrittenBefore)
 	sel.WrittenBefore = than
-	where, err := c.where(ctx, &sel)
+	rows, err := c.selected(ctx, sel)
 	if err != nil {
-		return s, err
+		return s, c.explain(err)
 	}
 	written, err := WrittenAt(ctx, c.conn, c.def, sel.TimeColumn)
-	if errors.Is(err, ErrTable) {
-		written, err = "null::timestamptz", nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrTable) {
 		return s, err
 	}
-	var first, last *time.Time
-	err = c.conn.QueryRow(ctx, "select count(*), min(at)::timestamptz, max(at)::timestamptz from (select "+Finite(written)+" as at from "+c.def.from()+where+" and "+newer+") n").Scan(&s.Rows, &first, &last)
-	if err != nil {
-		return s, c.refused(&sel, err)
-	}
-	if first != nil {
-		s.First, s.Last = first.UTC(), last.UTC()
+	if s, _, err = rows.where(newer).span(ctx, written); err != nil {
+		return s, c.explain(err)
 	}
 	return s, nil
 }
@@ -191,10 +209,16 @@ func (d *Definition) names() string {
 	return strings.Join(names, ", ")
 }
 
-func (c *Cursor) refused(sel *Selection, err error) error {
+// explain adds the hint for an error in selecting the rows.
+func (c *Cursor) explain(err error) error {
 	doing := "select rows of " + c.def.String()
 	state := pg.SQLState(err)
+	if cause, ok := errors.AsType[*pgconn.PgError](err); ok && !pg.IsLocked(err) {
+		err = cause
+	}
 	switch {
+	case errors.Is(err, ErrTable):
+		return err
 	case state == pgerrcode.InsufficientPrivilege:
 		return withWay(&Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
@@ -220,48 +244,51 @@ func (c *Cursor) Time() string { return c.time }
 // Place names the last row that Next has handed over, for Seek, and how the rows were sorted.
 func (c *Cursor) Place() string { return c.last }
 
-func (c *Cursor) place(r *ref) string { return r.String() + " " + ValueDigest([]byte(c.order.name)) }
+func (c *Cursor) place(r ref) string { return r.String() + c.orderSuffix() }
 
-// Seek goes past the row with that name, which another Cursor with the same Selection
-// had. It is false, and the cursor at its beginning, where that row is not there any more, or the rows
-// are sorted in another way since.
+func (c *Cursor) orderSuffix() string { return " " + ValueDigest([]byte(c.order.name)) }
+
+// Seek moves past the Place of an earlier Cursor with the same Selection. If that row is gone or the order has changed,
+// found is false and the cursor is at its beginning.
 func (c *Cursor) Seek(ctx context.Context, place string) (passed int64, found bool, err error) {
+	if !strings.HasSuffix(place, c.orderSuffix()) { // the earlier Cursor may have seen a restart among other rows
+		if err := c.declare(ctx, true); err != nil {
+			return 0, false, err
+		}
+	}
 	for {
-		refs, err := c.fetch(ctx, 10_000)
+		refs, err := fetchRefs(ctx, c.conn, c.def, cursorName, 10_000)
 		if err != nil {
 			return 0, false, err
 		}
 		if len(refs) == 0 {
-			break
+			return 0, false, c.moveTo(ctx, 0)
 		}
-		for i := range refs {
-			if passed++; c.place(&refs[i]) == place {
+		for _, r := range refs {
+			if passed++; c.place(r) == place {
 				c.last = place
-				_, err = c.conn.Exec(ctx, fmt.Sprintf("move absolute %d in %s", passed, cursorName))
+				err = c.moveTo(ctx, passed)
 				return passed, err == nil, err
 			}
 		}
 	}
-	_, err = c.conn.Exec(ctx, "move absolute 0 in "+cursorName)
-	return 0, false, err
 }
 
-func (c *Cursor) fetch(ctx context.Context, n int) (_ []ref, err error) {
-	c.refs, err = fetchRefs(ctx, c.conn, c.def, cursorName, n, c.refs[:0])
-	return c.refs, err
+func (c *Cursor) moveTo(ctx context.Context, row int64) error {
+	_, err := c.conn.Exec(ctx, fmt.Sprintf("move absolute %d in %s", row, cursorName))
+	return readError(c.def, err)
 }
 
-// Next hands over the next n rows: the columns of the table, in their order, as the type's
-// output function prints them, nil for NULL. They are valid until each returns. passed
-// counts also those that are gone; it is zero at the end.
+// Next calls each for the next n rows, in the form of Snapshot.Rows. passed includes the rows that are gone, and is
+// zero at the end.
 func (c *Cursor) Next(ctx context.Context, n int, each func(row [][]byte, long *Long) error) (passed int64, err error) {
-	refs, err := c.fetch(ctx, n)
+	refs, err := fetchRefs(ctx, c.conn, c.def, cursorName, n)
 	if err != nil || len(refs) == 0 {
 		return 0, err
 	}
-	if err := newRowReader(c.conn, c.def).read(ctx, refs, each); err != nil {
+	if err := newRowReader(c.conn, c.def, 0).read(ctx, refs, each); err != nil {
 		return 0, err
 	}
-	c.last = c.place(&refs[len(refs)-1])
+	c.last = c.place(refs[len(refs)-1])
 	return int64(len(refs)), nil
 }

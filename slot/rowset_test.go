@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -76,5 +79,82 @@ func TestRowsAndOrder(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestOneScan counts the heap blocks that reading a few rows visits, as a role that cannot read the sequence.
+func TestOneScan(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t, testkit.Majors(t)[0], map[string]string{"autovacuum": "off"})
+	admin, writer := connect(t, srv.DSN("postgres")), connect(t, srv.DSN("postgres"))
+	exec(t, writer, "create table out (id int, seq bigserial, at timestamptz default now(), pad text) with (fillfactor = 10)",
+		"insert into out (id, at, pad) select n % 200, '2020-01-01', repeat('x', 900) from generate_series(1, 1000) n",
+		"create index on out using brin (at) with (pages_per_range = 8)", "create role reader login", "grant select on out to reader")
+	recent := []string{value[string](t, writer, "insert into out (id) values (0) returning xmin::text") + " public.out"}
+	since := value[string](t, writer, "select pg_current_xact_id()::text")
+	exec(t, writer, "insert into out (id) select 0 from generate_series(1, 4)", "analyze out")
+	def, err := FindTable(t.Context(), writer, Table{"public", "out"})
+	must.OK(t, err)
+	must.OK(t, writer.Close(t.Context()))
+	// A session reports all its counters when it ends.
+	visited := func(inserted int) int {
+		testkit.Await(t, "the counters", func() bool {
+			return value[int](t, admin, "select n_tup_ins from pg_stat_user_tables") == inserted
+		})
+		return value[int](t, admin, "select heap_blks_read + heap_blks_hit from pg_statio_user_tables")
+	}
+	exec(t, admin, "grant insert on out to reader")
+	inserted := 1005
+	measure := func(name string, limit int, read func(*pgx.Conn) *pgx.Conn) {
+		before := visited(inserted)
+		conn := read(connect(t, srv.DSNAs("postgres", "reader", "")))
+		exec(t, conn, "rollback", "begin", "insert into public.out (seq) values (0)", "rollback") // marks the last report
+		must.OK(t, conn.Close(t.Context()))
+		inserted++
+		if blocks := visited(inserted) - before; blocks > limit {
+			t.Errorf("%s visited %d blocks of 1000, want at most %d", name, blocks, limit)
+		}
+	}
+	replay := func(sel Selection) func(*pgx.Conn) *pgx.Conn {
+		return func(conn *pgx.Conn) *pgx.Conn {
+			c, err := OpenCursor(t.Context(), conn, def, sel)
+			must.OK(t, err)
+			counted := c.ids(t, 10)
+			must.OK(t, c.Rewind(t.Context()))
+			if published := c.ids(t, 10); len(counted) != 5 || len(published) != 5 {
+				t.Errorf("%+v: rows %v, then %v", sel, counted, published)
+			}
+			if timeout := value[string](t, conn, "show statement_timeout"); timeout != "0" {
+				t.Errorf("statement_timeout is %s", timeout)
+			}
+			return conn
+		}
+	}
+	measure("a replay by value", 1200, replay(Selection{Any: []map[string]string{{"id": "7"}}}))
+	measure("a replay by time", 100, replay(Selection{From: time.Now().Add(-time.Hour)}))
+	measure("a backfill", 1200, func(conn *pgx.Conn) *pgx.Conn {
+		s, err := PreviewSnapshot(t.Context(), SnapshotOptions{Config: conn.Config(), Tables: []*Definition{def}, WrittenSince: since})
+		must.OK(t, err)
+		anchor, err := s.Anchor(t.Context(), def, recent)
+		must.OK(t, err)
+		known, err := s.Narrow(t.Context(), def, Narrowing{})
+		must.OK(t, err)
+		if rows := s.rows(t, 0); !anchor.Kept || known != ByID || len(rows) != 4 {
+			t.Errorf("%+v, rows %v by %d", anchor, rows, known)
+		}
+		return s.conn
+	})
+}
+
+func TestRewindFindsMovedRows(t *testing.T) {
+	t.Parallel()
+	conn := connect(t, testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t))
+	exec(t, conn, "create table out (id int)", "insert into out select generate_series(1, 1000)")
+	c, err := cursorOf(t, conn, "out", Selection{Any: []map[string]string{{"id": "1"}, {"id": "2"}, {"id": "3"}}})
+	must.OK(t, err)
+	exec(t, conn, "create index reversed on out (id desc)", "cluster out using reversed")
+	must.OK(t, c.Rewind(t.Context()))
+	if rows := c.ids(t, 10); len(rows) != 3 {
+		t.Errorf("rows %v", rows)
 	}
 }

@@ -1,8 +1,10 @@
 package slot
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/jackc/pgx/v5"
@@ -18,22 +20,72 @@ select name, coalesce(case when has_sequence_privilege(name, 'usage, select') th
                                      substring(pg_get_expr(d.adbin, d.adrelid) from 'nextval\(''(.+?)''::regclass\)'))) s (name)
  where a.attrelid = $1::bigint::oid and a.attname = $2 and name is not null`
 
-// Sequence names the sequence that gives a column its values, quoted, and the last value that it
-// gave; empty: none does. If the role may not read the sequence, last is the greatest value in the
-// table. If it may not read that either, last is the greatest number that there is. After a
-// failover to a standby that lacked the end of the WAL, or a restore, a sequence gives the same
-// values once more.
-func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (name string, last int64, err error) {
+// readSequence returns the sequence of a column, or "", and its last value, or -1 if that is unknown.
+func readSequence(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (name string, last int64, err error) {
 	err = pg.InquireRow(ctx, conn, sequenceSQL, int64(def.OID), column).Scan(&name, &last)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return "", 0, nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return "", 0, pg.Describe(err)
+	}
+	return name, last, nil
+}
+
+// Sequence returns the quoted name of the sequence that fills a column, or "", and its last value. If the role cannot
+// read the sequence, last is the column's greatest value, or math.MaxInt64 if it cannot read the table either.
+// A sequence can repeat values after a failover or a restore.
+func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (name string, last int64, err error) {
+	if name, last, err = readSequence(ctx, conn, def, column); err != nil {
+		return "", 0, err
 	}
 	if last < 0 && (checkSelected(ctx, conn, def.Table) != nil ||
 		conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(column)+")::bigint, 0) from "+def.quoted()).Scan(&last) != nil) {
 		last = math.MaxInt64
 	}
 	return name, last, nil
+}
+
+// disagreeSQL compares the numbers of some rows with their fallback order, and returns their range and whether a restart
+// is possible. Concurrent writers swap neighbors, which a contiguous set tolerates: a restart during its period either
+// repeats one of its numbers, or goes below the number of its oldest row.
+const disagreeSQL = `
+select coalesce(min(n), 0), coalesce(max(n), 0),
+       count(distinct n) < count(n) or coalesce(bool_or(by_number <> by_fallback and (by_number = 1 or not %[4]t or at < previous_at - interval '1 day')), false)
+  from (select %[2]s::bigint as n, %[5]s as at, lag(%[5]s) over numbers as previous_at,
+               row_number() over numbers as by_number, row_number() over (order by %[3]s) as by_fallback
+          from %[1]s window numbers as (order by %[2]s)) ranked`
+
+const numberRangeSQL = `select coalesce(min(%[2]s)::bigint, 0), coalesce(max(%[2]s)::bigint, 0) from %[1]s`
+
+// repeatedSQL checks all rows in a range of numbers. A restart shows as a duplicate, or as a row that is older than its
+// predecessor by more than a transaction lasts. A row that an operator has restored has a newer transaction, and is fine.
+const repeatedSQL = `
+select coalesce(bool_or(n = previous_n or at < previous_at - interval '1 day' and age >= previous_age), false)
+  from (select %[2]s as n, lag(%[2]s) over numbers as previous_n, %[3]s as at, lag(%[3]s) over numbers as previous_at,
+               %[4]s as age, lag(%[4]s) over numbers as previous_age
+          from %[1]s where %[2]s between %[5]d and %[6]d window numbers as (order by %[2]s)) pairs`
+
+// sequenceRestarted reports whether a restart of the sequence makes the rows' numbers unfit as their order. The evidence
+// may be among other rows. For a located set, the table is scanned only if the answer could matter.
+func (r rowSet) sequenceRestarted(ctx context.Context, k keys) (restarted bool, err error) {
+	if k.growing == "" || k.growing == k.written {
+		return false, nil
+	}
+	number, at := pg.QuoteIdent(k.growing), noTime
+	if column := cmp.Or(k.written, k.started); column != "" {
+		at = pg.QuoteIdent(column)
+	}
+	var least, greatest int64
+	possible := true
+	if r.blocks == "" {
+		err = r.query(ctx, fmt.Sprintf(numberRangeSQL, r, number), &least, &greatest)
+	} else {
+		err = r.query(ctx, fmt.Sprintf(disagreeSQL, r, number, k.fallbackOrder().By, r.contiguous, at), &least, &greatest, &possible)
+	}
+	if err == nil && possible && least < greatest {
+		err = r.query(ctx, fmt.Sprintf(repeatedSQL, r.def.from(), number, at, pg.RowAge("xmin"), least, greatest), &restarted)
+	}
+	if err != nil || restarted {
+		return restarted, err
+	}
+	name, last, err := readSequence(ctx, r.conn, r.def, k.growing)
+	return name != "" && last >= 0 && last < greatest, err
 }

@@ -73,10 +73,9 @@ type Snapshot struct {
 	confirmed pglogrepl.LSN // of a slot that is there
 	standby   bool
 
-	conditions map[uint32]string // of the rows of a table, by its OID; see Narrow
-	numbers    map[uint32]numbers
-	orders     map[uint32]Order
-	restarted  *time.Time // of the server that gives the numbers; nil: not known
+	tables    map[uint32]*tableState // by OID
+	numbers   map[uint32]numbers
+	restarted *time.Time // of the server that gives the numbers; nil: not known
 }
 
 // OpenSnapshot waits until every transaction that was open before has ended,
@@ -89,7 +88,7 @@ func OpenSnapshot(ctx context.Context, opt SnapshotOptions) (*Snapshot, error) {
 	if opt.Wait <= 0 {
 		opt.Wait = DefaultWait
 	}
-	s := &Snapshot{opt: opt}
+	s := &Snapshot{opt: opt, tables: make(map[uint32]*tableState)}
 	if err := s.open(ctx); err != nil {
 		s.Close(ctx)
 		return nil, err
@@ -180,9 +179,9 @@ func (s *Snapshot) open(ctx context.Context) error {
 		// A table that cannot be read is found before anything is published. The statement
 		// also locks the table: from here on, a session that wants to rewrite or truncate it
 		// has to wait. To a snapshot, a table that was rewritten later looks empty.
-		statement, err := s.statement(ctx, def)
-		if err != nil {
-			return err
+		statement := selectRows(s.filtered(def))
+		if def.Select == "" && s.opt.Order != "" {
+			statement += " order by " + configuredOrder(def, s.opt.Order).By
 		}
 		if err := s.inPath(ctx, def, func() error {
 			_, err := s.conn.Exec(ctx, statement+" limit 0")
@@ -272,25 +271,6 @@ func (s *Snapshot) History() History { return s.history }
 // Taken is the server's clock when the snapshot was taken.
 func (s *Snapshot) Taken() time.Time { return s.taken }
 
-// Rows reads a table and hands each row to each: the columns of def, in their
-// order, as the type's output function prints them, nil for NULL. They are valid
-// until each returns. An error of each ends it. Memory does not grow with the
-// table, nor with a row that is larger than LongRow: it comes without its long values.
-//
-// They come as Order says. For this method alone, def.Select may also be a clause that begins with "where ".
-func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	if def = def.resolveWhere(); def.Select != "" {
-		return s.inPath(ctx, def, func() error { return s.selected(ctx, def, each) })
-	}
-	order, err := s.Order(ctx, def)
-	if err != nil {
-		return err
-	}
-	rows := newRowReader(s.conn, def)
-	rows.most, rows.inside = s.opt.LongRow, true
-	return rows.all(ctx, s.where(def)+" order by "+order.By, each)
-}
-
 // inPath lets a query that the user has written find the names that it has no schema for.
 func (s *Snapshot) inPath(ctx context.Context, def *Definition, f func() error) error {
 	if def.Select == "" {
@@ -308,12 +288,9 @@ func (s *Snapshot) inPath(ctx context.Context, def *Definition, f func() error) 
 
 // selected are the rows of such a query.
 func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	statement, err := s.statement(ctx, def)
-	if err != nil {
-		return err
-	}
-	reader := s.conn.PgConn().ExecParams(ctx, statement, nil, nil, nil, nil)
+	reader := s.conn.PgConn().ExecParams(ctx, selectRows(s.filtered(def)), nil, nil, nil, nil)
 	for reader.NextRow() {
+		var err error
 		if row := reader.Values(); len(row) == len(def.Columns) {
 			err = each(row, nil)
 			pg.Forget(row)
@@ -326,7 +303,7 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 			return err
 		}
 	}
-	_, err = reader.Close()
+	_, err := reader.Close()
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
 		return withWay(&Error{
 			Kind: ErrTable, Err: err, Text: fmt.Sprintf("a row of %s has %d bytes, which exceeds the event size limit", def, long.ActualBodyLen),
@@ -337,18 +314,6 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 		return describe("read "+def.String(), err)
 	}
 	return nil
-}
-
-// statement gives the rows of a table.
-func (s *Snapshot) statement(ctx context.Context, def *Definition) (string, error) {
-	if def.Select != "" {
-		return selectRows(def), nil
-	}
-	if s.opt.Order == "" {
-		return selectRows(def) + s.where(def), nil // to find out the order takes long
-	}
-	order, err := s.Order(ctx, def)
-	return selectRows(def) + s.where(def) + " order by " + order.By, err
 }
 
 // MakeSlot makes the permanent slot at the snapshot's position, unless it is

@@ -1,7 +1,9 @@
 package slot
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -26,38 +28,60 @@ const subtransactions = 64
 // from each table, as "xid schema.table". For a table that it does not name, any older row counts.
 func (s *Snapshot) Anchor(ctx context.Context, def *Definition, recent []string) (Anchor, error) {
 	a := Anchor{NeverTruncated: true}
-	var err error
 	if !def.Partitioned {
-		err = s.conn.QueryRow(ctx, wholeSQL, int64(def.OID)).Scan(&a.NeverTruncated)
-	}
-	if err == nil && s.opt.WrittenSince != "" {
-		if a.Older, err = s.hasOlder(ctx, def); err == nil {
-			a.Kept, err = s.hasRecent(ctx, def, recent, a.Older)
+		if err := s.conn.QueryRow(ctx, wholeSQL, int64(def.OID)).Scan(&a.NeverTruncated); err != nil {
+			return a, describe("check whether "+def.String()+" was truncated", err)
 		}
 	}
+	if s.opt.WrittenSince == "" {
+		return a, nil
+	}
+	xid, named := stored.LastTransaction(recent, def.String())
+	if named { // one scan finds both the gap and its anchor
+		if err := s.locate(ctx, def, s.inGap()+" or "+writtenBy(xid, subtransactions)); err != nil {
+			return a, err
+		}
+	}
+	var err error
+	if a.Older, _, err = s.checkIDs(ctx, def); err != nil || !named {
+		a.Kept = a.Older
+		return a, err
+	}
+	following := 0 // without older rows, a later id may be that of a row in the gap
+	if a.Older {
+		following = subtransactions
+	}
+	anchor := s.all(def).where(writtenBy(xid, following))
+	anchor.blocks = s.stateOf(def).blocks
+	a.Kept, err = anchor.exists(ctx)
+	return a, err
+}
+
+// writtenBy returns the condition for the rows of a transaction and of a number of following ones.
+func writtenBy(xid string, following int) string {
+	return fmt.Sprintf("(select %s) - %s between 0 and %d", pg.RowAge(pg.QuoteLiteral(xid)+"::xid"), pg.RowAge("xmin"), following)
+}
+
+// copiedSQL finds a bulk copy: one transaction whose rows have times that span more than an hour.
+const copiedSQL = `select exists (select from %[1]s group by xmin::text having max(%[2]s) > min(%[2]s) + interval '1 hour')`
+
+// checkIDs reports whether transaction ids separate the gap from older rows. They do if the table has an older row, and
+// none of the wanted rows was copied, which gives an old row a new id.
+func (s *Snapshot) checkIDs(ctx context.Context, def *Definition) (separate, copied bool, err error) {
+	rows, err := s.wanted(ctx, def)
 	if err != nil {
-		return a, describe("check for rows from before the gap in "+def.String(), err)
+		return false, false, err
 	}
-	return a, nil
-}
-
-func (s *Snapshot) hasOlder(ctx context.Context, def *Definition) (older bool, err error) {
-	if err := s.conn.QueryRow(ctx, "select exists (select from "+def.from()+olderSQL, s.opt.WrittenSince).Scan(&older); err != nil || !older {
-		return false, err
+	k, err := lookKeys(ctx, s.conn, def)
+	if at := cmp.Or(k.started, k.written); err == nil && at != "" {
+		err = rows.query(ctx, fmt.Sprintf(copiedSQL, rows, pg.QuoteIdent(at)), &copied)
 	}
-	copied, err := s.copied(ctx, def)
-	return !copied, err
-}
-
-func (s *Snapshot) hasRecent(ctx context.Context, def *Definition, recent []string, older bool) (there bool, err error) {
-	xid, found := stored.LastTransaction(recent, def.String())
-	if !found {
-		return older, nil
+	if err != nil || copied || s.opt.WrittenSince == "" {
+		return false, copied, err
 	}
-	within := 0 // without older rows, a later id may be that of a row in the gap
-	if older {
-		within = subtransactions
-	}
-	err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+" where (select "+pg.RowAge("$1::text::xid")+") - "+pg.RowAge("xmin")+" between 0 and $2::int)", xid, within).Scan(&there)
-	return there, err
+	older := s.all(def).where("not " + s.inGap())
+	nearby := older // the anchor usually is such a row, whereas the table may begin with many empty blocks
+	nearby.blocks = rows.blocks
+	err = rows.query(ctx, fmt.Sprintf("select exists (select from %s) or exists (select from %s)", nearby, older), &separate)
+	return separate, false, err
 }

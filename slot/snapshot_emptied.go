@@ -19,27 +19,25 @@ select a.xmin::text, case when a.atthasmissing then (a.attmissingval::text::text
  where a.attrelid = $1::bigint::oid and a.attname = $2 and age(a.xmin) >= 0
    and not exists (select from pg_attribute l where l.attrelid = a.attrelid and l.attnum >= a.attnum and l.xmin = made.xmin)`
 
-// emptied counts the rows of a where clause, which may be empty, that are older than a column and have only what "add column" gave
-// them: NULL, or its default. That is not what the application wrote, if the column was dropped and added again.
-func emptied(ctx context.Context, conn *pgx.Conn, def *Definition, column, where string) (n int64, condition string, err error) {
+// countEmptied counts the rows that are older than a column and have only what ADD COLUMN gave them: NULL, or its
+// default. If the column was dropped and added again, that is not what the application wrote.
+func (r rowSet) countEmptied(ctx context.Context, column string) (n int64, condition string, err error) {
 	var added string
 	var given *string
-	err = conn.QueryRow(ctx, addedSQL, int64(def.OID), column).Scan(&added, &given)
+	err = r.conn.QueryRow(ctx, addedSQL, int64(r.def.OID), column).Scan(&added, &given)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return 0, "", nil
 	}
 	if err != nil {
-		return 0, "", describe("check the columns of "+def.String(), err)
+		return 0, "", describe("check the columns of "+r.def.String(), err)
 	}
 	empty := pg.QuoteIdent(column) + " is null"
 	if given != nil {
 		empty = pg.QuoteIdent(column) + "::text is not distinct from " + pg.QuoteLiteral(*given)
 	}
 	condition = fmt.Sprintf("case when %s >= age(%s::xid) then %s else false end", pg.RowAge("xmin"), pg.QuoteLiteral(added), empty)
-	if err := conn.QueryRow(ctx, "select count(*) filter (where "+condition+") from "+def.from()+where).Scan(&n); err != nil {
-		return 0, "", describe("read "+def.String(), err)
-	}
-	return n, condition, nil
+	err = r.query(ctx, fmt.Sprintf("select count(*) filter (where %s) from %s", condition, r), &n)
+	return n, condition, err
 }
 
 // emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
@@ -53,7 +51,7 @@ func emptiedError(n int64, def *Definition, column string) *Error {
 
 // PassEmptied leaves rows out of Rows that have lost their payloads with a dropped column, and tells of them; nil: there are none.
 func (s *Snapshot) PassEmptied(ctx context.Context, def *Definition, column string) (*Error, error) {
-	n, condition, err := emptied(ctx, s.conn, def, column, s.where(def))
+	n, condition, err := s.filtered(def).countEmptied(ctx, column)
 	if err != nil {
 		return nil, s.refused(def, err)
 	}
@@ -66,11 +64,11 @@ func (s *Snapshot) PassEmptied(ctx context.Context, def *Definition, column stri
 
 // RefuseEmptied is an error where such rows are selected.
 func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string) error {
-	where, err := c.where(ctx, &sel)
+	rows, err := c.selected(ctx, sel)
 	if err != nil {
 		return err
 	}
-	n, _, err := emptied(ctx, c.conn, c.def, column, where)
+	n, _, err := rows.countEmptied(ctx, column)
 	if err != nil || n == 0 {
 		return err
 	}
@@ -81,7 +79,7 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 
 // RefuseEmptiedRows is an error where such rows are among those that wait, for which waits is a condition.
 func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, column, waits string) error {
-	n, condition, err := emptied(ctx, conn, def, column, " where "+waits)
+	n, condition, err := rowSet{conn: conn, def: def}.where(waits).countEmptied(ctx, column)
 	if err != nil || n == 0 {
 		return err
 	}

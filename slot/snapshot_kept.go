@@ -36,9 +36,6 @@ type Kept struct {
 	Reloaded bool
 }
 
-// olderSQL looks for a row from before WrittenSince.
-var olderSQL = " where not " + pg.WrittenSince("$1::xid8") + ")"
-
 // nearSQL looks for the rows of a transaction. One with savepoints has written them under
 // ids that come soon after its own.
 const nearSQL = ` where age(xmin) <= age($1::text::xid) and age(xmin) >= age($1::text::xid) - 64)`
@@ -129,12 +126,7 @@ func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (w
 // Deprecated: it infers too much from statistics and row positions. Use Anchor.
 func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, same bool) (k Kept, err error) {
 	if s.opt.WrittenSince != "" {
-		err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+olderSQL, s.opt.WrittenSince).Scan(&k.Older)
-	}
-	if err == nil && k.Older {
-		var copied bool
-		copied, err = s.copied(ctx, def)
-		k.Older = !copied
+		k.Older, _, err = s.checkIDs(ctx, def)
 	}
 	if xid, found := stored.LastTransaction(recent, def.String()); found && err == nil && (k.Older || same) {
 		err = s.conn.QueryRow(ctx, "select pg_relation_filenode($2::bigint::oid) is not distinct from $2::bigint::oid, exists (select from "+def.from()+nearSQL,

@@ -1,13 +1,11 @@
 package slot
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,14 +14,13 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// Numbered is a row of a table whose rows have growing numbers: all that have its number or a lower
-// one are published. It is told by what it says, so that it is found again where all transaction ids
-// are new, as in a table that was rewritten, or came from a dump.
+// Numbered identifies the row up to which a table with increasing numbers is published. The digests of its values find
+// it again after a rewrite or a dump, which change all transaction ids.
 type Numbered struct {
 	Table  string            `json:"table"`
 	Column string            `json:"column"`
 	Number int64             `json:"number"`
-	Says   map[string]string `json:"says"` // what Said gives of each column
+	Says   map[string]string `json:"says"` // the ValueDigest of each column
 }
 
 // ValueDigestBytes is how much of a value ValueDigest needs.
@@ -63,9 +60,9 @@ const (
 	Unknown                  // nothing does
 )
 
-// anewSQL says whether a table, or a partition of it, was rewritten with new transaction ids. ALTER
+// rewrittenSQL reports whether a table, or a partition of it, was rewritten with new transaction ids. ALTER
 // TABLE makes another TOAST table then; TRUNCATE and VACUUM FULL keep it.
-const anewSQL = `
+const rewrittenSQL = `
 select exists (
   select from (select $1::bigint::oid as relid union select p.relid::oid from pg_partition_tree($1::bigint::oid) p) part
     join pg_class c on c.oid = part.relid and c.relkind = 'r'
@@ -76,160 +73,109 @@ select exists (
 // transaction whose rows span more than an hour. The checkpoint's last published sequence number
 // decides then, unless the sequence was restarted.
 func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (Narrowed, error) {
-	doing := "find the published rows of " + def.String()
 	switch {
 	case by.All:
 		return ByWord, s.checkNewer(ctx, def, by)
 	case !by.From.IsZero():
 		written, err := WrittenIn(ctx, s.conn, def, by.TimeColumn)
 		if err == nil {
-			s.only(def, written+" >= "+pg.QuoteLiteral(by.From.UTC().Format("2006-01-02 15:04:05.999999+00")))
+			s.stateOf(def).narrowed = []string{written + " >= " + quoteTime(by.From)}
 		}
 		return ByWord, err
 	}
-	var older, any bool
-	if s.opt.WrittenSince != "" {
-		if err := s.conn.QueryRow(ctx, "select exists (select from "+def.from()+olderSQL, s.opt.WrittenSince).Scan(&older); err != nil {
-			return ByID, describe(doing, err)
-		}
-	}
-	copied, err := s.copied(ctx, def)
-	if err != nil || older && !copied {
+	separate, copied, err := s.checkIDs(ctx, def)
+	if err != nil || separate {
 		return ByID, err
 	}
-	anew := by.Copied || copied || s.opt.WrittenSince == ""
-	if !anew {
-		if err := s.conn.QueryRow(ctx, anewSQL, int64(def.OID)).Scan(&anew); err != nil {
-			return ByID, describe(doing, err)
+	newIDs := by.Copied || copied || s.opt.WrittenSince == ""
+	if !newIDs {
+		if err := s.conn.QueryRow(ctx, rewrittenSQL, int64(def.OID)).Scan(&newIDs); err != nil {
+			return ByID, describe("check whether "+def.String()+" was rewritten", err)
 		}
 	}
-	if anew {
-		if err := s.conn.QueryRow(ctx, "select exists (select from "+def.from()+")").Scan(&any); err != nil {
-			return ByID, describe(doing, err)
-		}
-	}
-	if !any {
+	if !newIDs {
 		return ByID, nil
 	}
-	for _, row := range stored.LastRows(by.Rows) {
-		last := Numbered(row)
-		if last.Table != def.PublishedAs().String() {
-			continue
+	if hasRows, err := s.all(def).exists(ctx); err != nil || !hasRows {
+		return ByID, err
+	}
+	for _, last := range stored.LastRows(by.Rows) {
+		if last.Table == def.PublishedAs().String() {
+			return s.narrowByNumber(ctx, def, last, by)
 		}
-		rows := newRowReader(s.conn, def)
-		rows.most, rows.inside = s.opt.LongRow, true
-		if there, err := rows.has(ctx, &last); err != nil || !there {
-			return Unknown, err
-		}
-		k, err := lookKeys(ctx, s.conn, def)
-		if err != nil {
-			return Unknown, err
-		}
-		k.growing = last.Column
-		if again, err := k.begunAgain(ctx, s.conn, def, ""); err != nil || again {
-			return Unknown, err
-		}
-		s.only(def, fmt.Sprintf("%s > %d", pg.QuoteIdent(last.Column), last.Number))
-		return ByNumber, s.checkNewer(ctx, def, by)
 	}
 	return Unknown, nil
 }
 
+// narrowByNumber leaves out the rows up to last, if the table still has that row and its numbers are reliable.
+func (s *Snapshot) narrowByNumber(ctx context.Context, def *Definition, last stored.LastRow, by Narrowing) (Narrowed, error) {
+	if found, err := newRowReader(s.conn, def, s.opt.LongRow).hasRow(ctx, last); err != nil || !found {
+		return Unknown, err
+	}
+	k, err := lookKeys(ctx, s.conn, def)
+	if err != nil {
+		return Unknown, err
+	}
+	k.growing = last.Column
+	if restarted, err := s.all(def).sequenceRestarted(ctx, k); err != nil || restarted {
+		return Unknown, err
+	}
+	s.stateOf(def).narrowed = []string{fmt.Sprintf("%s > %d", pg.QuoteIdent(last.Column), last.Number)}
+	return ByNumber, s.checkNewer(ctx, def, by)
+}
+
+// checkNewer calls by.CheckNewer if any rows are wanted.
 func (s *Snapshot) checkNewer(ctx context.Context, def *Definition, by Narrowing) error {
 	if by.CheckNewer == nil {
 		return nil
 	}
 	written, err := WrittenIn(ctx, s.conn, def, by.TimeColumn)
-	if errors.Is(err, ErrTable) {
-		written = "null::timestamptz"
-	} else if err != nil {
+	if err != nil && !errors.Is(err, ErrTable) {
 		return err
 	}
-	var rows, timed int64
-	var oldest *time.Time
-	sql := fmt.Sprintf("select count(*), count(%[1]s), min(%[1]s)::timestamptz from ", Finite(written)) + def.from() + s.where(def)
-	switch err := s.conn.QueryRow(ctx, sql).Scan(&rows, &timed, &oldest); {
-	case err != nil:
-		return describe("check the newest rows of "+def.String(), err)
-	case rows == 0:
-		return nil
-	case timed < rows:
+	rows, err := s.wanted(ctx, def)
+	if err != nil {
+		return err
+	}
+	span, allTimed, err := rows.span(ctx, written)
+	if err != nil || span.Rows == 0 {
+		return err
+	}
+	if !allTimed {
 		return by.CheckNewer(time.Time{})
 	}
-	return by.CheckNewer(*oldest)
+	return by.CheckNewer(span.First)
 }
 
-// copiedSQL looks for a transaction that has written rows with times from more than an hour.
-const copiedSQL = `select exists (select from %[1]s%[2]s group by xmin::text having max(%[3]s) > min(%[3]s) + interval '1 hour')`
-
-// copied says that rows were copied into the table: they are older than their transaction ids.
-func (s *Snapshot) copied(ctx context.Context, def *Definition) (copied bool, err error) {
-	k, err := lookKeys(ctx, s.conn, def)
-	if at := cmp.Or(k.started, k.written); err == nil && at != "" {
-		if err = s.conn.QueryRow(ctx, fmt.Sprintf(copiedSQL, def.from(), s.where(def), pg.QuoteIdent(at))).Scan(&copied); err != nil {
-			err = describe("check for rows of "+def.String()+" that were copied", err)
-		}
-	}
-	return copied, err
-}
-
-// has says whether a table has the row. Columns that were added or dropped since do not matter.
-func (r *rowReader) has(ctx context.Context, last *Numbered) (there bool, err error) {
-	if !slices.ContainsFunc(r.def.Columns, func(c Column) bool { return c.Name == last.Column }) {
+// hasRow reports whether the table has that row. Columns that were added or dropped since do not matter.
+func (r *rowReader) hasRow(ctx context.Context, last stored.LastRow) (found bool, err error) {
+	if !r.def.hasColumn(last.Column) {
 		return false, nil
 	}
-	err = r.all(ctx, fmt.Sprintf(" where %s = %d", pg.QuoteIdent(last.Column), last.Number), func(row [][]byte, long *Long) error {
-		same := true
+	err = r.readAll(ctx, fmt.Sprintf("%s where %s = %d", r.def.from(), pg.QuoteIdent(last.Column), last.Number), func(row [][]byte, long *Long) error {
 		for i, c := range r.def.Columns {
-			said, known := last.Says[c.Name]
-			same = same && (!known || long != nil && long.LeftOut[i] || said == ValueDigest(row[i]))
+			digest, known := last.Says[c.Name]
+			if known && (long == nil || !long.LeftOut[i]) && digest != ValueDigest(row[i]) {
+				return nil
+			}
 		}
-		there = there || same
+		found = true
 		return nil
 	})
-	return there, err
+	return found, err
 }
 
-// only adds a condition to what Rows gives of a table.
-func (s *Snapshot) only(def *Definition, condition string) {
-	if s.conditions == nil {
-		s.conditions = make(map[uint32]string)
-	}
-	s.conditions[def.OID] = condition
-}
-
-// where is the condition of all that Rows gives of a table.
-func (s *Snapshot) where(def *Definition) string {
-	terms := slices.Clone(def.uncopied)
-	if s.opt.WrittenSince != "" {
-		terms = append(terms, pg.WrittenSince(pg.QuoteLiteral(s.opt.WrittenSince)+"::xid8"))
-	}
-	if condition := s.conditions[def.OID]; condition != "" {
-		terms = append(terms, condition)
-	}
-	if len(terms) == 0 {
-		return ""
-	}
-	return " where " + strings.Join(terms, " and ")
-}
-
-// Former finds the tables that had the name of an outbox table in the database from which a dump
-// came, where another table has it now. OIDs do not tell there; the row does that was published last.
+// Former finds the tables that had an outbox table's name in the database from which a dump came. A dump changes
+// OIDs, so they are recognized by the row that was published last.
 func Former(ctx context.Context, conn *pgx.Conn, publication string, tables []*Definition, recent []string, longRow int) (former []*Definition, err error) {
-	has := func(def *Definition, last *Numbered) (bool, error) {
-		rows := newRowReader(conn, def)
-		rows.most = longRow
-		return rows.has(ctx, last)
-	}
-	for _, row := range stored.LastRows(recent) {
-		last := Numbered(row)
+	for _, last := range stored.LastRows(recent) {
 		at := slices.IndexFunc(tables, func(def *Definition) bool { return def.String() == last.Table })
 		if at < 0 {
 			continue
 		}
-		if there, err := has(tables[at], &last); err != nil {
+		if found, err := newRowReader(conn, tables[at], longRow).hasRow(ctx, last); err != nil {
 			return nil, err
-		} else if there {
+		} else if found {
 			continue
 		}
 		others, err := alike(ctx, conn, publication, tables)
@@ -244,9 +190,9 @@ func Former(ctx context.Context, conn *pgx.Conn, publication string, tables []*D
 			if def == nil {
 				continue
 			}
-			if there, err := has(def, &last); err != nil {
+			if found, err := newRowReader(conn, def, longRow).hasRow(ctx, last); err != nil {
 				return nil, err
-			} else if there {
+			} else if found {
 				def.Was = tables[at].Table
 				former = append(former, def)
 			}

@@ -1,9 +1,7 @@
 package slot
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -13,50 +11,43 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// Order is how the rows of a snapshot are sorted.
+// Order is how rows are sorted.
 type Order struct {
-	By string // the terms of order by
-	// Exact says that events of one aggregate keep their order if their
-	// transactions exclude each other, by a lock or by a version that is checked.
-	// Else the order is that of the transaction ids. A transaction has its id
-	// before it waits for a lock, so that two that wait at the same time can be
-	// exchanged.
+	By string // the terms of ORDER BY
+	// Exact reports that an aggregate's events keep their order if a lock or a version check serializes their
+	// transactions. Otherwise transaction ids decide, and two transactions that wait for the same lock can be swapped.
 	Exact bool
 }
 
-// Order says in which order Rows gives the rows of a table. The heap says nothing:
-// what was deleted leaves room for new rows. So it is, in this order,
+// Order returns the order in which Rows reads a table. Physical order means nothing, because space is reused.
+// The first of these that is available decides:
 //
-//   - what SnapshotOptions.Order says
-//   - a column that the server fills with a growing value at the moment of the
-//     insert: from a sequence that gives its numbers one by one, or from
-//     clock_timestamp()
-//   - the time of the commit, where track_commit_timestamp keeps it
-//   - the transaction id; inside a transaction, the statement
-//
-// A sequence that has begun again, as with RESTART or after copied rows, gives newer rows lower
-// numbers. Then its column is passed over.
-//
-// A table that was restored from a dump came in one statement. There the column
-// that is filled with now() decides, if there is one.
+//   - SnapshotOptions.Order
+//   - a column filled by a sequence with CACHE 1 and INCREMENT 1, unless that was restarted
+//   - a column filled by clock_timestamp()
+//   - the commit time, with track_commit_timestamp
+//   - the transaction id, the statement, and then a column filled by now(), which orders a restored dump
 func (s *Snapshot) Order(ctx context.Context, def *Definition) (Order, error) {
-	if order, known := s.orders[def.OID]; known {
-		return order, nil
+	state := s.stateOf(def)
+	if state.order.By != "" {
+		return state.order, nil
 	}
-	order, err := orderOf(ctx, s.conn, def, s.opt.Order, s.where(def))
+	rows, err := s.wanted(ctx, def)
+	if err != nil {
+		return Order{}, err
+	}
+	order, err := rows.order(ctx, s.opt.Order)
 	if err == nil {
-		if s.orders == nil {
-			s.orders = make(map[uint32]Order)
-		}
-		s.orders[def.OID] = order.Order
+		state.order = order.Order
 	}
-	return order.Order, err
+	return state.order, err
 }
 
 // namedOrder is an Order with a name that does not depend on its SQL.
 type namedOrder struct {
 	Order
-	name string
+	name   string
+	unique bool // no two rows tie
 }
 
 // newOrder builds the order for sort keys in the form of stored.OrderName.
@@ -72,83 +63,58 @@ func newOrder(exact bool, keys ...string) namedOrder {
 			terms[i] = "ctid"
 		}
 	}
-	return namedOrder{Order{By: strings.Join(terms, ", "), Exact: exact}, stored.OrderName(keys)}
+	return namedOrder{Order: Order{By: strings.Join(terms, ", "), Exact: exact}, name: stored.OrderName(keys)}
 }
 
-// orderOf is for the rows that where selects.
-func orderOf(ctx context.Context, conn *pgx.Conn, def *Definition, by, where string) (namedOrder, error) {
-	if by != "" {
-		if slices.ContainsFunc(def.Columns, func(c Column) bool { return c.Name == by }) {
-			by = pg.QuoteIdent(by)
-		}
-		return newOrder(true, by, stored.ByTransaction), nil
+// configuredOrder returns the order for a column or an expression that the user has chosen.
+func configuredOrder(def *Definition, by string) namedOrder {
+	if def.hasColumn(by) {
+		by = pg.QuoteIdent(by)
 	}
-	k, err := lookKeys(ctx, conn, def)
+	return newOrder(true, by, stored.ByTransaction)
+}
+
+// order chooses the order of the rows, as Snapshot.Order describes.
+func (r rowSet) order(ctx context.Context, configured string) (namedOrder, error) {
+	if configured != "" {
+		return configuredOrder(r.def, configured), nil
+	}
+	k, err := lookKeys(ctx, r.conn, r.def)
 	if err != nil {
 		return namedOrder{}, err
 	}
-	var sortKeys []string
-	if k.tracked {
-		sortKeys = append(sortKeys, stored.ByCommitTime)
+	restarted, err := r.sequenceRestarted(ctx, k)
+	if k.growing == "" || restarted {
+		return k.fallbackOrder(), err
 	}
-	sortKeys = append(sortKeys, stored.ByTransaction)
-	if k.started != "" {
-		sortKeys = append(sortKeys, pg.QuoteIdent(k.started))
-	}
-	if k.growing != "" {
-		growing := pg.QuoteIdent(k.growing)
-		again, err := k.begunAgain(ctx, conn, def, where)
-		switch {
-		case err != nil:
-			return namedOrder{}, err
-		case !again:
-			return newOrder(true, growing), nil
-		case k.written != "":
-			return newOrder(true, pg.QuoteIdent(k.written), growing), nil
-		}
-		sortKeys = append(sortKeys, growing)
-	}
-	return newOrder(k.tracked, append(sortKeys, stored.ByLocation)...), nil
+	order := newOrder(true, pg.QuoteIdent(k.growing))
+	order.unique = k.growing != k.written
+	return order, err
 }
 
-// againSQL gives the greatest number among the rows that are wanted, and whether the numbers up to it were
-// given more than once: two rows have the same, or a row is older than the one with the number before, by more
-// than a transaction lasts. One that an operator has put back has a younger transaction.
-var againSQL = `
-with wanted as (select min(%[1]s)::bigint as first, max(%[1]s)::bigint as last from %[2]s%[4]s)
-select coalesce((select last from wanted), 0), coalesce(bool_or(n = before or at < was - interval '1 day' and age >= younger), false) from (
-  select %[1]s as n, lag(%[1]s) over given as before, %[3]s as at, lag(%[3]s) over given as was, ` + pg.RowAge("xmin") + ` as age, lag(` + pg.RowAge("xmin") + `) over given as younger
-    from %[2]s
-   where (select first < last from wanted) and %[1]s between (select first from wanted) and (select last from wanted)
-  window given as (order by %[1]s)) numbers`
-
-// begunAgain says whether the sequence of the growing column has begun again since it gave the rows their
-// numbers, of which where selects some.
-func (k *keys) begunAgain(ctx context.Context, conn *pgx.Conn, def *Definition, where string) (again bool, err error) {
-	if k.growing == "" || k.growing == k.written { // the server's clock
-		return false, nil
-	}
-	at := "null::timestamptz"
-	if k.written != "" || k.started != "" {
-		at = pg.QuoteIdent(cmp.Or(k.written, k.started))
-	}
-	var greatest int64
-	if err := conn.QueryRow(ctx, fmt.Sprintf(againSQL, pg.QuoteIdent(k.growing), def.from(), at, where)).Scan(&greatest, &again); err != nil {
-		return false, describe("check whether the sequence values of "+def.String()+" reflect the order of its rows", err)
-	}
-	if again {
-		return true, nil
-	}
-	name, last, err := Sequence(ctx, conn, def, k.growing)
-	return name != "" && last < greatest, err
-}
-
-// keys are what tells the order of rows, and their time.
+// keys are the columns that record the order and the time of rows. Each may be empty.
 type keys struct {
-	growing string // a column that grows with every insert
-	started string // one that has the start of the transaction
-	written string // one that has the moment of the insert
-	tracked bool   // the server keeps the times of commits
+	growing string // increases with every insert
+	started string // the start of the transaction
+	written string // the moment of the insert
+	tracked bool   // the server keeps commit times
+}
+
+// fallbackOrder returns the order that does not rely on a sequence.
+func (k keys) fallbackOrder() namedOrder {
+	if k.written != "" {
+		return newOrder(true, pg.QuoteIdent(k.written), pg.QuoteIdent(k.growing))
+	}
+	by := []string{stored.ByTransaction}
+	if k.tracked {
+		by = []string{stored.ByCommitTime, stored.ByTransaction}
+	}
+	for _, column := range []string{k.started, k.growing} {
+		if column != "" {
+			by = append(by, pg.QuoteIdent(column))
+		}
+	}
+	return newOrder(k.tracked, append(by, stored.ByLocation)...)
 }
 
 func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err error) {

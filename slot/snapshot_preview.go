@@ -10,11 +10,11 @@ import (
 // waits for no transaction, so it has no position in the WAL and must not be published from. It implies NoHoles.
 func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err error) {
 	opt.NoHoles = true
-	s := &Snapshot{opt: opt}
+	s := &Snapshot{opt: opt, tables: make(map[uint32]*tableState)}
 	if s.conn, err = pg.Connect(ctx, opt.Config, opt.Application); err != nil {
 		return nil, err
 	}
-	if _, err = s.conn.Exec(ctx, readingSettings); err == nil {
+	if _, err = s.conn.Exec(ctx, readingSettings+"; set statement_timeout = 0"); err == nil {
 		_, err = s.conn.Exec(ctx, "begin isolation level repeatable read read only")
 	}
 	if err != nil {

@@ -91,12 +91,14 @@ func (s *Snapshot) checkCapacity(ctx context.Context) error {
 	return e
 }
 
-func selectRows(def *Definition) string {
+// selectRows returns the query for all columns of the rows, or of the user's own query if the table has one.
+func selectRows(rows rowSet) string {
+	def := rows.def
 	columns := make([]string, len(def.Columns))
 	for i, c := range def.Columns {
 		columns[i] = pg.QuoteIdent(c.Name)
 	}
-	from := def.from()
+	from := rows.String()
 	if def.Select != "" {
 		from = "(" + def.Select + "\n) as chosen"
 	}
@@ -110,6 +112,14 @@ func (d *Definition) from() string {
 	}
 	return "only " + d.quoted()
 }
+
+// hasColumn reports whether the table has a column of that name.
+func (d *Definition) hasColumn(name string) bool {
+	return slices.ContainsFunc(d.Columns, func(c Column) bool { return c.Name == name })
+}
+
+// isExpression reports whether a configured order is SQL, and not just the name of a column.
+func (d *Definition) isExpression(order string) bool { return order != "" && !d.hasColumn(order) }
 
 // PassCopies leaves rows out of what a Snapshot and a Cursor read of the table, where another table has them,
 // too: one that had its name before, and whose rows an operator has copied. They are the same events. id is the
@@ -133,12 +143,12 @@ func (d *Definition) PassCopies(ctx context.Context, conn *pgx.Conn, older *Defi
 	for _, c := range d.Columns {
 		filled := c.Name == k.growing || unique && (c.Name == k.started || c.Name == k.written) // the copy may have its own
 		if name := pg.QuoteIdent(c.Name); has(c.Name) >= 0 && !filled {
-			ours, theirs = append(ours, d.quoted()+"."+name), append(theirs, "older."+name)
+			ours, theirs = append(ours, pg.QuoteIdent(d.Name)+"."+name), append(theirs, "walpost_older."+name)
 		}
 	}
 	id = pg.QuoteIdent(id)
-	d.uncopied = append(d.uncopied, fmt.Sprintf("not exists (select from %s older where older.%s = %s.%s and row(%s)::record operator(pg_catalog.*=) row(%s)::record)",
-		older.from(), id, d.quoted(), id, strings.Join(theirs, ", "), strings.Join(ours, ", ")))
+	d.uncopied = append(d.uncopied, fmt.Sprintf("not exists (select from %s walpost_older where walpost_older.%s = %s.%s and row(%s)::record operator(pg_catalog.*=) row(%s)::record)",
+		older.from(), id, pg.QuoteIdent(d.Name), id, strings.Join(theirs, ", "), strings.Join(ours, ", ")))
 	return nil
 }
 

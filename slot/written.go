@@ -72,7 +72,7 @@ func BegunAgain(ctx context.Context, conn *pgx.Conn, def *Definition) (bool, err
 	if err != nil {
 		return false, err
 	}
-	return k.begunAgain(ctx, conn, def, "")
+	return rowSet{conn: conn, def: def}.sequenceRestarted(ctx, k)
 }
 
 // Unchanged says that the publication is what it was at the time of a Mark, and had the same

@@ -1,0 +1,84 @@
+package slot
+
+import (
+	"context"
+	"strings"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// tableState is what a Snapshot has determined about one table.
+type tableState struct {
+	located  bool
+	blocks   string   // see rowSet
+	narrowed []string // the conditions of Narrow
+	order    Order
+}
+
+// stateOf returns the state of a table, which starts empty.
+func (s *Snapshot) stateOf(def *Definition) *tableState {
+	if s.tables[def.OID] == nil {
+		s.tables[def.OID] = &tableState{}
+	}
+	return s.tables[def.OID]
+}
+
+// all returns every row of a table.
+func (s *Snapshot) all(def *Definition) rowSet { return rowSet{conn: s.conn, def: def} }
+
+// inGap returns the condition for the rows since WrittenSince, which must be set.
+func (s *Snapshot) inGap() string {
+	return pg.WrittenSince(pg.QuoteLiteral(s.opt.WrittenSince) + "::xid8")
+}
+
+// filtered returns the rows that Rows reads, without scanning for them.
+func (s *Snapshot) filtered(def *Definition) rowSet {
+	state := s.stateOf(def)
+	rows := s.all(def).where(def.uncopied...).where(state.narrowed...)
+	rows.blocks, rows.contiguous = state.blocks, len(rows.conditions) == 0
+	if s.opt.WrittenSince != "" {
+		rows = rows.where(s.inGap())
+	}
+	return rows
+}
+
+// wanted returns the rows that Rows reads, and locates them unless that is done.
+func (s *Snapshot) wanted(ctx context.Context, def *Definition) (_ rowSet, err error) {
+	if s.opt.WrittenSince != "" && !s.stateOf(def).located {
+		err = s.locate(ctx, def, s.inGap())
+	}
+	return s.filtered(def), err
+}
+
+// locate scans a table and remembers the blocks. The condition must hold for all rows since WrittenSince.
+func (s *Snapshot) locate(ctx context.Context, def *Definition, condition string) (err error) {
+	state := s.stateOf(def)
+	state.blocks, err = s.all(def).where(condition).locate(ctx)
+	state.located = err == nil
+	return err
+}
+
+// Rows calls each for the rows of a table, in the table's Order, until each returns an error. A row has the columns of
+// def as text, nil for NULL, and is valid until each returns. Memory does not grow with the table, and a row larger than
+// LongRow comes without its long values.
+//
+// For this method only, def.Select may also be a clause that begins with "where ". Unlike a query, it keeps the
+// snapshot's order, search path and handling of long rows.
+func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
+	filter, isFilter := strings.CutPrefix(def.Select, "where ")
+	if def.Select != "" && !isFilter {
+		return s.inPath(ctx, def, func() error { return s.selected(ctx, def, each) })
+	}
+	order, err := s.Order(ctx, def)
+	if err != nil {
+		return err
+	}
+	rows := s.filtered(def)
+	if isFilter {
+		rows = rows.where(filter)
+	}
+	if isFilter || def.isExpression(s.opt.Order) {
+		rows.blocks = "" // the user's SQL may refer to the table itself
+	}
+	return newRowReader(s.conn, def, s.opt.LongRow).readAll(ctx, rows.String()+" order by "+order.By, each)
+}
