@@ -63,6 +63,34 @@ func (p *Progress) Show(what string, done, total int64) {
 			text += ", about " + left.Round(time.Second).String() + " left"
 		}
 	}
+	p.print(text)
+}
+
+// ShowElapsed shows the running time of work that cannot be counted, such as one long query. Until stop has returned,
+// nothing else may use p or its writer.
+func (p *Progress) ShowElapsed(what string) (stop func()) {
+	interval := lineInterval
+	if p.terminal {
+		interval = quiet
+	}
+	began, done := p.now(), make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(interval):
+				p.print(what + ": " + p.now().Sub(began).Round(time.Second).String())
+			}
+		}
+	}()
+	return func() {
+		done <- struct{}{}
+		p.End()
+	}
+}
+
+func (p *Progress) print(text string) {
 	if !p.terminal {
 		PrintNote(p.w, text)
 		return

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bytes"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -37,4 +39,18 @@ func TestProgress(t *testing.T) {
 			t.Errorf("%s: got\n%q, want\n%q", test.name, got, test.want)
 		}
 	}
+}
+
+func TestShowElapsed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		stop := NewProgress(&out, nil).ShowElapsed("searching")
+		time.Sleep(25 * time.Second)
+		stop()
+		time.Sleep(time.Minute)
+		if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "searching: 20s") {
+			t.Errorf("output %q", got)
+		}
+	})
 }

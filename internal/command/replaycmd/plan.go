@@ -176,6 +176,7 @@ func (r *replaying) count(ctx context.Context) error {
 	defer show.End()
 	var done, total int64
 	err := r.source.Read(ctx, r.place(), Reader{
+		Progress: show,
 		Begin: func(table *slot.Definition, rows int64, order slot.Order) {
 			done, total = 0, rows
 			p.orders = append(p.orders, orderText(table, order))

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/sink"
 )
@@ -31,6 +32,8 @@ type Run struct {
 	Save func(ctx context.Context, at Place, events int64, finished bool) error
 	// Show tells how many are published, and why Kafka takes none; empty: it does.
 	Show func(events int64, waits string)
+	// Progress is passed to the Reader.
+	Progress *cli.Progress
 
 	acked     atomic.Int64
 	submitted int64
@@ -69,7 +72,7 @@ func (r *Run) Do(intake context.Context) error {
 	go r.watch(work, stop)
 	at, saved := r.From, time.Now()
 	reader := Reader{
-		AtOnce: 500, Left: func(*sink.Record, LeftOut) {},
+		Progress: r.Progress, AtOnce: 500, Left: func(*sink.Record, LeftOut) {},
 		Event: func(rec *sink.Record) error { return r.publish(work, rec) },
 		After: func(place Place, _ int64) error {
 			at = place

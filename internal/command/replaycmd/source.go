@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -29,10 +30,11 @@ type Source struct {
 	Store      quarantine.DecisionStore // on another connection than Conn
 	Allow      []string                 // topics.allow, which also holds for replacements
 
-	topics route.Allow
-	groups map[string]struct{} // of Withheld
-	names  []string            // of the tables, as the Translator has them
-	record sink.Record
+	topics  route.Allow
+	groups  map[string]struct{} // of Withheld
+	names   []string            // of the tables, as the Translator has them
+	record  sink.Record
+	cursors map[uint32]*slot.Cursor // by table, so that a second Read needs no second scan
 }
 
 // Place is where a Source is: after a row of a table. The zero value is the beginning.
@@ -52,6 +54,8 @@ const (
 
 // Reader takes what a Source gives.
 type Reader struct {
+	// Progress shows that a table is being searched. It may be nil.
+	Progress *cli.Progress
 	// Begin is told of each table: how many rows it has, and how they are sorted.
 	Begin func(table *slot.Definition, rows int64, order slot.Order)
 	// Newer is told which rows of a table are left out because an older transaction was open; may be nil.
@@ -126,7 +130,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 		return &slot.Error{Kind: slot.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
 	}
 	sel.Others = len(s.Tables) > 1
-	cursor, err := slot.OpenCursor(ctx, s.Conn, def, sel)
+	cursor, err := s.openCursor(ctx, def, sel, r.Progress)
 	if err != nil {
 		return err
 	}
@@ -172,6 +176,21 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 			}
 		}
 	}
+}
+
+// openCursor returns the table's cursor at its first row.
+func (s *Source) openCursor(ctx context.Context, def *slot.Definition, sel slot.Selection, progress *cli.Progress) (_ *slot.Cursor, err error) {
+	if progress != nil {
+		defer progress.ShowElapsed("searching " + def.String())()
+	}
+	if cursor := s.cursors[def.OID]; cursor != nil {
+		return cursor, cursor.Rewind(ctx)
+	}
+	if s.cursors == nil {
+		s.cursors = make(map[uint32]*slot.Cursor)
+	}
+	s.cursors[def.OID], err = slot.OpenCursor(ctx, s.Conn, def, sel)
+	return s.cursors[def.OID], err
 }
 
 // row makes the record as the stream would: a snapshot can have another form.
