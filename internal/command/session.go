@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -132,5 +133,9 @@ func (s *Session) ConnectAgain(ctx context.Context) (*pgx.Conn, error) {
 func (s *Session) close(ctx context.Context) {
 	for _, conn := range s.opened {
 		_ = conn.Close(context.WithoutCancel(ctx))
+		select { // pgx cancels an interrupted statement in the background; without that, a scan would outlive the command
+		case <-conn.PgConn().CleanupDone():
+		case <-time.After(time.Second):
+		}
 	}
 }

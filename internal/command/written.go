@@ -7,24 +7,18 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
-// countTime bounds how long a plan may read a large table.
-const countTime = 10 * time.Second
-
-// WrittenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
-func WrittenSince(ctx context.Context, conn *pgx.Conn, t slot.Table, timeColumn, xid string) (n int64, text string) {
-	n, text, _ = CountWritten(ctx, conn, t, timeColumn, xid)
-	return n, text
-}
-
-// CountWritten is WrittenSince, and says whether the rows could be counted.
-func CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, timeColumn, xid string) (n int64, text string, counted bool) {
+// CountWritten counts and describes a table's rows since transaction xid, or all of them if xid is empty. It scans the
+// table, however long that takes. If the table cannot be read, counted is false and the text has no number.
+func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string) (n int64, text string, counted bool) {
+	defer cli.NewProgress(s.Stderr, nil).ShowElapsed("counting the rows of " + t.String())()
 	at := "null::timestamptz"
 	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
-		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
+		if written, err := slot.WrittenAt(ctx, conn, def, s.Config.Retention.TimeColumn); err == nil {
 			at = slot.Finite(written)
 		}
 	}
@@ -33,7 +27,7 @@ func CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, timeColumn,
 	if xid != "" {
 		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
-	err := pg.WithTimeout(ctx, conn, countTime, func() error {
+	err := pg.WithTimeout(ctx, conn, 0, func() error {
 		if err := pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)); err != nil {
 			return err
 		}

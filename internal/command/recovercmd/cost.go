@@ -30,7 +30,7 @@ import (
 
 // The limits of an estimate. An event takes about 100 bytes of memory.
 const (
-	costTime   = 30 * time.Second
+	costTime   = 30 * time.Second // for each read of Kafka
 	costEvents = 1_000_000
 )
 
@@ -140,6 +140,8 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 			scan.Offsets[p] = offset
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, costTime)
+	defer cancel()
 	var mu sync.Mutex
 	hasher := dedup.NewHasher()
 	_, err = e.Kafka.Scan(ctx, scan, func(records []dedup.Record) error {
@@ -153,7 +155,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		}
 		return nil
 	})
-	return list, err
+	return list, explainTimeout(ctx, err)
 }
 
 // eachRecord gives the records of the selected rows, as operators have decided on them. A row that would be quarantined is left out.
@@ -208,34 +210,43 @@ func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, select
 	return nil
 }
 
-// whyNoCost words an error of an estimate that ran under ctx.
-func whyNoCost(ctx context.Context, err error) string {
+// whyNoCost words an error of an estimate.
+func whyNoCost(err error) string {
 	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
 		return "nothing is sent until you select rows with --from: " + undecided.Doubt.Text
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Sprintf("the outbox and Kafka could not be compared within %s", costTime)
-	}
 	return err.Error()
+}
+
+// explainTimeout replaces the error of a read of Kafka that has exceeded costTime.
+func explainTimeout(ctx context.Context, err error) error {
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the topics could not be read within %s", costTime)
+	}
+	return err
 }
 
 // backfillReader implements backfill.Kafka without a producer.
 type backfillReader struct{ *dedup.Reader }
 
 func (r backfillReader) OffsetsSince(ctx context.Context, s sink.Since) (map[sink.Partition]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, costTime)
+	defer cancel()
 	offsets, err := r.Reader.OffsetsSince(ctx, dedup.Since(s))
 	converted := make(map[sink.Partition]int64, len(offsets))
 	for p, offset := range offsets {
 		converted[p] = offset
 	}
-	return converted, err
+	return converted, explainTimeout(ctx, err)
 }
 
 func (r backfillReader) DescribeTopics(ctx context.Context, topics []string) (map[string]sink.TopicInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, costTime)
+	defer cancel()
 	infos, err := r.Reader.DescribeTopics(ctx, topics)
 	converted := make(map[string]sink.TopicInfo, len(infos))
 	for name, info := range infos {
 		converted[name] = sink.TopicInfo(info)
 	}
-	return converted, err
+	return converted, explainTimeout(ctx, err)
 }

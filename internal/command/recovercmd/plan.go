@@ -53,14 +53,14 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
-		n, written := command.WrittenSince(ctx, r.SlotConn, t, r.Config.Retention.TimeColumn, since)
+		n, written, _ := r.CountWritten(ctx, r.SlotConn, t, since)
 		r.rows += n
 		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
 		for _, was := range replaced {
 			if was.Name != t {
 				continue
 			}
-			n, written := command.WrittenSince(ctx, r.SlotConn, was.Definition.Table, r.Config.Retention.TimeColumn, since)
+			n, written, _ := r.CountWritten(ctx, r.SlotConn, was.Definition.Table, since)
 			r.rows += n
 			rows[len(rows)-1] += fmt.Sprintf(", and %s in %s, which previously had that name", written, was.Definition)
 		}
@@ -128,6 +128,9 @@ func (r *recovering) lacking(ctx context.Context) string {
 		report, err = verifycmd.Compare(ctx, s, opt)
 		return err
 	})
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return `counting the events missing in Kafka takes too long for a plan; "walpost verify" counts them`
+	}
 	if sink.IsDenied(err) {
 		return "cannot count the events missing in Kafka: " + cli.SingleSpaced(err.Error()) + "; " + problem.HintOr(err, `"walpost verify" shows the missing ACL`)
 	}
@@ -167,6 +170,9 @@ func (r *recovering) print(ctx context.Context) error {
 	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	return r.show(Plan{r.gaps, lacking, steps, cost, unknown})
 }
 
@@ -179,15 +185,13 @@ func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	case len(r.Config.Kafka.Brokers) == 0:
 		return nil, "kafka.brokers is not set"
 	}
-	ctx, cancel := context.WithTimeout(ctx, costTime)
-	defer cancel()
 	var estimated Cost
 	err := r.Run(ctx, r.Config, readerSpec, func(s *command.Session) (err error) {
 		estimated, err = r.estimate(ctx, s, gaps)
 		return err
 	})
 	if err != nil {
-		return nil, whyNoCost(ctx, err)
+		return nil, whyNoCost(err)
 	}
 	return &estimated, ""
 }
@@ -214,6 +218,7 @@ func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps
 		return cost, err
 	}
 	defer e.Kafka.CloseIdle()
+	defer cli.NewProgress(r.Stderr, nil).ShowElapsed("comparing the outbox with Kafka")()
 	return e.Cost(ctx, gaps)
 }
 

@@ -70,7 +70,7 @@ func (r *slotRun) waiting(ctx context.Context) string {
 		since = left.PublishedBefore
 	}
 	for i, t := range selected.Tables {
-		_, rows := command.WrittenSince(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
+		_, rows, _ := r.CountWritten(ctx, r.Conn, t, since)
 		written[i] = rows + " in " + t.String()
 	}
 	why := "the server could not count them within " + r.flags.Wait.String() + ", or cannot read a part of them"
@@ -324,7 +324,7 @@ func (r *slotRun) withoutRows(ctx context.Context, events int64) (int64, error) 
 		if lacking <= 0 {
 			break
 		}
-		rows, _, counted := command.CountWritten(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
+		rows, _, counted := r.CountWritten(ctx, r.Conn, t, since)
 		if lacking -= rows; !counted {
 			lacking = 0
 		}

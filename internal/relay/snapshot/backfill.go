@@ -71,14 +71,18 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 }
 
 // former returns the tables that had the name of an outbox table before a dump.
-func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) ([]*slot.Definition, error) {
+func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) (former []*slot.Definition, err error) {
 	gaps, err := checkpoint.OpenGaps(ctx, conn, r.Config.Postgres.Slot)
 	if err != nil {
 		return nil, pg.Describe(err)
 	}
 	for _, g := range gaps {
 		if g.FromDump() {
-			return slot.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
+			err = pg.WithTimeout(ctx, conn, 0, func() error {
+				former, err = slot.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
+				return err
+			})
+			return former, err
 		}
 	}
 	return nil, nil
