@@ -73,7 +73,7 @@ func TestPlanCountsARenamedTable(t *testing.T) {
 	o.publishTen().stop()
 	o.exec(`alter table outbox_events rename to archive; create table outbox_events (like archive including all)`)
 	o.dropSlot()
-	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`all rows \(10\).* in public.archive, which previously had that name`).MatchString(plan) {
+	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`\b[1-9]\d* rows written since transaction [^a]* in public.archive, which previously had that name`).MatchString(plan) {
 		t.Errorf("plan:\n%s", plan)
 	}
 }

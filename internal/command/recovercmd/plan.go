@@ -45,6 +45,11 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 			here = append(here, g)
 		}
 	}
+	if r.lacksSlot() && len(r.flags.Gaps) == 0 { // without a checkpoint, this gap has all rows
+		if gap, err := checkpoint.ForeseeGap(ctx, r.Conn, r.Config.Postgres.Slot, r.info.SystemID); err == nil {
+			here = append(here, gap)
+		}
+	}
 	set, _ := r.Outbox.Resolve(ctx, r.SlotConn, tables.ForLookup) // the plan names the renamed tables that this role can find
 	replaced := set.In(tables.Replaced)
 	var rows []string
