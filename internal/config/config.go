@@ -188,11 +188,12 @@ type Topics struct {
 
 // Relay bounds the loop.
 type Relay struct {
-	InFlightBytes Size
-	MaxEventBytes Size // of a row, as PostgreSQL sends it
-	DrainTimeout  time.Duration
-	BackfillWait  time.Duration
-	StayAlive     bool // in place of exit code 4
+	InFlightBytes     Size
+	MaxEventBytes     Size // of a row, as PostgreSQL sends it
+	DrainTimeout      time.Duration
+	AutoBackfillBytes Size // of the tables
+	BackfillWait      time.Duration
+	StayAlive         bool // in place of exit code 4
 }
 
 // Admin is the listener of probes and metrics.

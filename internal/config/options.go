@@ -368,6 +368,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Relay.BackfillWait },
 		},
 		{
+			Name: "relay.auto_backfill_bytes", Flag: "auto-backfill-bytes", Group: groupRelay, Default: "4GiB",
+			Help: "largest outbox that is backfilled without walpost recover; all events wait while it is scanned",
+			at:   func(c *Config) any { return &c.Relay.AutoBackfillBytes },
+		},
+		{
 			Name: "relay.stay_alive", Flag: "stay-alive", Group: groupRelay, Default: "false",
 			Help: "instead of exiting with 4, stay up and not ready until an operator has acted",
 			at:   func(c *Config) any { return &c.Relay.StayAlive },

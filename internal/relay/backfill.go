@@ -114,7 +114,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 	if err != nil {
 		return plan, false, err
 	}
-	return plan, false, t.leaveOpen(ctx, large, problem.New("the tables exceed 1 GiB, the limit of an automatic backfill",
+	return plan, false, t.leaveOpen(ctx, large, problem.New("the tables exceed relay.auto_backfill_bytes, the limit of an automatic backfill",
 		`"walpost recover" backfills them, and all other events wait meanwhile`))
 }
 

@@ -86,6 +86,7 @@ relay:
   max_event_bytes: 24MiB
   drain_timeout: 25s
   backfill_wait: 1m
+  auto_backfill_bytes: 10GiB
   stay_alive: true
 admin:
   listen: "off"

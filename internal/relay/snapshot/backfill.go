@@ -25,14 +25,11 @@ func (r *Reader) Backfill() backfill.Source {
 	if r.Config.Sink == config.SinkStdout {
 		return nil
 	}
-	return outboxSource{r, smallSize}
+	return outboxSource{r}
 }
 
 // outboxSource implements backfill.Source.
-type outboxSource struct {
-	*Reader
-	smallSize int64
-}
+type outboxSource struct{ *Reader }
 
 // leastWait is the time that a snapshot gets for the short transactions of a busy server.
 const leastWait = 2 * time.Second
@@ -178,9 +175,6 @@ func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
 	return m.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
 
-// smallSize is the size in bytes that can be read within seconds.
-const smallSize = 1 << 30
-
 const smallSQL = `
 select coalesce(sum(pg_table_size(p.relid)) <= $2, false)
   from unnest($1::bigint[]) as t (oid)
@@ -238,7 +232,7 @@ func (r outboxSource) Small(ctx context.Context, selected backfill.Selection) (s
 	if len(m.read) == 0 {
 		return selected.Partial(), nil // a role that can read no table is checked again later
 	}
-	if err := pg.InquireRow(ctx, conn, smallSQL, oidsOf(m.read), r.smallSize).Scan(&small); err != nil {
+	if err := pg.InquireRow(ctx, conn, smallSQL, oidsOf(m.read), int64(r.Config.Relay.AutoBackfillBytes)).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
 	return small, nil

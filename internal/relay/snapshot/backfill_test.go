@@ -73,8 +73,9 @@ func TestSmallCountsRenamedTables(t *testing.T) {
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
 	r := &Reader{Config: cfg, Outbox: own, Hosts: pg.NewHosts(at, "s", "walpost/test"), Application: "walpost/test"}
-	for limit, want := range map[int64]bool{100 << 10: false, 10 << 20: true} {
-		small, err := outboxSource{r, limit}.Small(t.Context(), backfill.Selection{})
+	for limit, want := range map[config.Size]bool{100 << 10: false, 10 << 20: true} {
+		cfg.Relay.AutoBackfillBytes = limit
+		small, err := r.Backfill().Small(t.Context(), backfill.Selection{})
 		if err != nil || small != want {
 			t.Errorf("500 kB in a renamed table, limit %d: small is %t, %v", limit, small, err)
 		}
