@@ -86,8 +86,8 @@ var mayImport = map[string][]string{
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
 		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
-		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/health",
-		"internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
+		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",

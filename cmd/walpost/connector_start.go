@@ -55,7 +55,7 @@ func (a *app) startOutbox(ctx context.Context, cfg *config.Config, log *zap.Logg
 				return nil, fault
 			}
 		}
-		probed.failed(err)
+		probed.failed(relay.ReasonOf(err), err)
 		wait := backoff.Next()
 		if !migrating {
 			log.Warn("cannot start yet", zap.Error(err), zap.Duration("retry_in", wait))

@@ -47,9 +47,10 @@ events are still reported. A change of routing during the window counts as annou
 	config.AddFlags(stop.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	acknowledge := &cobra.Command{
 		Use:   "acknowledge [flags]",
-		Short: "Accept a change of routing that was not announced",
+		Short: "Accept an unannounced routing change or a recreated slot",
 		Long: `"walpost status" reports a change of the topic template, the partitioner or a topic's
-partition count until you acknowledge it.`,
+partition count until you acknowledge it. The same ends the report of a slot that a
+relay has recreated.`,
 		Example: `  walpost maintenance acknowledge --reason "orders has 12 partitions on purpose"`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -74,6 +74,10 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 		}
 		return a.runInstance(intake, hard, wire.Options{Config: cfg, Log: log}, beside)
 	}
+	if beside == nil && recoversSlot(cfg) {
+		relayOnce := run
+		run = func() error { return a.relayRecovering(intake, cfg, log, relayOnce) }
+	}
 	if beside == nil && cfg.Relay.StayAlive {
 		return a.stayAlive(intake, cfg, log, run)
 	}

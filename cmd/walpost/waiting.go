@@ -58,11 +58,11 @@ func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, comple
 }
 
 // failed notes why it still waits.
-func (w *waiting) failed(err error) {
+func (w *waiting) failed(reason string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
-	w.reason = relay.ReasonOf(err)
+	w.reason = reason
 }
 
 // saw notes the slot and gaps, for the metrics.

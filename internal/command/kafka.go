@@ -52,9 +52,9 @@ func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *sl
 	return nil
 }
 
-// refuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
+// RefuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
 // than the last relay did: the configuration of this one command may be wrong.
-func (s *Session) refuseNewKafka(ctx context.Context) error {
+func (s *Session) RefuseNewKafka(ctx context.Context) error {
 	left, err := checkpoint.Read(ctx, s.SlotConn, s.Config.Postgres.Slot)
 	if err := OptionalStore(err); err != nil {
 		return err

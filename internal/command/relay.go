@@ -88,7 +88,7 @@ func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
 	if cfg.Sink != config.SinkKafka {
 		return nil, cli.UsageError(fmt.Sprintf("--sink %s publishes nothing", cfg.Sink), "omit --sink")
 	}
-	if err := s.refuseNewKafka(ctx); err != nil {
+	if err := s.RefuseNewKafka(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.RefuseOtherTopics(ctx); err != nil {

@@ -39,10 +39,10 @@ type CopyDetector interface {
 	Doubt(ctx context.Context, why string) error
 }
 
-// patience is how long another relay may be there before this one calls the database a copy. The
+// ClonePatience is how long another relay may be there before this one calls the database a copy. The
 // other relay may have lost its server, and notices that after about thirty seconds. Or this
 // server was promoted, and the old one is stopped a moment later.
-const patience = 45 * time.Second
+const ClonePatience = 45 * time.Second
 
 // InDoubt says why no relay starts on a database that may be a copy; nil: that is not so. c may be nil.
 func InDoubt(c *checkpoint.Checkpoint) error {
@@ -105,7 +105,7 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, saved *checkpoint
 		c.elsewhereSince = c.now()
 	}
 	err := &elsewhereError{streamsFrom(server), false}
-	if serving && !promoted || c.now().Sub(c.elsewhereSince) > patience {
+	if serving && !promoted || c.now().Sub(c.elsewhereSince) > ClonePatience {
 		err.final = true
 		if doubt := c.opt.CopyDetector.Doubt(ctx, err.text); doubt != nil {
 			c.log.Warn("cannot record that this database may be a clone", zap.Error(doubt))
@@ -115,9 +115,9 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, saved *checkpoint
 }
 
 // explainMissingSlot returns the error of a clone in place of cause, if that is why the slot is missing: a backup
-// contains no slot, and "walpost recover" would be the wrong advice.
+// contains no slot, and "walpost recover" would be the wrong advice. An automatic recovery has a stricter check.
 func (r *Relay) explainMissingSlot(ctx context.Context, cause error) error {
-	if r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
+	if r.opt.RecoversSlot || r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

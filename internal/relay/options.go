@@ -125,6 +125,8 @@ type Options struct {
 	BackfillWait time.Duration
 	// OnlyWalpostDeletes is the operator's declaration that nothing else deletes outbox rows. See backfill.Evidence.
 	OnlyWalpostDeletes bool
+	// RecoversSlot backfills the gaps of a lost slot at any table size.
+	RecoversSlot bool
 	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
 	WaitOnLoss bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the

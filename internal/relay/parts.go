@@ -87,7 +87,9 @@ func assemble(opt Options) (*Relay, error) {
 	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
 
 	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Describe: opt.Source.describeGap, IdleInterval: opt.Source.IdleInterval, Log: e.log, Now: e.now})
-	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now})
+	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{
+		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now, RecoversSlot: opt.RecoversSlot,
+	})
 	p.checkpointer = &checkpointer{parts: p, writeLock: ctxlock.New()}
 	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}
 	p.publication = &publication{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -17,6 +18,7 @@ import (
 func (w *wiring) useSlot(opt *relay.Options) {
 	w.slotFree = make(chan struct{})
 	onFree := sync.OnceFunc(func() { close(w.slotFree) })
+	opt.RecoversSlot = w.opt.Config.Postgres.OnLostSlot == config.LostSlotRecover
 	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor

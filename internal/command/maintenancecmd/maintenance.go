@@ -61,20 +61,23 @@ func Stop(ctx context.Context, a *command.App) error {
 	})
 }
 
-// Acknowledge accepts the changes of routing so far. Its entry in the operator log is its only effect.
+// Acknowledge accepts the routing changes and automatic recoveries so far. Its entry in the operator log is its only effect.
 func Acknowledge(ctx context.Context, a *command.App, reason string) error {
 	if err := command.RequireReason(reason, false); err != nil {
 		return err
 	}
-	op := command.Operation{Reason: reason, Plan: []string{"acknowledge the routing changes"}, GivesUp: true}
+	op := command.Operation{Reason: reason, Plan: []string{"acknowledge the routing changes and automatic recoveries"}, GivesUp: true}
 	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
 		changes, err := checkpoint.RoutingChanges(ctx, s.Conn, s.Config.Postgres.Slot)
-		if len(changes) == 0 {
-			return "there is no change to acknowledge", err
-		}
 		var texts []string
 		for _, c := range changes {
 			texts = append(texts, c.Text)
+		}
+		for _, f := range status.FindRecovery(ctx, s.Conn, s.Config.Postgres.Slot) {
+			texts = append(texts, f.Text)
+		}
+		if len(texts) == 0 {
+			return "there is no change to acknowledge", err
 		}
 		return "acknowledged: " + strings.Join(texts, ", "), err
 	})

@@ -25,6 +25,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -81,17 +82,7 @@ func Run(ctx context.Context, a *command.App, f Options, show func(Plan) error) 
 
 func (r *recovering) run(ctx context.Context) (err error) {
 	f := r.flags
-	if r.info.InRecovery && r.Conn.PgConn().ParameterStatus("in_hot_standby") == "on" {
-		return cli.UsageError("cannot determine whether events are missing in Kafka: only a standby responds, and gaps are recorded on the primary",
-			"add the primary to --dsn, for the relay too, and check that it is running")
-	}
-	if r.given, err = connection.Postgres(r.Config); err != nil {
-		return err
-	}
-	if err := r.look(ctx); err != nil {
-		return err
-	}
-	if err := r.RefuseForeignSlot(ctx); err != nil {
+	if err := r.examine(ctx); err != nil {
 		return err
 	}
 	if f.Confirm != "" {
@@ -140,10 +131,8 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	case f.GiveUp != "":
 		return r.Operate(ctx, command.Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
 	}
-	if hint := r.grants(); hint != "" && len(r.unread) < len(r.tables) {
-		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", hint)
-	} else if hint != "" {
-		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), HintText: hint}
+	if err := r.refuseUnreadable(); err != nil {
+		return err
 	}
 	before := r.quarantined(ctx)
 	if err := r.Operate(ctx, command.Operation{Plan: r.steps(ctx)}, r.do); err != nil {
@@ -151,6 +140,31 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
 		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine during the recovery", health.Plural(more, "event")), HintText: toQuarantine}
+	}
+	return nil
+}
+
+// examine reads the gaps and the tables, and refuses a server or slot on which nothing can be recovered.
+func (r *recovering) examine(ctx context.Context) (err error) {
+	if r.info.InRecovery && r.Conn.PgConn().ParameterStatus("in_hot_standby") == "on" {
+		return cli.UsageError("cannot determine whether events are missing in Kafka: only a standby responds, and gaps are recorded on the primary",
+			"add the primary to --dsn, for the relay too, and check that it is running")
+	}
+	if r.given, err = connection.Postgres(r.Config); err != nil {
+		return err
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	return r.RefuseForeignSlot(ctx)
+}
+
+// refuseUnreadable is an error if the relay can read no outbox table, and warns if it can read only some.
+func (r *recovering) refuseUnreadable() error {
+	if hint := r.grants(); hint != "" && len(r.unread) < len(r.tables) {
+		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", hint)
+	} else if hint != "" {
+		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), HintText: hint}
 	}
 	return nil
 }
@@ -385,7 +399,7 @@ func (r *recovering) open(ctx context.Context) error {
 // from the slot that is gone: it may never have been read, or by a relay without the
 // rights for a checkpoint. Then all rows may be missing.
 func (r *recovering) noteUnknown(ctx context.Context) error {
-	if len(r.gaps) > 0 {
+	if len(r.gaps) > 0 || r.start == 0 {
 		return nil // a relay may have filled them by now
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
@@ -398,17 +412,49 @@ func (r *recovering) noteUnknown(ctx context.Context) error {
 	})
 }
 
-// makeSlot does what init does, which also notes the gap.
+// makeSlot recreates the slot, unless a relay or another command has done that since this one began.
 func (r *recovering) makeSlot(ctx context.Context) error {
-	if errors.Is(r.slotErr, slot.ErrLost) {
-		const drop = `select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and not active`
-		if _, err := r.SlotConn.Exec(ctx, drop, r.Config.Postgres.Slot); err != nil {
-			return pg.Describe(err)
+	wasBroken := slot.CheckSlot(r.info, r.ConnConfig.Database) != nil
+	return r.withSlotLock(ctx, func() error {
+		if wasBroken && slot.CheckSlot(r.info, r.ConnConfig.Database) == nil {
+			return nil
+		}
+		return r.replaceSlot(ctx, false)
+	})
+}
+
+// withSlotLock waits until no other process is recreating or releasing the slot, inspects the slot again, and calls do.
+// The lock has its own connection, which the server closes if this process freezes.
+func (r *recovering) withSlotLock(ctx context.Context, do func() error) error {
+	conn, err := pg.Connect(ctx, pg.Expiring(r.Conn.Config()), r.Application)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	for first := false; !first; {
+		if first, err = guard.GoesFirst(ctx, conn, r.Config.Postgres.Slot); err == nil && !first {
+			err = retry.Wait(ctx, 200*time.Millisecond)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if r.info, err = r.Source.Inspect(ctx, r.SlotConn); err != nil {
+		return err
+	}
+	return do()
+}
+
+// replaceSlot drops a lost slot and does what init does, which also records the gap. With onlySlot it creates nothing else.
+func (r *recovering) replaceSlot(ctx context.Context, onlySlot bool) error {
+	if r.info.Exists && errors.Is(r.slotErr, slot.ErrLost) {
+		if err := slot.Drop(ctx, r.SlotConn, r.Config.Postgres.Slot); err != nil {
+			return err
 		}
 	}
 	opt := setup.Options{
 		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: r.tables,
-		Failover: true, CheckTable: r.Outbox.CheckTable, Checkpoint: true, Messages: r.Config.Messages(),
+		Failover: true, CheckTable: r.Outbox.CheckTable, Checkpoint: !onlySlot, OnlySlot: onlySlot, Messages: r.Config.Messages(),
 		Wait: max(r.flags.Wait, slot.DefaultWait),
 	}
 	if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
@@ -421,7 +467,7 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 		opt.Tables, opt.Wider = readable, true
 	}
 	result, err := setup.Run(ctx, r.given, opt)
-	if err != nil {
+	if err != nil || result.StartLSN == "" { // Patroni may have created the slot meanwhile
 		return err
 	}
 	if r.start, err = pglogrepl.ParseLSN(result.StartLSN); err != nil {

@@ -176,6 +176,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	}
 	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
 	f.FullLimit = pg.FullLimit(ctx, conn.PgConn(), cmp.Or(left, &checkpoint.Checkpoint{}).Role)
+	f.Found = append(f.Found, FindRecovery(ctx, conn, f.Name)...)
 	if g.Operations {
 		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
 		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[health.Operation]) // the role may not read the log

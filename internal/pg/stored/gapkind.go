@@ -5,6 +5,8 @@ type GapKind struct {
 	// Automatic gaps are backfilled without an operator: nobody can have caused them on purpose, and
 	// transaction ids show which rows are affected.
 	Automatic bool
+	// OfLostSlot gaps lack the slot or its WAL. With postgres.on_lost_slot: recover, they are backfilled at any table size.
+	OfLostSlot bool
 	// SlotIntact says that the slot did not fail, so the stream resumes where it was after the backfill.
 	SlotIntact bool
 	// WasPublished says that Kafka once had the events. They can be of any age, and the topic or
@@ -20,9 +22,9 @@ type GapKind struct {
 
 // The keys are stored in walpost.gap.reason. Package checkpoint has a constant for each.
 var gapKinds = map[string]GapKind{
-	"slot_missing":        {Automatic: true},
-	"slot_lost":           {Automatic: true},
-	"released":            {Automatic: true},
+	"slot_missing":        {Automatic: true, OfLostSlot: true},
+	"slot_lost":           {Automatic: true, OfLostSlot: true},
+	"released":            {Automatic: true, OfLostSlot: true},
 	"upgraded":            {Automatic: true},
 	"table_unknown":       {Automatic: true},
 	"publication_changed": {Automatic: true, SlotIntact: true},

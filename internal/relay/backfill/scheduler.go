@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
@@ -47,6 +48,8 @@ type SchedulerOptions struct {
 	Relay  Relay
 	Log    *zap.Logger
 	Now    func() time.Time
+	// RecoversSlot lifts the size limit for the gaps of a lost slot.
+	RecoversSlot bool
 }
 
 // Scheduler decides when gaps are filled. A backfill runs between two sessions, before the stream brings
@@ -217,14 +220,17 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 	if err := s.opt.Gaps.Sync(ctx); err != nil { // only a written gap can be requested
 		return err
 	}
-	plan, due := Next(slices.DeleteFunc(s.opt.Gaps.Open(), func(g checkpoint.Gap) bool { return !g.Refillable() }))
+	gaps := slices.DeleteFunc(s.opt.Gaps.Open(), func(g checkpoint.Gap) bool { return !g.Refillable() })
+	plan, due := Next(gaps)
 	if !due {
 		s.Reconsider()
 		return nil
 	}
-	// A lock belongs to a transaction that the backfill waits for. TooLarge measures the tables after that.
-	if small, err := s.opt.Source.Small(ctx, plan.Selection); !small && !pg.IsLocked(err) {
-		return err
+	if !slices.ContainsFunc(gaps, s.hasNoSizeLimit) {
+		// A lock belongs to a transaction that the backfill waits for. TooLarge measures the tables after that.
+		if small, err := s.opt.Source.Small(ctx, plan.Selection); !small && !pg.IsLocked(err) {
+			return err
+		}
 	}
 	if err := s.opt.Gaps.Change(ctx, s.opt.Store.RequestAutoRefill); err != nil {
 		return err
@@ -233,9 +239,14 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 	return nil
 }
 
+// hasNoSizeLimit reports whether the operator has chosen in advance to backfill the gap from tables of any size.
+func (s *Scheduler) hasNoSizeLimit(g checkpoint.Gap) bool {
+	return s.opt.RecoversSlot && stored.KindOf(g.Reason).OfLostSlot
+}
+
 // TooLarge returns the gaps to leave to an operator, so that the rest of an automatic backfill takes only seconds.
 func (s *Scheduler) TooLarge(ctx context.Context, plan Plan) (large []checkpoint.Gap, err error) {
-	if plan.asked() {
+	if plan.asked() || slices.ContainsFunc(plan.Gaps, s.hasNoSizeLimit) {
 		return nil, nil
 	}
 	if small, err := s.opt.Source.Small(ctx, plan.Selection); small || err != nil {

@@ -41,6 +41,8 @@ type Options struct {
 	// Checkpoint makes the tables in which a relay leaves what its successor
 	// needs to send nothing twice.
 	Checkpoint bool
+	// OnlySlot requires the publication to exist, and leaves it as it is.
+	OnlySlot bool
 	// Consumer adds the tables of a consumer in Go to what SQL gives. Run does not
 	// make them: they belong to the consumer's database.
 	Consumer bool
@@ -284,6 +286,10 @@ func plan(ctx context.Context, conn *pgx.Conn, opt Options, there, known bool) (
 	}
 	s := step{Step: Step{Name: "publication", Object: opt.Publication, State: Unchanged}}
 	switch {
+	case opt.OnlySlot:
+		if err := fits(ctx, conn, opt); err != nil {
+			return nil, err
+		}
 	case opt.Change != nil && (publication != nil || !there || known):
 		s = connectorStep(opt, publication != nil)
 	case publication != nil && missing != nil:

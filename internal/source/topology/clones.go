@@ -125,14 +125,23 @@ func RefuseCopy(ctx context.Context, kafka *client.Client, conn *pgx.Conn, slot 
 	if here == nil || left == nil {
 		return nil
 	}
-	id := Group(left.SystemID, left.DatabaseID, left.Installation, slot)
-	look, cancel := context.WithTimeout(ctx, lookTimeout)
-	defer cancel()
-	members, _ := kafka.GroupMembers(look, id, nil)
-	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here, ""); serving { // no slot: a relay on a standby may be ours
+	group := Group(left.SystemID, left.DatabaseID, left.Installation, slot)
+	if server, serving, _ := FindOtherRelay(ctx, kafka, group, here, ""); serving { // no slot: a relay on a standby may be ours
 		return relay.StreamsFrom(server)
 	}
 	return nil
+}
+
+// FindOtherRelay returns the server of a relay in the group that streams from another server than here, or "". serving
+// reports that both servers are running primaries. On a standby, only a relay of the given slot counts.
+func FindOtherRelay(ctx context.Context, kafka *client.Client, group string, here *pg.Server, slot string) (server string, serving bool, err error) {
+	look, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	members, err := kafka.GroupMembers(look, group, nil)
+	if err != nil {
+		return "", false, err
+	}
+	return askElsewhere(ctx, kafka, group, rand.Text(), members, here, slot)
 }
 
 // stay keeps the relay in the group until ctx ends. If PostgreSQL restarts or fails over during a snapshot, when
