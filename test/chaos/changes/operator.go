@@ -18,6 +18,9 @@ var errStuck = errors.New("the next step does not help")
 // disorderCode is the finding which warns that events may be reordered and repeated.
 const disorderCode = "backfill_late"
 
+// recoveredCode is the ticket after a relay has recreated its slot.
+const recoveredCode = "slot_recovered"
+
 // finding is an entry of "walpost status", or of the relay's /status.json.
 type finding struct {
 	Code, Text, Next string
@@ -27,8 +30,9 @@ type finding struct {
 // remedies has what the operator does about a code. For any other code, the operator waits.
 var remedies = map[string]func(*round, context.Context, finding) error{
 	"no_relay":          (*round).runNext,
-	"slot_missing":      (*round).runNext,
-	"slot_lost":         (*round).runNext,
+	"slot_missing":      (*round).recoverSlot,
+	"slot_lost":         (*round).recoverSlot,
+	recoveredCode:       (*round).acknowledge,
 	"publication":       (*round).runNext,
 	"gap_unproven":      (*round).runNext,
 	"abandoned_reader":  (*round).runNext,
@@ -163,7 +167,22 @@ func (r *round) relayFindings(ctx context.Context) []finding {
 	if _, body, err := runner.Get(ctx, r.admin, "/status.json"); err != nil || json.Unmarshal(body, &report) != nil {
 		return nil
 	}
-	return report.Findings
+	// The relay keeps an acknowledged ticket until its next survey.
+	return slices.DeleteFunc(report.Findings, func(f finding) bool { return f.Code == recoveredCode })
+}
+
+// recoverSlot takes the next step for a lost slot, unless the relay is about to recreate it.
+func (r *round) recoverSlot(ctx context.Context, f finding) error {
+	if r.plan.recovers && r.relay.Running() {
+		return errNoStep
+	}
+	return r.runNext(ctx, f)
+}
+
+// acknowledge closes a ticket. The judge takes the place of "walpost verify".
+func (r *round) acknowledge(ctx context.Context, _ finding) error {
+	_, err := r.walpost(ctx, "maintenance", "acknowledge", "--reason", "expected")
+	return err
 }
 
 func (r *round) noteWarnings(findings []finding) {

@@ -78,6 +78,7 @@ type plan struct {
 	layout   layout
 	owner    bool // the relay's role owns the tables and the publication
 	declared bool // retention.only_walpost_deletes
+	recovers bool // postgres.on_lost_slot is recover
 	steps    []step
 }
 
@@ -115,6 +116,7 @@ func drawPlan(seed uint64, number int) plan {
 		s.attended = last || s.isDeployment() || c.name != "hold" && pick(dice, true, false)
 		p.steps = append(p.steps, s)
 	}
+	p.recovers = pick(dice, true, false) // drawn last, so that a seed keeps its steps
 	return p
 }
 
@@ -123,5 +125,5 @@ func (p plan) String() string {
 	for _, s := range p.steps {
 		steps = append(steps, s.String())
 	}
-	return fmt.Sprintf("round %d (%s, owner=%t, declared=%t): %s", p.number, p.layout, p.owner, p.declared, strings.Join(steps, ", "))
+	return fmt.Sprintf("round %d (%s, owner=%t, declared=%t, recovers=%t): %s", p.number, p.layout, p.owner, p.declared, p.recovers, strings.Join(steps, ", "))
 }

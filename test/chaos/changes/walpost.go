@@ -76,6 +76,9 @@ func (r *round) environment(role string) ([]string, error) {
 		fmt.Sprint("WALPOST_STREAMING=", r.plan.number%2 == 0),
 		fmt.Sprint("WALPOST_RETENTION_ONLY_WALPOST_DELETES=", r.plan.declared),
 	}
+	if r.plan.recovers {
+		env = append(env, "WALPOST_ON_LOST_SLOT=recover")
+	}
 	table := "tenant_*.outbox"
 	switch r.plan.layout {
 	case singleTable:
