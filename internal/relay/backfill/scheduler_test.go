@@ -148,3 +148,21 @@ func TestLargeTables(t *testing.T) {
 		t.Errorf("too large: %v, %v", large, err)
 	}
 }
+
+// TestLostSlotHasNoSizeLimit checks that RecoversSlot lifts the limit only for the gaps of a lost slot.
+func TestLostSlotHasNoSizeLimit(t *testing.T) {
+	t.Parallel()
+	s := withGap(0, nil)
+	s.opt.Source, s.opt.RecoversSlot = largeB{}, true
+	if err := s.Check(t.Context()); !errors.Is(err, ErrDue) {
+		t.Errorf("got %v, want %v", err, ErrDue)
+	}
+	for reason, want := range map[string]int{
+		checkpoint.SlotMissing: 0, checkpoint.SlotLost: 0, checkpoint.Released: 0, checkpoint.Upgraded: 1, checkpoint.PublicationChanged: 1,
+	} {
+		plan, _ := Next([]checkpoint.Gap{{Reason: reason, PublishedBefore: "700"}})
+		if large, err := s.TooLarge(t.Context(), plan); err != nil || len(large) != want {
+			t.Errorf("%s: %d gaps are too large, want %d: %v", reason, len(large), want, err)
+		}
+	}
+}
