@@ -82,6 +82,11 @@
 // streaming, also at 0.3 and 3 times its size; without streaming; with a fallback at its very
 // end; and, with -against debezium, beside Debezium. It needs 20 GB of disk.
 //
+// -size measures how much of a large outbox walpost reads for jobs that concern at most 100 rows. Its part jobs
+// loads three days of rows for each size of -rows, and reports the heap blocks that each job visits as a multiple of
+// the table. Its part steady runs ten cleanups on a table whose new rows reuse the space of deleted ones. It needs
+// PostgreSQL 15 or later, and 6 GB in TMPDIR for 10 million rows. The floors are for a million rows or more.
+//
 // The relay is always a process of its own: its CPU is user and system time of
 // the whole process from its start to its last event, its memory the peak of the
 // resident set. At the end the floors are checked; the exit code is 1 if one is

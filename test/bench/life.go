@@ -59,6 +59,11 @@ func (r *rig) product(ctx context.Context, name string, args ...string) (*ended,
 	}
 	cmd := exec.CommandContext(ctx, "taskset", slices.Concat([]string{"-c", core, r.walpost}, args, []string{"--dsn", r.pg.DSN(database),
 		"--brokers", strings.Join(r.cluster.Addr(), ","), "--slot", name, "--publication", publication, "--topic", name})...)
+	return r.measureCommand(cmd, args[0])
+}
+
+// measureCommand runs the named command of walpost to its end.
+func (r *rig) measureCommand(cmd *exec.Cmd, name string) (*ended, error) {
 	cmd.Dir = r.dir.Path
 	var log strings.Builder
 	e := &ended{}
@@ -75,7 +80,7 @@ func (r *rig) product(ctx context.Context, name string, args ...string) (*ended,
 		time.Sleep(10 * time.Millisecond)
 	}
 	if err := cmd.Wait(); err != nil {
-		return nil, fmt.Errorf("walpost %s: %w\n%s%s", args[0], err, &e.out, log.String())
+		return nil, fmt.Errorf("walpost %s: %w\n%s%s", name, err, &e.out, log.String())
 	}
 	e.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	return e, nil

@@ -48,8 +48,10 @@ type options struct {
 	debezium, converters, cloudEvents bool // of -against
 	ownReader, quick, growth          bool
 	away                              time.Duration
-	application, far, busy            bool
-	rtts                              []int // of -far, in milliseconds
+	application, far, busy, size      bool
+	sizes                             []int  // of -size, in rows, ascending
+	binary                            string // of -size
+	rtts                              []int  // of -far, in milliseconds
 }
 
 func (o *options) wants(phase string) bool { return slices.Contains(o.only, phase) }
@@ -140,7 +142,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return err
 	})
 	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none")
-	flags.StringVar(&only, "only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", "))
+	flags.StringVar(&only, "only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", "))
 	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic")
@@ -150,6 +152,20 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
+	flags.BoolVar(&opt.size, "size", false, "measure how much of a large outbox each command reads, and nothing else")
+	flags.StringVar(&opt.binary, "binary", "", "the walpost binary that -size measures, instead of a new build")
+	flags.Func("rows", "table sizes of -size, separated by commas (default 1000000,10000000)", func(list string) error {
+		for text := range strings.SplitSeq(list, ",") {
+			rows, err := strconv.Atoi(text)
+			if err != nil || rows < 1 || rows%loadTransactions != 0 {
+				return fmt.Errorf("%q is not a positive multiple of %d", text, loadTransactions)
+			}
+			opt.sizes = append(opt.sizes, rows)
+		}
+		slices.Sort(opt.sizes)
+		opt.sizes = slices.Compact(opt.sizes)
+		return nil
+	})
 	opt.rtts = []int{0, 20, 100, 400}
 	flags.Func("rtt", "round-trip times of -far in milliseconds, separated by commas (default 0,20,100,400)", func(list string) error {
 		opt.rtts = nil
@@ -203,7 +219,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if opt.quick {
 		opt.events, opt.single, opt.big, opt.warmUp, opt.latency = 100_000, 20_000, 200_000, 20_000, 0
 	}
-	for _, path := range []*string{&opt.profile, &opt.profiles, &opt.other} { // our children run in another folder
+	for _, path := range []*string{&opt.profile, &opt.profiles, &opt.other, &opt.binary} { // our children run in another folder
 		if *path == "" {
 			continue
 		}
@@ -242,6 +258,20 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		if opt.latency < time.Second {
 			return opt, errors.New("-busy needs -latency 1s or more")
 		}
+	}
+	if opt.size {
+		known, opt.only = sizeParts, sizeParts
+		if err := opt.restrict(flags, "size", 0, "rows", "binary"); err != nil {
+			return opt, err
+		}
+		if opt.runs > 1 || opt.latency > 0 || opt.profiles != "" {
+			return opt, errors.New("-repeat, -latency and -profile cannot be used with -size")
+		}
+		if opt.sizes == nil {
+			opt.sizes = []int{1_000_000, 10_000_000}
+		}
+	} else if opt.sizes != nil || opt.binary != "" {
+		return opt, errors.New("-rows and -binary need -size")
 	}
 	if only != "" {
 		opt.only = strings.Split(only, ",")
@@ -322,13 +352,15 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	machine.Postgres = r.pg.String()
 	machine.Kafka = r.cluster.String()
 	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
-	if opt.far || opt.busy {
-		if r.receiver == "" {
+	if opt.far || opt.busy || opt.size {
+		if r.receiver == "" && !opt.size {
 			return nil, errors.New("pg_recvlogical was not found: install PostgreSQL's client programs")
 		}
 		measure := r.far
 		if opt.busy {
 			measure = r.busy
+		} else if opt.size {
+			measure = r.size
 		}
 		if report, err = measure(ctx, opt); err != nil {
 			return nil, err

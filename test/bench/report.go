@@ -25,7 +25,7 @@ type Report struct {
 	Cleanup  *Cleanup  `json:"cleanup,omitempty"`
 	Verified *Verified `json:"verify,omitempty"`
 	Polled   *Polled   `json:"poll,omitempty"`
-	// Sheets are the results of -far and -busy.
+	// Sheets are the results of -far, -busy and -size.
 	Sheets []*Sheet `json:"tables,omitempty"`
 	// Application is there when package outbox was measured.
 	Application *Application `json:"application,omitempty"`

@@ -54,7 +54,9 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 		return r, err
 	}
 	r.closers = append(r.closers, r.dir.Remove)
-	if err := r.build(ctx); err != nil {
+	if opt.binary != "" {
+		r.walpost = opt.binary
+	} else if err := r.build(ctx); err != nil {
 		return r, err
 	}
 	if !opt.ownReader {
@@ -73,7 +75,7 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 	if opt.busy {
 		settings["shared_preload_libraries"] = "pg_stat_statements"
 	}
-	r.pg, err = pgserver.Start(ctx, pgserver.Options{Log: say, Settings: settings})
+	r.pg, err = pgserver.Start(ctx, pgserver.Options{Log: say, Settings: settings, FsyncOff: opt.size})
 	if err != nil {
 		return r, err
 	}

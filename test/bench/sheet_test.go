@@ -51,3 +51,17 @@ func TestFlagsOfFarAndBusy(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagsOfSize(t *testing.T) {
+	t.Parallel()
+	opt, err := parse([]string{"-size", "-only", "jobs", "-rows", "5000,1000,5000"}, io.Discard)
+	must.OK(t, err)
+	if !opt.wants(partJobs) || opt.wants(partSteady) || !slices.Equal(opt.sizes, []int{1000, 5000}) {
+		t.Errorf("got %+v", opt)
+	}
+	for _, wrong := range [][]string{{"-size", "-busy"}, {"-size", "-rows", "1500"}, {"-size", "-repeat", "3"}, {"-rows", "1000"}, {"-binary", "walpost"}} {
+		if _, err := parse(wrong, io.Discard); err == nil {
+			t.Errorf("%v: no error", wrong)
+		}
+	}
+}
