@@ -63,12 +63,13 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 		return err
 	}
 	ask := askingRelayOrKafka(ctx, s)
+	var schedule retention.Schedule // the deletion visits only what the plan has found
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(s.Stderr, nil)
 		defer p.End()
 		sweeper := cleanup.Sweeper(s.Config, s.Conn)
 		sweeper.Plan, sweeper.Wait = plan, f.Wait
-		sweeper.Ask = ask
+		sweeper.Ask, sweeper.Schedule = ask, &schedule
 		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := sweeper.Sweep(ctx, tables)
 		if errors.Is(err, retention.ErrBusy) {
@@ -79,6 +80,11 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 	planned, err := sweep(ctx, true)
 	if err != nil {
 		return err
+	}
+	for _, r := range planned {
+		if warning := r.ConditionWarning(); warning != nil {
+			s.Warn(warning.Text, warning.HintText)
+		}
 	}
 	steps := cleanupSteps(planned, s.Config.Retention.Published)
 	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)

@@ -18,7 +18,7 @@ func TestBlocks13(t *testing.T) {
 	t.Parallel()
 	p := &place{t: t, conn: testkit.Connect(t, testkit.Postgres(t, 13).NewDB(t))}
 	p.exec("create table heap as select n from generate_series(1, 100000) n")
-	const piece = idleBlocks
+	const piece = spanBlocks
 	for _, from := range []int{0, piece, 3 * piece} { // the last one ends behind the table
 		bounds := []any{1, fmt.Sprintf("(%d,0)", from), fmt.Sprintf("(%d,0)", from+piece)}
 		count := func(where string) (n int) {

@@ -13,7 +13,8 @@
 //
 // A Sweeper walks through the heap in small pieces, each a short transaction, and rests longer
 // than it works. One process at a time does so. Each piece also writes the ledger
-// (walpost.cleaned), so that "walpost verify" still knows what was committed.
+// (walpost.cleaned), so that "walpost verify" still knows what was committed. A Schedule limits
+// later sweeps to the ranges of blocks that are due.
 //
 // Age cannot tell what is published, because a long transaction commits rows that are already old.
 // With two relays of one table, rows stay until both have published them. A relay whose slot is

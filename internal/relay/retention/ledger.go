@@ -162,3 +162,13 @@ func (l *ledger) save(ctx context.Context, db checkpoint.Executor) error {
 func (l *ledger) committed() {
 	maps.Copy(l.lines, l.fresh)
 }
+
+// newest returns the time of the newest deleted row, or zero.
+func (l *ledger) newest() (at time.Time) {
+	for _, c := range l.lines {
+		if c.Events > 0 && c.Newest.After(at) {
+			at = c.Newest
+		}
+	}
+	return at
+}

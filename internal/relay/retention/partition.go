@@ -17,29 +17,32 @@ import (
 type leaf struct {
 	Schema, Name string
 	Blocks       int64
-	Over         bool // its range is in the past: nothing is written there any more
-	Ours         bool // we may drop it
+	Over         bool   // its range is in the past: nothing is written there any more
+	Ours         bool   // we may drop it
+	File         string // changes when the heap is rewritten
+	Inserted     int64  // rows, according to the statistics
 }
 
 func (l *leaf) quoted() string { return pg.QuoteQualified(l.Schema, l.Name) }
 
 // The end of a partition's range is told where it is a time. A partition of another kind is
-// never over.
+// never over. The size is required: the quotes keep pg.Inquire from replacing it with null.
 const leavesSQL = `
-select n.nspname, c.relname, pg_relation_size(c.oid) / current_setting('block_size')::int,
+select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_size')::int,
        p.relid <> $1::bigint::oid and coalesce(case when pg_get_expr(c.relpartbound, c.oid) ~ 'TO \(''\d{4}-\d\d-\d\d[ 0-9:.+-]*''\)$'
             then substring(pg_get_expr(c.relpartbound, c.oid) from 'TO \(''([^'']+)''\)$')::timestamptz end <= $2::timestamptz, false),
-       pg_has_role(c.relowner, 'usage')
+       pg_has_role(c.relowner, 'usage'), c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0)
   from (select $1::bigint::oid::regclass as relid where not $3 union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and $3) p
   join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace
  order by 1, 2`
 
-func (s *Sweeper) leaves(ctx context.Context, t *Table) ([]leaf, error) {
-	rows, err := s.Conn.Query(ctx, leavesSQL, int64(t.Def.OID), s.now().Add(-s.Keep), t.Def.Partitioned)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[leaf])
+func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err error) {
+	_, err = pg.Inquire(ctx, s.Conn, leavesSQL, func(sql string) (err error) {
+		rows, _ := s.Conn.Query(ctx, sql, int64(t.Def.OID), s.now().Add(-s.Keep), t.Def.Partitioned)
+		leaves, err = pgx.CollectRows(rows, pgx.RowToStructByPos[leaf])
+		return err
+	})
+	return leaves, err
 }
 
 // lockTries is how often a lock on the partitioned table is waited for. Meanwhile, sessions that
@@ -50,9 +53,6 @@ const lockTries = 10
 // reads the rows.
 func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 	t, l := &w.table, w.table.leaf
-	if !l.Over || !l.Ours || w.rule.blocked != "" {
-		return false, nil
-	}
 	var gone Count
 	w.ledger.begin()
 	err = t.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) error {
@@ -61,7 +61,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 				return err
 			}
 		}
-		rows, err := tx.Query(ctx, "select "+t.id()+", coalesce("+t.Written+", now()), "+w.rule.fate(t)+", "+w.rule.unpublished()+" from "+t.from()+" t", w.since)
+		rows, err := tx.Query(ctx, "select "+t.id()+", coalesce("+t.Written+", now()), "+w.rule.fate(t)+", "+w.rule.unpublished()+" from "+t.from()+" t", w.at.cutoff)
 		if err != nil {
 			return err
 		}
@@ -92,10 +92,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 		if err := w.dropIn(ctx, tx); err != nil {
 			return err
 		}
-		if reads, err := w.rowsInUse(ctx, w.result, w.gaps); err != nil || !reads {
-			return err
-		}
-		return errStays
+		return w.yieldToReaders(ctx)
 	})
 	switch {
 	case errors.Is(err, errStays), pg.IsLocked(err):

@@ -315,29 +315,3 @@ func nameless(t *Table) string {
 	}
 	return "exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = '' and not q.is_row and q.source_table = " + pg.QuoteLiteral(t.Def.Table.String()) + ")"
 }
-
-// lastOf finds the newest published transaction of a table, unless the relays name one that is
-// older than all rows that may be missing one day. The relay needs such a row to fill a gap.
-func (s *Sweeper) lastOf(ctx context.Context, t *Table, r *rule) error {
-	if r.blocked != "" {
-		return nil
-	}
-	if len(r.last) > 0 {
-		var enough bool
-		err := s.Conn.QueryRow(ctx, "select "+oldest(r.last)+" > "+oldest(append(r.gaps[:len(r.gaps):len(r.gaps)], r.published...))).Scan(&enough)
-		if err != nil || enough {
-			return err
-		}
-	}
-	var xid string
-	err := t.work(false).Do(ctx, s.Conn, func(tx pgx.Tx) error {
-		return tx.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.RowAge("xmin")+" limit 1").Scan(&xid)
-	})
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil
-	}
-	if err == nil {
-		r.last = append(r.last, pg.RowAge(pg.QuoteLiteral(xid)+"::xid"))
-	}
-	return err
-}

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,12 +28,10 @@ var (
 	smallStep = step{blocks: 16, rows: 500}
 	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
 	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
-	checkedStep = step{blocks: idleBlocks, rows: 5000}
+	checkedStep = step{blocks: spanBlocks, rows: 5000}
 )
 
 const (
-	// idleBlocks bounds a step. It doubles after each transaction that has deleted nothing: most of a large table is too young.
-	idleBlocks = 128
 	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
 	lockTimeout = 200 * time.Millisecond
 	waitStep    = 100 * time.Millisecond
@@ -119,7 +118,8 @@ type Result struct {
 	Dropped, Made []string
 	Locked        int // pieces that were left out because another session had a lock on them
 
-	empty bool // the whole table was read, and no row is left
+	empty         bool      // no row is left
+	newestDeleted time.Time // in the ledger
 }
 
 // Sweeper deletes what may go. It has its connection for itself.
@@ -142,6 +142,8 @@ type Sweeper struct {
 	Ask func() Live
 	// Show tells how many blocks are done with; may be nil.
 	Show func(table string, done, of int64)
+	// Schedule is shared by successive sweeps; nil: the whole table is read.
+	Schedule *Schedule
 
 	pause func(context.Context, time.Duration) error // nil: the clock's
 	now   func() time.Time
@@ -253,8 +255,14 @@ func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result,
 			_, _ = s.Conn.Exec(context.WithoutCancel(ctx), "select pg_advisory_unlock_all()")
 		}()
 	}
+	var now time.Time
+	if err := s.Conn.QueryRow(ctx, "select now()").Scan(&now); err != nil {
+		return nil, errors.Join(failed, err)
+	}
+	schedule := cmp.Or(s.Schedule, &Schedule{})
+	at := schedule.begin(tables, now, s.Keep)
 	for i := range tables {
-		r, err := s.table(ctx, &tables[i])
+		r, err := s.table(ctx, &tables[i], schedule.tables[tables[i].Def.OID], at)
 		r.Made = made[i]
 		results = append(results, r)
 		failed = errors.Join(failed, err)
@@ -276,67 +284,108 @@ func unblockEmpty(results []*Result) {
 	}
 }
 
-func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
+func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at moment) (*Result, error) {
 	r := &Result{Table: t.Def.Table.String(), Kept: make(map[Kept]*Count)}
 	if t.Refused != nil {
 		r.Blocked, r.HintText = t.Refused.Text, t.Refused.HintText
 		return r, nil
 	}
-	finite := *t
-	finite.Written, t = slot.Finite(t.Written), &finite
-	if err := t.work(true).Check(ctx, s.Conn); err != nil {
-		return r, s.refused(ctx, t, err)
+	w := &walk{Sweeper: s, table: *t, state: state, at: at, result: r, step: smallStep}
+	w.table.Written = slot.Finite(t.Written)
+	skipped, err := w.skipIfIdle(ctx)
+	if err == nil && !skipped {
+		err = w.sweepTable(ctx)
 	}
-	gaps, err := s.openGaps(ctx)
-	if err != nil {
-		return r, err
-	}
-	if reads, err := s.rowsInUse(ctx, r, gaps); err != nil || reads {
-		return r, err
-	}
-	rule, err := s.look(ctx, t)
-	if err == nil {
-		err = s.lastOf(ctx, t, &rule)
-	}
-	if pg.IsLocked(err) {
+	switch {
+	case pg.IsLocked(err):
 		r.Blocked, r.HintText = "another session has a lock on the table", "the next cleanup retries. Unlike the relay's role, an administrator role also has to wait for a vacuum of a table that another role owns"
-		return r, nil
-	}
-	if err != nil {
+	case err != nil && !errors.Is(err, errInUse):
+		state.previous = nil
 		return r, s.refused(ctx, t, err)
 	}
+	r.empty = err == nil && len(r.Kept) == 0 && r.Locked == 0
+	state.previous = r
+	return r, nil
+}
+
+// skipIfIdle counts the table's new rows, and completes the result from the schedule if nothing is due.
+func (w *walk) skipIfIdle(ctx context.Context) (skipped bool, err error) {
+	previous, r := w.state.previous, w.result
+	if previous == nil || previous.Blocked != "" || previous.Gap != "" {
+		return false, nil
+	}
+	if err := w.listHeaps(ctx); err != nil {
+		return false, err
+	}
+	for l := range locations(w.state.heaps...) {
+		if l.changed && !l.isDue(w.at) {
+			if err := w.count(ctx, l); pg.IsLocked(err) {
+				r.Locked++
+			} else if err != nil {
+				return false, err
+			}
+		}
+	}
+	if w.state.isDue(w.at) {
+		return false, nil
+	}
+	r.Slow, r.Idle, r.newestDeleted = previous.Slow, previous.Idle, previous.newestDeleted
+	w.report(w.state.heaps...)
+	return true, nil
+}
+
+// listHeaps updates the schedule with the table's partitions and their sizes.
+func (w *walk) listHeaps(ctx context.Context) error {
+	leaves, err := w.leaves(ctx, &w.table)
+	if err == nil {
+		w.state.update(w.at, leaves)
+	}
+	return err
+}
+
+// sweepTable determines the table's rule, and applies it to what is due.
+func (w *walk) sweepTable(ctx context.Context) (err error) {
+	whole, r := (&Table{Def: w.table.Def}).work(true), w.result
+	if err := whole.Check(ctx, w.Conn); err != nil {
+		return err
+	}
+	if w.gaps, err = w.openGaps(ctx); err != nil {
+		return err
+	}
+	if err := w.yieldToReaders(ctx); err != nil {
+		return err
+	}
+	rule, err := w.look(ctx, &w.table)
+	if err != nil {
+		return err
+	}
+	w.rule = &rule
 	r.Blocked, r.HintText, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
-	// One time for all rows, by the server's clock.
-	var since time.Time
-	if err := s.Conn.QueryRow(ctx, "select now() - make_interval(secs => $1)", s.Keep.Seconds()).Scan(&since); err != nil {
-		return r, err
+	if err := w.listHeaps(ctx); err != nil {
+		return err
 	}
-	leaves, err := s.leaves(ctx, t)
-	if err != nil {
-		return r, err
+	w.state.recordObstacle(w.at, rule.blocked+rule.gap)
+	if err := w.keepLast(ctx); err != nil {
+		return err
 	}
-	ledger, err := openLedger(ctx, s.Conn, r.Table, rule.without)
-	if err != nil {
-		return r, err
+	if w.ledger, err = openLedger(ctx, w.Conn, r.Table, rule.without); err != nil {
+		return err
 	}
-	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r, step: smallStep}
-	checked, err := t.work(true).IsChecked(ctx, s.Conn)
+	checked, err := whole.IsChecked(ctx, w.Conn)
 	if err != nil {
-		return r, err
+		return err
 	}
 	if checked {
 		w.step = checkedStep
 	}
-	for i := range leaves {
-		if err := w.leaf(ctx, &leaves[i]); err != nil {
-			return r, s.refused(ctx, t, err)
-		}
-		if w.stopped() {
-			return r, nil
+	w.blocks = w.step.blocks
+	for _, h := range w.state.heaps {
+		if err := w.sweepHeap(ctx, h); err != nil {
+			return err
 		}
 	}
-	r.empty = len(r.Kept) == 0 && r.Locked == 0
-	return r, nil
+	r.newestDeleted = w.ledger.newest()
+	return nil
 }
 
 // openGaps are those that the rule knows.
@@ -434,59 +483,136 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 type walk struct {
 	*Sweeper
 	table  Table
-	rule   *rule
+	state  *tableState
+	at     moment
+	rule   *rule   // nil: not determined yet
 	gaps   []int64 // that it knows
-	since  time.Time
 	ledger *ledger
 	result *Result
 	step   step
+	blocks int64 // of the next piece; doubles after a piece that has deleted nothing
 }
 
-func (w *walk) leaf(ctx context.Context, l *leaf) error {
-	w.table.leaf = l
-	if dropped, err := w.drop(ctx); dropped || err != nil || w.stopped() {
-		return err
+// errInUse ends a walk because a reader needs the rows. Result.Blocked names the reader.
+var errInUse = errors.New("the rows are in use")
+
+// yieldToReaders returns errInUse if a reader needs the rows.
+func (w *walk) yieldToReaders(ctx context.Context) error {
+	reads, err := w.rowsInUse(ctx, w.result, w.gaps)
+	if err == nil && reads {
+		return errInUse
 	}
-	for block, blocks := int64(0), w.step.blocks; block < l.Blocks; {
-		if !w.Plan {
-			if reads, err := w.rowsInUse(ctx, w.result, w.gaps); err != nil || reads {
+	return err
+}
+
+// sweepHeap drops a partition, or visits the spans of a heap that are due.
+func (w *walk) sweepHeap(ctx context.Context, h *heap) error {
+	w.table.leaf = &h.leaf
+	whole := w.rule.blocked == "" && h.mayBeDropped(w.at)
+	if whole {
+		if dropped, err := w.drop(ctx); dropped || err != nil {
+			return err
+		}
+	}
+	for l := range locations(h) {
+		if whole || l.changed || l.isDue(w.at) {
+			if err := w.visit(ctx, l); err != nil {
 				return err
 			}
 		}
-		began, before := w.now(), w.result.Deleted.Rows
-		more, err := w.piece(ctx, block, blocks)
-		if pg.IsLocked(err) { // another session has a lock: the next sweep comes here again
+		w.showProgress(l)
+	}
+	w.report(h)
+	return nil
+}
+
+// visit applies the rule to a span. A span with a locked piece keeps its counts, and stays due.
+func (w *walk) visit(ctx context.Context, l location) error {
+	var left contents
+	before := *w.result
+	for block, end := l.block, min(l.block+spanBlocks, l.leaf.Blocks); block < end; {
+		blocks, deleted, more := min(w.blocks, end-block), w.result.Deleted.Rows, false
+		err := w.pace(ctx, func() (err error) {
+			more, err = w.piece(ctx, block, blocks, &left)
+			return err
+		})
+		if pg.IsLocked(err) {
 			w.result.Locked++
-			more, err = false, nil
-		}
-		if err != nil {
+		} else if err != nil {
 			return err
 		}
 		if !more {
 			block += blocks
-			if w.Show != nil {
-				w.Show(w.result.Table, min(block, l.Blocks), l.Blocks)
-			}
 		}
-		if blocks = min(2*blocks, idleBlocks); !w.Plan && w.result.Deleted.Rows > before {
-			blocks = w.step.blocks
+		if w.blocks = min(2*w.blocks, spanBlocks); w.result.Deleted.Rows > deleted {
+			w.blocks = w.step.blocks
 		}
-		// The application comes first.
-		if !w.Plan {
-			rest := w.now().Sub(began)
-			if !w.Hurry {
-				rest *= calm
-			}
-			if err := w.pause(ctx, rest); err != nil {
-				return err
-			}
-		}
+	}
+	if w.result.Locked == before.Locked {
+		l.recordVisit(w.at, left, w.result.Deleted.Rows > before.Deleted.Rows)
 	}
 	return nil
 }
 
-// stopped says that a reader needs the rows since the walk began.
-func (w *walk) stopped() bool { return w.result.Blocked != "" && w.rule.blocked == "" }
+// count reads a span without the table's rule, which is enough if all its rows are young.
+func (w *walk) count(ctx context.Context, l location) error {
+	w.table.leaf = l.leaf
+	var found contents
+	err := w.pace(ctx, func() error {
+		return w.table.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) (err error) {
+			fate := "case when " + w.table.Written + " >= $1 then '" + string(Young) + "' else 'expired' end"
+			found, _, err = w.scan(ctx, tx, w.seenSQL(fate)+countSQL, l.block, spanBlocks)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	if !l.isDue(w.at) && found.countExpired() > l.countExpired() {
+		w.state.backdatedUntil = w.at.sweep + maxRetry
+	}
+	l.recordCount(w.at, found)
+	w.showProgress(l)
+	return nil
+}
+
+// pace runs one transaction unless a reader needs the rows, and then rests for the sake of the application.
+func (w *walk) pace(ctx context.Context, transaction func() error) error {
+	if w.Plan {
+		return transaction()
+	}
+	if w.rule != nil {
+		if err := w.yieldToReaders(ctx); err != nil {
+			return err
+		}
+	}
+	began := w.now()
+	err := transaction()
+	rest := w.now().Sub(began)
+	if !w.Hurry {
+		rest *= calm
+	}
+	return cmp.Or(w.pause(ctx, rest), err)
+}
+
+func (w *walk) showProgress(l location) {
+	if w.Show != nil {
+		w.Show(w.result.Table, min(l.block+spanBlocks, l.leaf.Blocks), l.leaf.Blocks)
+	}
+}
+
+// report adds the counts of all spans to the result, whether or not this sweep has visited them.
+func (w *walk) report(heaps ...*heap) {
+	for l := range locations(heaps...) {
+		for fate, rows := range l.all {
+			if fate != deletable {
+				w.keep(fate, rows)
+			} else if w.Plan {
+				w.result.Deleted.plus(rows)
+			}
+		}
+	}
+}
 
 // keepingSQL finds the triggers that can keep a row from being deleted.
 const keepingSQL = `
@@ -514,44 +640,64 @@ const (
       from generate_series(($2::text::point)[0]::bigint, ($3::text::point)[0]::bigint - 1) block, generate_series(1, current_setting('block_size')::int / 28) n))`
 )
 
-// piece deletes rows of some blocks. more says that there are others.
-func (w *walk) piece(ctx context.Context, block, blocks int64) (more bool, err error) {
-	t := &w.table
-	within := inBlocks
+// blockCondition is SQL that limits the rows named t to the blocks from TID $2 up to TID $3.
+func (w *walk) blockCondition() string {
 	if strings.HasPrefix(w.Conn.PgConn().ParameterStatus("server_version"), "13") {
-		within = inBlocks13
+		return inBlocks13
 	}
-	sql := `with seen as materialized (
-  select t.ctid as place, coalesce(` + t.Written + `, now()) as written, ` + w.rule.fate(t) + ` as fate
-    from ` + t.from() + ` t where ` + within + `)`
+	return inBlocks
+}
+
+func firstTID(block int64) string { return fmt.Sprintf("(%d,0)", block) }
+
+// seenSQL begins a statement with the rows of some blocks and their fates.
+func (w *walk) seenSQL(fate string) string {
+	return `with seen as materialized (
+  select t.ctid as place, coalesce(` + w.table.Written + `, now()) as written, ` + pg.RowAge("xmin") + ` as age, ` + fate + ` as fate
+    from ` + w.table.from() + ` t where ` + w.blockCondition() + `)`
+}
+
+// countSQL ends that statement with one row for each fate.
+var countSQL = ` select fate, '', count(*), min(written)::timestamptz, max(written)::timestamptz, '{}'::boolean[], ` +
+	xidAtAge("max(age)") + `, ` + xidAtAge("min(age)") + ` from seen group by fate`
+
+// scan runs a statement that ends with countSQL. Its rows without a fate are deleted ones, and go to the ledger.
+func (w *walk) scan(ctx context.Context, tx pgx.Tx, sql string, block, blocks int64) (seen contents, gone Count, err error) {
+	rows, err := tx.Query(ctx, sql, w.at.cutoff, firstTID(block), firstTID(block+blocks))
+	if err != nil {
+		return seen, gone, err
+	}
+	var fate, id string
+	var c Count
+	var unpublished []bool
+	var minXID, maxXID int64
+	_, err = pgx.ForEachRow(rows, []any{&fate, &id, &c.Rows, &c.Oldest, &c.Newest, &unpublished, &minXID, &maxXID}, func() error {
+		if fate == "" {
+			gone.plus(c)
+			w.ledger.add([]byte(id), c.Oldest, unpublished)
+		} else {
+			seen.add(Kept(fate), c, minXID, maxXID)
+		}
+		return nil
+	})
+	return seen, gone, err
+}
+
+// piece deletes rows of some blocks. Unless there are more to delete, it adds the remaining rows to left.
+func (w *walk) piece(ctx context.Context, block, blocks int64, left *contents) (more bool, err error) {
+	t := &w.table
+	sql := w.seenSQL(w.rule.fate(t))
 	if !w.Plan {
 		sql += `, gone as (
   delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.step.rows) + `))
   returning ` + t.id() + ` as id, coalesce(` + t.Written + `, now()) as written, ` + w.rule.unpublished() + ` as unpublished)
-select '' as fate, id, 1::bigint, written, written, unpublished from gone union all`
+select '' as fate, id, 1::bigint, written, written, unpublished, 0, 0 from gone union all`
 	}
-	sql += ` select fate, '', count(*), min(written)::timestamptz, max(written)::timestamptz, '{}'::boolean[] from seen group by fate`
+	var seen contents
 	var gone Count
-	counts := make(map[string]Count)
 	w.ledger.begin()
-	do := func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+blocks))
-		if err != nil {
-			return err
-		}
-		var fate, id string
-		var n int64
-		var oldest, newest time.Time
-		var unpublished []bool
-		if _, err := pgx.ForEachRow(rows, []any{&fate, &id, &n, &oldest, &newest, &unpublished}, func() error {
-			if fate == "" {
-				gone.add(1, oldest, newest)
-				w.ledger.add([]byte(id), oldest, unpublished)
-			} else {
-				counts[fate] = Count{n, oldest, newest}
-			}
-			return nil
-		}); err != nil {
+	do := func(tx pgx.Tx) (err error) {
+		if seen, gone, err = w.scan(ctx, tx, sql+countSQL, block, blocks); err != nil {
 			return err
 		}
 		return w.ledger.save(ctx, tx)
@@ -566,17 +712,18 @@ select '' as fate, id, 1::bigint, written, written, unpublished from gone union 
 	}
 	w.ledger.committed()
 	w.result.Deleted.plus(gone)
-	if !w.Plan && counts[deletable].Rows > 0 && gone.Rows == 0 {
-		return false, w.undeletable(ctx)
+	undeleted := seen.expired[deletable].Rows > gone.Rows
+	if !w.Plan && undeleted {
+		if gone.Rows > 0 {
+			return true, nil
+		}
+		if err := w.undeletable(ctx); err != nil {
+			return false, err
+		}
 	}
-	if more = !w.Plan && counts[deletable].Rows > gone.Rows; more {
-		return true, nil // the rest is counted when it is the last time
-	}
-	for fate, c := range counts {
-		if fate != deletable {
-			w.keep(Kept(fate), c)
-		} else if w.Plan {
-			w.result.Deleted.plus(c)
+	for fate, rows := range seen.all {
+		if fate != deletable || undeleted {
+			left.add(fate, rows, seen.minXID, seen.maxXID)
 		}
 	}
 	return false, nil

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
@@ -39,27 +40,54 @@ type Job struct {
 	stays             atomic.Pointer[problem.Error] // see staying
 	started           bool                          // a sweep has been due
 	hurry             bool                          // the last sweep took longer than the interval
+
+	nextSweep  time.Time // zero: at the next turn
+	incomplete int       // turns in a row that have left work undone
+	schedule   retention.Schedule
+	session    any // of the schedule; another one may be on another server
 }
+
+const (
+	// firstPause is the longest time from a start or takeover to the first turn, and from a failure to its first retry.
+	firstPause = 10 * time.Second
+	// maxPause is the longest time between two turns, so that a long retention.interval delays no partition or retry.
+	maxPause = 5 * time.Minute
+)
 
 // connectionAge is how long one connection is reused, because connecting costs the server more than deleting a few
 // thousand rows. The server keeps its cached plans for that time.
 const connectionAge = time.Minute
 
-// Periodic returns the job that creates partitions and deletes published rows in the active relay, at every
-// retention.interval. It also creates partitions while a gap waits to be filled: that can take days, and without a
-// partition the application cannot write. It reports its failures itself, as cleanup_failed.
+// Periodic returns the job that creates partitions and deletes published rows in the active relay, soon after it becomes
+// active and then at every retention.interval. It also creates partitions while a gap waits to be filled: that can take days,
+// and without a partition the application cannot write. It reports its failures itself, as cleanup_failed.
 func (j *Job) Periodic() job.Job {
 	db := &job.Conn{Dial: j.ownSession, Session: j.Session, MaxAge: connectionAge}
 	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
+		if turn.First {
+			j.nextSweep, j.incomplete = time.Time{}, 0
+		}
 		if turn.Role == job.Active || len(j.Snapshot().Gaps) > 0 {
 			j.cleanUp(ctx, db, turn.Role)
+			turn.Next = j.planNextTurn()
 		}
 		if err := j.overdue(); err != nil {
 			return []health.Finding{health.FindingOf(health.CleanupFailed, err)}, nil
 		}
 		return nil, nil
 	}
-	return job.Job{Name: "cleanup", When: job.Active | job.Detached, Every: j.Config.Retention.Interval, Conn: db, Run: run}
+	return job.Job{Name: "cleanup", When: job.Active | job.Detached, Every: min(j.Config.Retention.Interval, firstPause), Conn: db, Run: run}
+}
+
+// planNextTurn returns the pause after a turn. It doubles for as long as no sweep succeeds or partitions are missing.
+func (j *Job) planNextTurn() time.Duration {
+	limit := min(j.Config.Retention.Interval, maxPause)
+	if j.nextSweep.IsZero() || j.partitionsBlocked.Load() != nil {
+		j.incomplete++
+		return retry.Doubled(min(firstPause, limit), limit, j.incomplete-1)
+	}
+	j.incomplete = 0
+	return min(max(time.Until(j.nextSweep), time.Millisecond), limit)
 }
 
 // cleanUp creates partitions, deletes rows if the relay is active, and records the outcome of both.
@@ -70,9 +98,10 @@ func (j *Job) cleanUp(ctx context.Context, db *job.Conn, role job.Role) {
 		return
 	}
 	j.keeps(&j.partitionsBlocked, "cannot create future partitions", began, err)
-	if j.Config.Retention.Published == 0 || role != job.Active {
+	if j.Config.Retention.Published == 0 || role != job.Active || began.Before(j.nextSweep) {
 		return
 	}
+	j.nextSweep = time.Time{}
 	if began = time.Now(); !j.started {
 		j.Metrics.CleanedUp(metrics.Cleanup{At: began}) // so that an alert can tell if no cleanup ever comes to its end
 		j.started = true
@@ -82,6 +111,9 @@ func (j *Job) cleanUp(ctx context.Context, db *job.Conn, role job.Role) {
 	}
 	slow, err := j.sweep(ctx, db, j.hurry)
 	j.hurry = slow || j.hurry && err != nil // a sweep that could not run has left more rows, and not fewer
+	if err == nil || slow {
+		j.nextSweep = began.Add(j.Config.Retention.Interval)
+	}
 	if ctx.Err() == nil {
 		j.keeps(&j.cleanupBlocked, "cannot delete published rows", began, err)
 	}
@@ -128,7 +160,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 	}
 	defer func() { db.CloseOnError(ctx, err) }()
 	s, interval := Sweeper(j.Config, conn), j.Config.Retention.Interval
-	if err := s.AwaitTurn(ctx, interval); err != nil {
+	if err := s.AwaitTurn(ctx, min(interval, maxPause)); err != nil {
 		return false, err
 	}
 	began := time.Now()
@@ -141,7 +173,10 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 			j.stays.Store(&problem.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
 		}
 	}
-	s.Hurry, s.Ahead = hurry, 0
+	if session := j.Session(); session != j.session {
+		j.schedule, j.session = retention.Schedule{}, session
+	}
+	s.Hurry, s.Ahead, s.Schedule = hurry, 0, &j.schedule
 	s.Ask = func() retention.Live {
 		return LiveOf(new(admin.StatusFrom(j.Snapshot(), func(hint string) string { return hint })))
 	}

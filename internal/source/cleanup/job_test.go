@@ -85,3 +85,24 @@ func TestCleanupThatNeverSucceeds(t *testing.T) {
 		t.Errorf("no alert can tell: %v", err)
 	}
 }
+
+// TestLongInterval checks that an interval of a day delays neither the first turn, nor a retry, nor partitions.
+func TestLongInterval(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{}
+	cfg.Retention.Interval, cfg.Retention.Published = 24*time.Hour, time.Hour
+	attempts := 0
+	j := &Job{Config: cfg, Log: zap.NewNop(), Metrics: metrics.New(metrics.Options{Slot: "s"})}
+	j.WALIsScarce = func() bool { attempts++; return true }
+	periodic := j.Periodic()
+	if periodic.Every > firstPause {
+		t.Errorf("the first turn comes after %s", periodic.Every)
+	}
+	j.nextSweep = time.Now().Add(cfg.Retention.Interval)
+	for i, want := range []time.Duration{maxPause, firstPause, 2 * firstPause} {
+		turn := job.Turn{Role: job.Active, First: i == 1} // a takeover
+		if _, err := periodic.Run(t.Context(), &turn); err != nil || turn.Next != want || attempts != i {
+			t.Errorf("turn %d: %d sweeps, the next turn in %s, want %s: %v", i, attempts, turn.Next, want, err)
+		}
+	}
+}

@@ -28,7 +28,7 @@ const busy = 24 * time.Hour
 
 // bearable reports whether a failure is still too recent for the status.
 func (j *Job) bearable(since time.Time, err error) bool {
-	most := long * j.Config.Retention.Interval
+	most := long * min(j.Config.Retention.Interval, maxPause)
 	if errors.Is(err, retention.ErrBusy) {
 		most = max(most, busy)
 	}
@@ -63,6 +63,9 @@ func staying(results []*retention.Result, since time.Time) *problem.Error {
 		}
 		if c := r.Kept[retention.Unpublished]; c != nil && r.Slow != "" && c.Oldest.Before(since) {
 			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
+		}
+		if warning := r.ConditionWarning(); warning != nil {
+			return warning
 		}
 	}
 	return nil
