@@ -65,6 +65,7 @@ func (c *chores) turn(ctx context.Context) {
 		return
 	}
 	c.noteInVain(ctx)
+	c.findForgottenTopics(ctx)
 	c.keepTopicIDs(ctx)
 	c.watchTopicIDs(ctx)
 	c.maintenance.look(ctx, c.env)

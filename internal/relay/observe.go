@@ -28,6 +28,7 @@ func (r *Relay) Snapshot() Snapshot {
 	term := r.current()
 	observed := r.monitor.Latest()
 	sinkStatus := r.sink.Status()
+	sinkStatus.Deleted = r.forgotten.exclude(sinkStatus.Deleted)
 	transactions, events, oldest := term.tracker.Pending()
 
 	stream, confirmed := r.confirmer.current()

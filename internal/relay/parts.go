@@ -74,6 +74,7 @@ type parts struct {
 	census       quarantine.Census
 	recent       recent
 	topicIDs     topicIDs
+	forgotten    forgottenTopics
 	inVain       inVain
 	maintenance  maintenance
 	kafkaOnly    kafkaOnlyCount

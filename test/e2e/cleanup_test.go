@@ -202,6 +202,10 @@ func TestI9QuietTopicDeleted(t *testing.T) {
 		t.Errorf("no metric counts them: %v\n%s", err, body)
 	}
 	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
+	testkit.Await(t, "the gauge to drop the forgotten topic", func() bool {
+		_, body, err := r.get("/metrics")
+		return err == nil && strings.Contains(string(body), `walpost_deleted_topics{slot="`+o.slot+`"} 1`)
+	})
 	o.createTopic("order")
 	o.wantGap(r, "kafka_lost")
 	o.must("recover", "--wait", "1m")
