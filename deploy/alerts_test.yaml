@@ -309,3 +309,121 @@ tests:
           - {labels: '{alertname="WalpostEventsAtRisk", slot="compacted"}', value: 1}
           - {labels: '{alertname="WalpostEventsAtRisk", slot="routed"}', value: 1}
           - {labels: '{alertname="WalpostNotReady", slot="moved"}', value: 1}
+
+  - name: a switch of source, a renamed slot and a mistyped one never page
+    interval: 1m
+    input_series:
+      - {series: 'walpost_build_info{job="switch", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="switch", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_cleanup_last_success_timestamp_seconds{job="switch", slot="s"}', values: -20000x10 stale}
+      - {series: 'walpost_build_info{job="switch", slot="s.poll"}', values: _x12 1x50}
+      - {series: 'walpost_ready{job="switch", slot="s.poll"}', values: _x12 1x50}
+      - {series: 'walpost_build_info{job="back", slot="s"}', values: 1x10 stale _x19 1x30}
+      - {series: 'walpost_ready{job="back", slot="s"}', values: 1x10 stale _x19 1x30}
+      - {series: 'walpost_build_info{job="back", slot="s.poll"}', values: _x11 1x19 stale}
+      - {series: 'walpost_ready{job="back", slot="s.poll"}', values: _x11 1x19 stale}
+      - {series: 'walpost_build_info{job="shares", slot="s.poll.1of2"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="shares", slot="s.poll.1of2"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="shares", slot="s.poll.2of2"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="shares", slot="s.poll.2of2"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="shares", slot="s"}', values: _x12 1x50}
+      - {series: 'walpost_ready{job="shares", slot="s"}', values: _x12 1x50}
+      - {series: 'walpost_build_info{job="rename", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="rename", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_slot_info{job="rename", slot="s", database="shop"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="rename", slot="t"}', values: _x12 1x50}
+      - {series: 'walpost_ready{job="rename", slot="t"}', values: _x12 1x50}
+      - {series: 'walpost_slot_info{job="rename", slot="t", database="shop"}', values: _x12 1x50}
+      - {series: 'walpost_build_info{job="typo", slot="s"}', values: 1x60}
+      - {series: 'walpost_ready{job="typo", slot="s"}', values: 1x30 0x29}
+      - {series: 'walpost_maintenance{job="typo", slot="s"}', values: 0x29 1x30}
+      - {series: 'walpost_build_info{job="typo", slot="missing"}', values: _x10 1 stale}
+      - {series: 'walpost_ready{job="typo", slot="missing"}', values: _x10 0 stale}
+      - {series: 'walpost_build_info{job="typo", slot="created"}', values: _x10 1 stale}
+      - {series: 'walpost_ready{job="typo", slot="created"}', values: _x10 1 stale}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 60m
+        exp_samples: []
+
+  - name: a relay that disappears or never becomes ready pages beside other relays
+    interval: 1m
+    input_series:
+      - {series: 'walpost_build_info{job="neighbor", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="neighbor", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_slot_info{job="neighbor", slot="s", database="shop"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="neighbor", slot="s.poll"}', values: 1x60}
+      - {series: 'walpost_ready{job="neighbor", slot="s.poll"}', values: 1x60}
+      - {series: 'walpost_build_info{job="neighbor", slot="t"}', values: 1x60}
+      - {series: 'walpost_ready{job="neighbor", slot="t"}', values: 1x60}
+      - {series: 'walpost_slot_info{job="neighbor", slot="t", database="shop"}', values: 1x60}
+      - {series: 'walpost_build_info{job="newcomer", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="newcomer", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_slot_info{job="newcomer", slot="s", database="shop"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="newcomer", slot="t"}', values: _x12 1x50}
+      - {series: 'walpost_ready{job="newcomer", slot="t"}', values: _x12 1x50}
+      - {series: 'walpost_slot_info{job="newcomer", slot="t", database="billing"}', values: _x12 1x50}
+      - {series: 'walpost_build_info{job="successor", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="successor", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="successor", slot="s.poll"}', values: _x12 1x10 stale}
+      - {series: 'walpost_ready{job="successor", slot="s.poll"}', values: _x12 1x10 stale}
+      - {series: 'walpost_build_info{job="typo", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_ready{job="typo", slot="s"}', values: 1x10 stale}
+      - {series: 'walpost_slot_info{job="typo", slot="s", database="shop"}', values: 1x10 stale}
+      - {series: 'walpost_build_info{job="typo", slot="created"}', values: _x12 1 stale}
+      - {series: 'walpost_ready{job="typo", slot="created"}', values: _x12 1 stale}
+      - {series: 'walpost_slot_info{job="typo", slot="created", database="shop"}', values: _x12 1 stale}
+      - {series: 'walpost_build_info{job="unready", slot="s"}', values: 1x60}
+      - {series: 'walpost_ready{job="unready", slot="s"}', values: 0x60}
+      - {series: 'walpost_build_info{job="unready", slot="t"}', values: 1x60}
+      - {series: 'walpost_ready{job="unready", slot="t"}', values: 1x60}
+      - {series: 'walpost_build_info{job="alone", slot="s"}', values: 1 stale}
+      - {series: 'walpost_ready{job="alone", slot="s"}', values: 0 stale}
+    promql_expr_test:
+      - expr: count by (job, slot) (ALERTS{alertname="WalpostNotReady", alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{job="neighbor", slot="s"}', value: 1}
+          - {labels: '{job="newcomer", slot="s"}', value: 1}
+          - {labels: '{job="successor", slot="s.poll"}', value: 1}
+          - {labels: '{job="typo", slot="s"}', value: 1}
+          - {labels: '{job="unready", slot="s"}', value: 1}
+          - {labels: '{job="alone", slot="s"}', value: 1}
+
+  - name: the page for a deleted topic ends when the topic is forgotten
+    interval: 1m
+    input_series:
+      - {series: 'walpost_build_info{job="w", slot="s"}', values: 1x20}
+      - {series: 'walpost_ready{job="w", slot="s"}', values: 1x20}
+      - {series: 'walpost_deleted_topics{job="w", slot="s"}', values: 1x10 0x9}
+      - {series: 'walpost_finding{job="w", slot="s", code="topic_deleted", severity="page"}', values: 1x10 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="WalpostTopicDeleted"}', value: 1}
+      - expr: ALERTS
+        eval_time: 11m
+        exp_samples: []
+
+  - name: a topic pages while its waiting events keep growing, also across a takeover
+    interval: 1m
+    input_series:
+      - {series: 'walpost_ready{job="w", slot="s"}', values: 1x60}
+      - {series: 'walpost_topic_waiting_events{job="w", slot="s", topic="growing", instance="a"}', values: 10+10x7 stale}
+      - {series: 'walpost_topic_waiting_events{job="w", slot="s", topic="growing", instance="b"}', values: _x9 100+10x21 stale}
+      - {series: 'walpost_topic_waiting_events{job="w", slot="s", topic="burst", instance="a"}', values: 10+10x5 60x54}
+      - {series: 'walpost_ready{job="w", slot="announced"}', values: 1x60}
+      - {series: 'walpost_maintenance{job="w", slot="announced"}', values: 1x60}
+      - {series: 'walpost_topic_waiting_events{job="w", slot="announced", topic="t", instance="a"}', values: 10+10x60}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, severity, topic) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="WalpostTopicWaiting", severity="page", topic="growing"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples: []

@@ -26,13 +26,42 @@ groups:
       - record: walpost:open_gaps
         expr: max by (cluster, namespace, job, slot) ((walpost_gaps - walpost_gaps_unproven) or walpost_gaps)
 
-      # This alert excludes the next three, so that one cause pages once.
+      # The current time, while a slot has been flowing for two minutes. Slots that can succeed each other share a lineage:
+      # their name without a polling cursor's suffix (a switch of source), or their database (a renamed slot).
+      - record: walpost:established
+        expr: |
+          time() * group by (cluster, namespace, job, slot, lineage) (
+            label_replace(walpost:flowing, "lineage", "name $1", "slot", "([^.]*).*")
+              or label_replace(walpost_slot_info{database!=""}, "lineage", "database $1", "database", "(.*)"))
+            and on (cluster, namespace, job, slot) (walpost:flowing and walpost:flowing offset 2m)
+
+      # The slots that flow beside another one of their lineage. A cursor's shares count as one.
+      - record: walpost:concurrent
+        expr: |
+          walpost:established
+            and ignoring (slot) count without (slot) (walpost:established{slot!~".*[.]([2-9]|1[0-9])of[0-9]+"}) > 1
+
+      # The slots that need no relay: one whose successor never ran beside it for long, and one that was never established
+      # in a job where another was, such as a mistyped name. A slot whose relay keeps running or restarting is not retired.
+      - record: walpost:retired
+        expr: |
+          (group by (cluster, namespace, job, slot) (
+            max_over_time(walpost:established[3d]) < ignoring (slot) group_left max without (slot) (max_over_time(walpost:established[3d]))
+              unless count_over_time(walpost:concurrent[3d:1m]) > 5)
+          or (group by (cluster, namespace, job, slot) (max_over_time(walpost_build_info[3d]))
+            unless ignoring (lineage) max_over_time(walpost:established[3d])
+            and ignoring (slot, lineage) max_over_time(walpost:established[3d])))
+          unless on (cluster, namespace, job, slot) (
+            max_over_time(walpost_build_info[5m]) and on (cluster, namespace, job, slot) max_over_time(walpost_build_info[1h] offset 5m))
+
+      # This alert excludes the next four, so that one cause pages once.
       - alert: WalpostNotReady
         # It also notices a relay that is gone or ends again and again, and so has no metrics. Announced
         # work silences it, unless there is a gap: that does not pass with the work. While no relay runs,
         # the end that was announced counts, as the last relay has told it.
         expr: |
           group by (cluster, namespace, job, slot) (max_over_time(walpost_build_info[3d]))
+            unless on (cluster, namespace, job, slot) walpost:retired
             unless on (cluster, namespace, job, slot) max_over_time(walpost:flowing[5m])
             unless on (cluster, namespace, job, slot) (
               max by (cluster, namespace, job, slot) (max_over_time(walpost_maintenance[5m])) == 1
@@ -86,6 +115,23 @@ groups:
           runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#quarantined
           description: |
             Run `walpost status`: it shows the reason and the command that publishes the events. Nothing is lost.
+
+      - alert: WalpostTopicWaiting
+        # The ranges bridge a restart of the relay.
+        expr: |
+          max by (cluster, namespace, job, slot, topic) (max_over_time(walpost_topic_waiting_events[2m]))
+            unless max by (cluster, namespace, job, slot, topic) (max_over_time(walpost_topic_waiting_events[2m]))
+              <= max by (cluster, namespace, job, slot, topic) (max_over_time(walpost_topic_waiting_events[2m] offset 5m))
+            and on (cluster, namespace, job, slot) max_over_time(walpost:flowing[5m])
+            unless on (cluster, namespace, job, slot) ALERTS{alertname="WalpostOnlyQuarantine", alertstate="firing"}
+            unless on (cluster, namespace, job, slot) max_over_time(walpost_maintenance[5m]) == 1
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} events of slot {{ $labels.slot }} wait for topic {{ $labels.topic }}, and their number has grown for 15 minutes."
+          runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#quarantined
+          description: |
+            Run `walpost status`: it shows why the topic accepts no events, and the fix. The events are kept in quarantine.
 
       - alert: WalpostEventsAtRisk
         # Every finding that pages, is not why a relay is unready, and has no alert of its own.
@@ -182,7 +228,7 @@ groups:
           runbook_url: https://github.com/walpost/walpost/blob/main/docs/reference/codes.md#topic_deleted
           description: |
             Run `walpost status`: it shows the topic and how to publish its events again.
-            If the topic was deleted on purpose, see `walpost cleanup --help` for `--forget-topic`, and restart the relay after using it.
+            If the topic was deleted on purpose, see `walpost cleanup --help` for `--forget-topic`.
 
       - alert: WalpostKafkaOnly
         expr: max by (cluster, namespace, job, slot) (walpost_kafka_only_events) > 0
@@ -206,7 +252,9 @@ groups:
             Run `walpost status`: it shows the missing privilege, ACL or setting.
 
       - alert: WalpostCleanupStopped
-        expr: time() - max by (cluster, namespace, job, slot) (max_over_time(walpost_cleanup_last_success_timestamp_seconds[3d])) > 6 * 3600
+        expr: |
+          time() - max by (cluster, namespace, job, slot) (max_over_time(walpost_cleanup_last_success_timestamp_seconds[3d])) > 6 * 3600
+            unless walpost:retired
         for: 5m
         labels: {severity: ticket}
         annotations:

@@ -35,6 +35,12 @@ func values(s relay.Snapshot) metrics.Values {
 	if q := s.Quarantine; q != nil {
 		refused, behind := q.Events-q.Behind, q.Behind
 		v.Refused, v.Behind, v.OldestRefused = &refused, &behind, q.Oldest
+		v.WaitingByTopic = make(map[string]int64)
+		for _, r := range q.Reasons {
+			if r.WholeTopic && !v.Waiting { // a standby's counts are stale
+				v.WaitingByTopic[r.Topic] += r.Events
+			}
+		}
 	}
 	for _, state := range relay.States {
 		v.States = append(v.States, string(state))

@@ -82,6 +82,7 @@ func definitions() []definition {
 		{name: "in_flight_limit_bytes", kind: gauge, help: "Limit of in_flight_bytes, at which the relay pauses reading. Events above 1 MiB have a separate budget of the same size."},
 		{name: "quarantine_events", kind: gauge, labels: []string{"state"}, help: "Quarantined events: refused, or blocked by a refused event."},
 		{name: "quarantine_oldest_timestamp_seconds", kind: gauge, help: "When the oldest event in quarantine was refused."},
+		{name: "topic_waiting_events", kind: gauge, labels: []string{"topic"}, help: "Quarantined events that wait for a topic that is missing or accepts nothing. Only the topics with the most events have a series."},
 		{name: "held_partitions", kind: gauge, help: "Partitions and topics that are making no progress."},
 		{name: "poison", kind: gauge, help: "1 while an event that cannot be published stalls the relay."},
 		{name: "deleted_topics", kind: gauge, help: "Topics that relays of this slot have written to and that Kafka no longer has or shows. Alert above 0."},

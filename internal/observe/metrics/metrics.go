@@ -151,6 +151,7 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	if source := g.source.Load(); source != nil {
 		v := (*source)()
 		samples = append(samples, v.samples()...)
+		samples = append(samples, v.waitingSamples(g.opt.NoTopics)...)
 	}
 	if c := g.cleanup.Load(); c != nil {
 		samples = append(samples, c.samples()...)

@@ -34,7 +34,7 @@ func full() metrics.Values {
 		Findings: map[metrics.Finding]bool{{Code: "gap", Severity: "page"}: true}, State: "streaming", States: []string{"starting", "streaming"}, Ready: true, SlotStreaming: true,
 		Age: ptr(time.Second), PublishedThrough: now, LastEvent: now, LastServerMessage: now, ClockSkew: ptr(time.Millisecond),
 		InFlightEvents: 1, InFlightBytes: 2, InFlightLimitBytes: 3, Received: 4, LowWater: 5,
-		Refused: ptr(int64(1)), Behind: ptr(int64(2)), OldestRefused: now,
+		Refused: ptr(int64(1)), Behind: ptr(int64(2)), OldestRefused: now, WaitingByTopic: map[string]int64{"carts": 1},
 		PollSuccess: true, PollAt: now, PublicationOK: ptr(true), MaintenanceKnown: true, Cursor: &metrics.Cursor{Held: true, Windows: 2},
 		Slot: &slot.Info{
 			Exists: true, Plugin: "pgoutput", Database: "shop", WALStatus: "reserved", CurrentLSN: 9,
@@ -261,6 +261,19 @@ func TestTopicsCanBeLeftOut(t *testing.T) {
 	w := httptest.NewRecorder()
 	m.Handler(nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	if text := w.Body.String(); strings.Contains(text, "secret") || !strings.Contains(text, `walpost_events_published_total{slot="orders",topic="other"} 2`) {
+		t.Errorf("got %s", text)
+	}
+}
+
+func TestWaitingTopicsAreSummedWithoutNames(t *testing.T) {
+	t.Parallel()
+	m := metrics.New(metrics.Options{Slot: "orders", NoTopics: true})
+	m.Observe(func() metrics.Values {
+		return metrics.Values{WaitingByTopic: map[string]int64{"secret.a": 2, "secret.b": 3}}
+	})
+	w := httptest.NewRecorder()
+	m.Handler(nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	if text := w.Body.String(); strings.Contains(text, "secret") || !strings.Contains(text, `walpost_topic_waiting_events{slot="orders",topic="other"} 5`) {
 		t.Errorf("got %s", text)
 	}
 }

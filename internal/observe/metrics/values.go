@@ -43,6 +43,7 @@ type Values struct {
 	CopyOff            bool
 	Refused, Behind    *int64 // in quarantine; nil: there is none
 	OldestRefused      time.Time
+	WaitingByTopic     map[string]int64 // events that are quarantined with their whole topic
 
 	Received uint64 // WAL positions; 0 is unknown
 	LowWater uint64
@@ -145,6 +146,21 @@ func (v *Values) samples() []sample {
 		at("postgres_poll_timestamp_seconds", v.PollAt)
 	}
 	return append(s, slotSamples(v.Slot)...)
+}
+
+// waitingSamples returns the series of topic_waiting_events. With hideTopics, they are summed under "other".
+func (v *Values) waitingSamples(hideTopics bool) (s []sample) {
+	byLabel := make(map[string]int64)
+	for topic, events := range v.WaitingByTopic {
+		if hideTopics {
+			topic = other
+		}
+		byLabel[utf8Text(topic)] += events
+	}
+	for label, events := range byLabel {
+		s = append(s, sample{"topic_waiting_events", float64(events), []string{label}})
+	}
+	return s
 }
 
 func slotSamples(i *slot.Info) []sample {
