@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -119,5 +120,34 @@ func TestI9GapEndsAtTheNextSlot(t *testing.T) {
 	must.OK(t, checkpoint.NewSlot(t.Context(), testkit.Connect(t, dsn), "orders", "8000", 0x900))
 	if list := gaps(t, s); len(list) != 1 || list[0].To != 0x900 {
 		t.Errorf("gaps: %+v", list)
+	}
+}
+
+// TestI2BackfilledGapEndsWithItsBackfill checks the end to which the stream may skip, for a gap that stays open because
+// its backfill left out a table. That table's own gap begins at the same position, and is lengthened later.
+func TestI2BackfilledGapEndsWithItsBackfill(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, withTables(t), "orders")
+	claim(t, s, "first")
+	note := func(g checkpoint.Gap) {
+		t.Helper()
+		g.From, g.Reason, g.PublishedBefore = 0x100, checkpoint.PublicationChanged, "700"
+		must.OK(t, s.NoteGap(t.Context(), g))
+	}
+	note(checkpoint.Gap{To: 0x200})
+	must.OK(t, s.RequestAutoRefill(t.Context()))
+	backfilled := gaps(t, s)
+	backfilled[0].To = 0x300
+	note(checkpoint.Gap{To: 0x380, Lengthened: true}) // after the backfill's snapshot
+	must.OK(t, s.RefillFailed(t.Context(), backfilled, stored.BackfillSummary(3, 3)+"; public.b was not read"))
+
+	note(checkpoint.Gap{To: 0x400, Tables: []string{"12 public.b"}, Only: true})
+	note(checkpoint.Gap{To: 0x500, Lengthened: true})
+	if list := gaps(t, s); len(list) != 2 || list[0].To != 0x300 || list[1].To != 0x500 {
+		t.Fatalf("got %+v, want the ends 0/300 and 0/500", list)
+	}
+	note(checkpoint.Gap{To: 0x600})
+	if g := gaps(t, s)[0]; g.To != 0x600 || !g.Refillable() {
+		t.Errorf("a gap that another change has extended needs another backfill: %+v", g)
 	}
 }

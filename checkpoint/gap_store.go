@@ -235,7 +235,10 @@ func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error 
 				return err
 			}
 		}
-		return s.bind("failBackfill", args{"ids": gapIDs(gaps), "unproven": column(gaps, unprovenProblem), "problem": storable(conn, why)}).exec(ctx, conn)
+		return s.bind("failBackfill", args{
+			"ids": gapIDs(gaps), "unproven": column(gaps, unprovenProblem), "problem": storable(conn, why),
+			"ends": column(gaps, func(g *Gap) string { return g.To.String() }),
+		}).exec(ctx, conn)
 	})
 }
 

@@ -60,7 +60,6 @@ var expressions = map[string]any{
 	"stored.Tables":               stored.TablesSQL,
 	"stored.TopicID":              stored.TopicIDSQL,
 	"stored.TopicIDIn":            stored.TopicIDInSQL,
-	"stored.Unproven":             stored.UnprovenSQL,
 	"stored.Version":              stored.VersionSQL,
 	"stored.WithGapFlags":         stored.WithGapFlagsSQL,
 	"stored.WithNotTried":         stored.WithNotTriedSQL,

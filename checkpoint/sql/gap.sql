@@ -4,14 +4,16 @@
 with updated as (
   -- The gap of a moved slot never shrinks, because a relay can finish its comparison after another has recorded a later move.
   -- The gap of a slot that is missing or lost has no end until the next slot gives it one.
+  -- The stream may skip to the end of a publication's gap, so lengthening must not move that end beyond the gap's backfill.
   update walpost.gap set
          to_lsn = case when reason = 'slot_moved' and to_lsn > @to::pg_lsn then to_lsn
+                       when reason = 'publication_changed' and @lengthened and {{stored.Backfilled(problem)}} then to_lsn
                        when @to::pg_lsn <> '0/0' then @to::pg_lsn
                        when reason not in ('slot_missing', 'slot_lost') then to_lsn end,
          detail = case when @lengthened and {{stored.OnlyFlag(recent)}} then detail else @detail end,
          problem = case when reason = 'another_kafka' and detail <> @detail then ''
                         -- Lengthening adds only the transactions for which a backfill has waited. Another change needs another backfill.
-                        when reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and {{stored.Unproven(problem)}} then ''
+                        when reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and {{stored.Backfilled(problem)}} then ''
                         else problem end,
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason
@@ -94,8 +96,10 @@ update walpost.gap set rows_read = @rows where slot = @slot and closed_at is nul
 -- name: failBackfill
 -- failBackfill withdraws the request and stores why. A failed backfill is not repeated automatically, because the stream
 -- waits for each attempt. An unproven gap has no request, and must still have the problem with which it was read.
-update walpost.gap g set requested_at = null, problem = @problem
-  from unnest(@ids::bigint[], @unproven::text[]) as read (id, unproven)
+-- If the backfill has published, a publication's gap ends where the backfill did, as a closed one does.
+update walpost.gap g set requested_at = null, problem = @problem,
+       to_lsn = case when reason = 'publication_changed' and {{stored.Backfilled(@problem::text)}} then read.up_to::pg_lsn else to_lsn end
+  from unnest(@ids::bigint[], @unproven::text[], @ends::text[]) as read (id, unproven, up_to)
  where slot = @slot and g.id = read.id and closed_at is null
    and case when unproven = '' then requested_at is not null else requested_at is null and problem = unproven end;
 

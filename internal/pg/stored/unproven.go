@@ -44,8 +44,3 @@ func (p GapProblem) Unproven() (u Unproven, hint string, ok bool) {
 	}
 	return Unproven{Summary: Explanation(p).Cause(), UpTo: upTo, Because: because}, rest.Hint(), true
 }
-
-// UnprovenSQL is the condition that a column has a result of Unproven.Problem.
-func UnprovenSQL(column string) string {
-	return column + ` ~ '^[0-9]+` + published + `[^;]*` + hintSeparator + unprovenUpTo + `'`
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Store is the part of checkpoint.Store that holds gaps.
@@ -73,7 +74,7 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.unwritten = append(b.unwritten, gap)
 	for i := range b.open {
-		if gap.Lengthened && same(b.open[i]) {
+		if gap.Lengthened && same(b.open[i]) && !stored.GapProblem(b.open[i].Problem).Published() {
 			b.open[i].To = gap.To
 		}
 	}
