@@ -466,7 +466,7 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 		switch replaced, err := p.quarantine.TakeReplaced(ctx, r, true); {
 		case err != nil:
 			return err
-		case replaced:
+		case replaced || p.quarantine.TakeBackfilled(ctx, r, cause):
 			return p.sink.Submit(ctx, r)
 		}
 		return p.quarantine.Refuse(ctx, r, cause)

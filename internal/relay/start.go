@@ -106,6 +106,9 @@ func (t *term) start(ctx context.Context, from origin) error {
 	}
 	t.exemptWaiting()
 	t.quarantine.ExpectOlder(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
+	if from.tables {
+		t.quarantine.ExpectTableRows()
+	}
 	return t.quarantine.Begin(ctx, aside)
 }
 

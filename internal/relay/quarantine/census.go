@@ -14,7 +14,8 @@ import (
 // Census counts what is in quarantine. It outlives the terms, so that status stays known between them.
 // The zero value is ready to use.
 type Census struct {
-	exists atomic.Bool
+	exists    atomic.Bool
+	tableRead atomic.Bool // see Keeper.ExpectTableRows
 
 	mu       sync.Mutex
 	summary  checkpoint.QuarantineSummary

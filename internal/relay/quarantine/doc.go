@@ -5,7 +5,8 @@
 // Each term of the relay has a Keeper, which reaches the relay only through Term:
 //
 //   - Prepare and Begin compare the store with Kafka when the term starts (start.go). After a restore of the
-//     database they also repair what it has lost (restore.go, overtaken.go, replaced.go).
+//     database they also repair what it has lost (restore.go, overtaken.go, replaced.go). Around a backfill they
+//     recognize the rows of a repaired table (repaired.go).
 //   - The sink calls Keep (keep.go, unasked.go). The pump stores large rows in pieces first (large.go).
 //   - ReleaseDue finds what can be retried (schedule.go, unavailable.go, losttopics.go), and publishes it
 //     (release.go, publish.go).

@@ -57,6 +57,7 @@ type Keeper struct {
 	fromTable    map[[16]byte]bool          // digests of decided events that have no position
 	lostReplaces map[string][]sink.Replaced // by event id, until the replay is over; see TakeReplaced
 	counted      bool                       // Prepare has read the summary and checked for orphans
+	repairedTook time.Duration              // see repairedBudget
 
 	// Guarded by Census.mu.
 	leftOut      map[string]checkpoint.Group // blocked groups with dropped messages
@@ -102,7 +103,10 @@ func (q *Keeper) On() bool { return q.on.Load() }
 func (q *Keeper) Full() bool { return q.full.Load() }
 
 // ReplayOver drops what only the replay needs. The pump's goroutine calls it.
-func (q *Keeper) ReplayOver() { q.lostReplaces, q.fromTable = nil, nil }
+func (q *Keeper) ReplayOver() {
+	q.lostReplaces, q.fromTable = nil, nil
+	q.tableRead.Store(false)
+}
 
 // Handled reports whether the event at a position is or was in quarantine. Such an event comes again if the slot
 // is older. After a restore another event can have the same position, and its commit time tells it apart.

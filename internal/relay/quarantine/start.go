@@ -137,6 +137,10 @@ func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
 	if err != nil {
 		return err
 	}
+	repaired, err := q.repairedDigests(ctx, in.Open)
+	if err != nil {
+		return err
+	}
 	wentBack := q.restored() || len(replaced) > 0 // else no release was forgotten
 	for _, o := range in.Open {
 		find := q.sink.DeliveredDigest
@@ -144,6 +148,9 @@ func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
 			find = q.sink.HasDigest
 		}
 		delivered, needed := find(o.Digest), true
+		if sum, ok := repaired[o.ID]; ok && !delivered {
+			delivered = q.sink.HasDigest(sum)
+		}
 		if !delivered && (o.Remade || replaced[o.ID]) && wentBack {
 			var was *checkpoint.Quarantined
 			err := callStore(ctx, func(ctx context.Context) (err error) {
@@ -201,6 +208,9 @@ func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
 		err = q.freed(ctx, in)
 	}
 	open := make(map[[16]byte]int64, len(in.Open))
+	for id, sum := range repaired {
+		open[sum] = id
+	}
 	for _, o := range in.Open {
 		open[o.Digest] = o.ID
 	}
