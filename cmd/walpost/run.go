@@ -98,7 +98,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	}
 	opt.Version, opt.Revision, opt.Outbox = built.Version, built.Revision, outbox
 	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
-	opt.Gatherer = a.Gatherer(cfg)
+	opt.Gatherer, opt.InCommand = a.Gatherer(cfg), beside != nil
 	opt.Spans = tracing.New(a.Environ, built.Version, cfg.Postgres.Slot, a.ReadFile, log)
 	instance, err := wire.New(opt)
 	if err != nil {

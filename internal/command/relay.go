@@ -38,7 +38,7 @@ func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *health.Insta
 }
 
 // stallReasons keep a relay from carrying out a command's request.
-var stallReasons = []string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", sink.Unavailable, sink.NotKept}
+var stallReasons = []string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", "routing_differs", sink.Unavailable, sink.NotKept}
 
 // RelayStall returns what the relay is waiting for: a standby, Kafka, or room in the quarantine. It returns nil if the
 // relay is not stalled or does not answer.

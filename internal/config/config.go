@@ -179,12 +179,19 @@ type Topics struct {
 	Map               map[string]string // topic templates, by the value of a placeholder
 	Allow             []string          // names, or patterns with *, ? and [a-z]; empty allows all
 	Lossy             []string          // like Allow: those whose compaction or short retention is intended
+	OnChange          string            // ChangeReport or ChangeRefuse
 	Create            bool
 	CreateLimit       int // by one process
 	Partitions        int
 	ReplicationFactor int
 	Configs           map[string]string
 }
+
+// The values of Topics.OnChange.
+const (
+	ChangeReport = "report" // a relay with another routing publishes, and reports the change
+	ChangeRefuse = "refuse" // it waits until the change is announced
+)
 
 // Relay bounds the loop.
 type Relay struct {

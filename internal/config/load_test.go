@@ -63,7 +63,7 @@ func TestDefaults(t *testing.T) {
 			MaxBatchBytes: 1e6, MaxRequestBytes: 1e6, MaxInFlight: 5, RequestTimeout: 10 * time.Second, OnLostRecords: LostWait,
 		},
 		Topic:      "outbox.event.<aggregate_type>",
-		Topics:     Topics{CreateLimit: 1000, Partitions: -1, ReplicationFactor: -1},
+		Topics:     Topics{OnChange: ChangeReport, CreateLimit: 1000, Partitions: -1, ReplicationFactor: -1},
 		Quarantine: Quarantine{Enabled: true, MaxEvents: 100_000, MaxBytes: 1 << 30, TopicMissingAfter: time.Minute, InARow: 10},
 		Retention:  Retention{Interval: 5 * time.Minute},
 		Guard:      Guard{OnCritical: GuardHold},
@@ -74,7 +74,7 @@ func TestDefaults(t *testing.T) {
 		Debezium:   Debezium{ContextHeaders: true, JavaVersion: 21},
 		Log:        Log{Level: "info", Format: "auto"},
 	}
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{})); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{}, Postgres{}.Owners)); diff != "" {
 		t.Errorf("defaults differ (-want +got):\n%s", diff)
 	}
 	for _, s := range got.Settings() {
@@ -118,7 +118,7 @@ func TestEverythingSet(t *testing.T) {
 		Records: Records{Headers: map[string]string{"ce_source": "/shop"}, TimeFormat: "rfc3339", CloudEvents: true, TraceColumn: "ctx"},
 		Topics: Topics{
 			Map:   map[string]string{"Billing::Invoice": "shop.invoices"},
-			Allow: []string{"shop.orders", "shop.*"}, Lossy: []string{"shop.prices"}, Create: true, CreateLimit: 50, Partitions: 12, ReplicationFactor: 3,
+			Allow: []string{"shop.orders", "shop.*"}, Lossy: []string{"shop.prices"}, OnChange: ChangeRefuse, Create: true, CreateLimit: 50, Partitions: 12, ReplicationFactor: 3,
 			Configs: map[string]string{
 				"min.insync.replicas": "2", "cleanup.policy": "compact,delete", "unclean.leader.election.enable": "false",
 			},
@@ -133,7 +133,7 @@ func TestEverythingSet(t *testing.T) {
 		Debezium:   Debezium{ContextHeaders: true, JavaVersion: 21},
 		Log:        Log{Level: "debug", Format: "json"},
 	}
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{})); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{}, Postgres{}.Owners)); diff != "" {
 		t.Errorf("values differ (-want +got):\n%s", diff)
 	}
 	for _, s := range got.Settings() {

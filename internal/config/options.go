@@ -236,6 +236,12 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Topics.Lossy },
 		},
 		{
+			Name: "topics.on_change", Flag: "topics-on-change", Group: groupTopics, Default: ChangeReport,
+			Enum: []string{ChangeReport, ChangeRefuse},
+			Help: `what a relay does if it would give events another topic, key or partition than the last one: publish and report it, or refuse until "walpost maintenance start" announces the change`,
+			at:   func(c *Config) any { return &c.Topics.OnChange },
+		},
+		{
 			Name: "topics.create", Flag: "topics-create", Group: groupTopics, Default: "false",
 			Help: "create missing topics instead of waiting for them",
 			at:   func(c *Config) any { return &c.Topics.Create },

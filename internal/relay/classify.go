@@ -20,16 +20,20 @@ import (
 type action uint8
 
 const (
-	reconnect   action = iota // soon, for ever
-	waitForSlot               // look again every second
-	hold                      // rarely: an operator has to act
-	holdLong                  // very rarely: an operator has to act, and each attempt costs the server much
-	giveUp                    // end the process: a decision is needed
-	yield                     // end the process: another one relays
+	reconnect         action = iota // soon, for ever
+	waitForSlot                     // look again every second
+	awaitAnnouncement               // look again every five seconds
+	hold                            // rarely: an operator has to act
+	holdLong                        // very rarely: an operator has to act, and each attempt costs the server much
+	giveUp                          // end the process: a decision is needed
+	yield                           // end the process: another one relays
 )
 
 // ErrMisnamed is an error of Source.Open.
 var ErrMisnamed = errors.New("events routed by the previous topic template are in quarantine, and later events of their aggregates would overtake them")
+
+// ErrRoutingRefused is an error of Source.Locate and Source.BeforeTerm.
+var ErrRoutingRefused = errors.New("the change of routing is not announced")
 
 type kind struct {
 	action action
@@ -100,6 +104,8 @@ func classify(err error) kind {
 		return kind{hold, Holding, health.ProtocolError, false}
 	case errors.Is(err, quarantine.ErrNotEmpty):
 		return kind{hold, Holding, health.QuarantineFails, false}
+	case errors.Is(err, ErrRoutingRefused):
+		return kind{awaitAnnouncement, Holding, health.RoutingDiffers, false}
 	case errors.Is(err, ErrMisnamed):
 		return kind{reconnect, Holding, health.Misnamed, false}
 	case errors.As(err, &decodeErr):

@@ -106,7 +106,7 @@ func (r *Relay) Snapshot() Snapshot {
 			s.explain(err)
 		}
 	}
-	if t.state == WaitingForSlot { // only the relay that has the slot keeps these up
+	if t.state == WaitingForSlot || t.reason == health.RoutingDiffers { // only the relay that has the slot keeps these up
 		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", sink.Protection{}
 		s.CleanupWaits = ""
 	} else {

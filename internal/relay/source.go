@@ -20,6 +20,8 @@ type Source struct {
 
 	// Locate finds the server for the next session. It is called before any query.
 	Locate func(context.Context) error
+	// BeforeTerm is called before a term claims the checkpoint. An error prevents the term.
+	BeforeTerm func(context.Context) error
 	// Follows returns the timeline of the standby that is streamed from, if it has followed a new primary
 	// since the stream began, and otherwise zero.
 	Follows func() int32

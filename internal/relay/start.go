@@ -59,6 +59,11 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return t.sinkError(ctx, err)
 	}
+	if before := t.opt.Source.BeforeTerm; before != nil {
+		if err := before(ctx); err != nil {
+			return err
+		}
+	}
 	var peers []*checkpoint.Checkpoint
 	if find := t.opt.Source.Peers; find != nil {
 		if peers, err = find(ctx, cluster, lsnOf(from.stored) == 0); err != nil {

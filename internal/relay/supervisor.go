@@ -230,7 +230,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	if r.publication.current() == nil && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
 	}
-	waiting := r.status.is(WaitingForSlot, kind.reason)
+	waiting := r.status.is(kind.state, kind.reason)
 	since := r.status.ended(r.now(), r.streamed, t.tracker.Mark(), kind.reason, cause)
 	r.status.set(since, kind.state, kind.reason, cause)
 	switch kind.action {
@@ -249,6 +249,12 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 			r.log.Info("waiting for the slot", zap.Error(cause))
 		}
 		return time.Second, nil
+	case awaitAnnouncement:
+		t.yielded = true
+		if !waiting {
+			r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)))
+		}
+		return 5 * time.Second, nil
 	case hold, holdLong:
 		if wait = pace.permanent.Next(); kind.action == holdLong {
 			wait = pace.costly.Next()

@@ -7,7 +7,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source/cleanup"
-	"github.com/walpost/walpost/internal/source/routing"
 	"github.com/walpost/walpost/internal/source/watch"
 )
 
@@ -27,11 +26,7 @@ func (w *wiring) listJobs() []job.Job {
 	if t := w.outbox; t.HeartbeatInterval > 0 && t.HeartbeatQuery != "" {
 		jobs = append(jobs, watch.Heartbeat(w.servers, t.HeartbeatQuery, t.HeartbeatInterval))
 	}
-	if delivers && w.kafka != nil {
-		r := &routing.Watcher{
-			Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Kafka: w.kafka, Application: w.name,
-			Snapshot: w.relay.Snapshot, Changed: w.resurvey.Send,
-		}
+	if r := w.routing; r != nil {
 		jobs = append(jobs, r.RecordJob(), r.CompareJob())
 	}
 	if delivers && (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) {

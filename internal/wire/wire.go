@@ -29,6 +29,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/routing"
 	"github.com/walpost/walpost/internal/source/shares"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -58,6 +59,8 @@ type Options struct {
 	Gatherer *status.Gatherer
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
 	Spans *tracing.Exporter
+	// InCommand says that the relay runs for a command, which waits for it.
+	InCommand bool
 }
 
 // Instance is a relay with its admin listener, ready to run.
@@ -127,7 +130,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		SlotName: cfg.Postgres.Slot,
 		Instance: instance,
 		Source: relay.Source{
-			Locate:           w.startup.Locate,
+			Locate:           w.locate,
 			Peers:            w.startup.Peers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
@@ -159,6 +162,9 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Log:            log,
 	}
 	options.OnlyWalpostDeletes = cfg.Retention.OnlyWalpostDeletes
+	if w.routing != nil {
+		options.Source.BeforeTerm = w.routing.AdmitAndRecord
+	}
 	if outbox.HasPatterns {
 		options.Selects = outbox.Selects
 		options.FittingLayout = w.fittingLayout
@@ -234,6 +240,7 @@ type wiring struct {
 	servers     *topology.Follower
 	snapshots   *snapshot.Reader
 	startup     *startup.Checks
+	routing     *routing.Watcher // nil: the relay delivers nothing
 	relay       *relay.Relay
 	slotMonitor *slot.Monitor
 	slotFree    chan struct{}      // closed when the relay first finds the slot free; nil with polling
@@ -269,6 +276,20 @@ func (w *wiring) buildServices() {
 	}
 	w.resurvey = job.NewSignal()
 	w.guard = &watch.Guard{Config: cfg, Metrics: w.metrics, Log: log, Changed: w.resurvey.Send, OutOfRoom: w.opt.OutOfRoom}
+	if !w.confirmsNothing() {
+		w.routing = &routing.Watcher{
+			Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Application: w.name, InCommand: w.opt.InCommand, Log: log,
+			Snapshot: func() relay.Snapshot { return w.relay.Snapshot() }, Changed: w.resurvey.Send,
+		}
+	}
+}
+
+// locate implements relay.Source.Locate.
+func (w *wiring) locate(ctx context.Context) error {
+	if err := w.startup.Locate(ctx); err != nil || w.routing == nil {
+		return err
+	}
+	return w.routing.Admit(ctx)
 }
 
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.
@@ -292,6 +313,9 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 		return nil, err
 	}
 	w.kafka, w.startup.Kafka = s, s
+	if w.routing != nil {
+		w.routing.Kafka = s
+	}
 	if spans := w.opt.Spans; spans != nil {
 		s.OnStored(func(r *sink.Record, offset int64) { spans.Add(r, offset, w.relay.CommitTime) })
 	}

@@ -49,6 +49,7 @@ topics:
   allow: [shop.orders, "shop.*"]
   create: true
   lossy: [shop.prices]
+  on_change: refuse
   create_limit: 50
   partitions: 12
   replication_factor: 3

@@ -76,6 +76,9 @@ func stallOf(s *relay.Snapshot) *health.Finding {
 	}
 	live := s.Facts()
 	f := live.Unready()
+	if f != nil && f.Code == health.RoutingDiffers {
+		return f
+	}
 	publishing := s.SlotStreaming || s.InitialRows != nil
 	if f == nil || !publishing && !f.Code.Recurs() || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
 		return live.Snapshotting()

@@ -252,7 +252,7 @@ var (
 		"Another instance is publishing, but this one has a fault that would prevent a takeover.",
 		"Run `walpost status` on the standby's host, and apply the fix in the hint."})
 	RoutingDiffers = define("routing_differs", Kind{Relay, Attention, Ticket, true, byOperator, "a standby relay routes events differently",
-		"A takeover by a standby relay would change the topic, key or partition of events.",
+		"A takeover by a standby relay would change the topic, key or partition of events. With `topics.on_change: refuse`, that relay is not ready and does not take over.",
 		"Correct its configuration, or announce the change with `walpost maintenance start`."})
 	RoutingChanged = define("routing_changed", Kind{Relay, Attention, Page, false, byRelay, "the routing has changed",
 		"Without an announcement, events began to go to another topic, key or partition. Consumers may miss them or read them out of order.",

@@ -141,7 +141,7 @@ func (l *Instance) Unready() *Finding {
 	case reason == Gap && l.State != string(Stopped):
 		f = finding(reason, detail, deref(l.Hint))
 		f.Subject = l.worstGap
-	case reason == KafkaMoved, reason == CheckpointDenied:
+	case reason == KafkaMoved, reason == CheckpointDenied, reason == RoutingDiffers:
 		f = finding(reason, detail, deref(l.Hint))
 	case reason == TwoPrimaries && l.Streaming:
 		f = finding(reason, detail, deref(l.Hint))

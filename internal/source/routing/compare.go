@@ -10,8 +10,10 @@ import (
 	"github.com/walpost/walpost/internal/relay/job"
 )
 
+const announceHint = `if the change is intended, announce it with "walpost maintenance start --reason WHY"`
+
 // CompareJob returns the job that compares a standby's routing with the recorded one, at intervals that double from a
-// second while the same relay stays active. The standby stays ready, or a rolling update could never change the routing.
+// second while the same relay stays active. The standby stays ready unless Admit refuses the difference.
 func (w *Watcher) CompareJob() job.Job {
 	var (
 		holder int32 // the active relay's WAL sender
@@ -46,12 +48,13 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, changes, err := w.probeRouting(ctx, active, w.Outbox.Adopted())
-	if err != nil || len(changes) == 0 {
+	found, err := w.probeRouting(ctx, active, w.Outbox.Adopted())
+	if err != nil || len(found.changes) == 0 {
 		return nil, err
 	}
+	w.gate.passed.Store(false)
 	return []health.Finding{health.FindingOf(health.RoutingDiffers, &problem.Error{
-		Text:     "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(changes),
-		HintText: `correct that instance's configuration; if the change is intended, announce it with "walpost maintenance start --reason WHY"`,
+		Text:     "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(found.changes),
+		HintText: "correct that instance's configuration; " + announceHint,
 	})}, nil
 }

@@ -1,2 +1,2 @@
-// Package routing records where a relay sends events, and detects a change of their topic, key or partition.
+// Package routing records where a relay sends events, and detects or refuses a change of their topic, key or partition.
 package routing

@@ -42,20 +42,26 @@ const (
 // defaultTopicRegex is a connector's default for topicRegex.
 const defaultTopicRegex = "(?<routedByValue>.*)"
 
-// probeRouting returns this instance's settings and probes, and how its records differ from those of before.
-func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slot.Table) (routing, []string, error) {
+// comparison relates this instance's routing to a recorded one.
+type comparison struct {
+	current routing // this instance's settings and probes
+	changes []string
+}
+
+// probeRouting compares this instance's routing with before.
+func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slot.Table) (comparison, error) {
 	conn, err := pg.Connect(ctx, w.Hosts.Config(), w.Application)
 	if err != nil {
-		return nil, nil, err
+		return comparison{}, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	defs, err := slot.DescribeTables(ctx, conn, tables)
 	if err != nil {
-		return nil, nil, err
+		return comparison{}, err
 	}
 	written, err := checkpoint.WrittenTopics(ctx, conn, w.Config.Postgres.Slot)
 	if err != nil {
-		return nil, nil, err
+		return comparison{}, err
 	}
 	var relations []*decoder.Relation
 	for _, t := range tables {
@@ -65,7 +71,7 @@ func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slo
 		}
 	}
 	current, changes := w.compareProbes(before, relations, written)
-	return current, changes, nil
+	return comparison{current, changes}, nil
 }
 
 // compareProbes is probeRouting for known tables and written topics. It compares settings if recorded has no valid

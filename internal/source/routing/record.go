@@ -24,7 +24,7 @@ func (w *Watcher) RecordJob() job.Job {
 			recorded, probed = nil, tables
 		}
 		if s := w.Snapshot(); s.Ready || s.EventsPublished > 0 { // a relay that cannot publish has changed nothing
-			recorded, err = w.recordRouting(ctx, s.Instance, recorded, probed)
+			recorded, err = w.recordRouting(ctx, recorded, probed)
 		}
 		return nil, err
 	}
@@ -32,14 +32,16 @@ func (w *Watcher) RecordJob() job.Job {
 }
 
 // recordRouting writes what recorded lacks, and returns the result. It probes the tables only if recorded is nil.
-func (w *Watcher) recordRouting(ctx context.Context, instance string, recorded routing, tables []slot.Table) (_ routing, err error) {
-	current := routing{}
-	var changes []string
+func (w *Watcher) recordRouting(ctx context.Context, recorded routing, tables []slot.Table) (_ routing, err error) {
+	found := comparison{current: routing{}}
 	if recorded == nil {
+		if err := w.AdmitAndRecord(ctx); err != nil { // a relay that has regained the slot may not have compared yet
+			return nil, err
+		}
 		if recorded, err = w.Store.Routing(ctx); err != nil {
 			return nil, err
 		}
-		if current, changes, err = w.probeRouting(ctx, recorded, tables); err != nil {
+		if found, err = w.probeRouting(ctx, recorded, tables); err != nil {
 			return nil, err
 		}
 	}
@@ -52,21 +54,29 @@ func (w *Watcher) recordRouting(ctx context.Context, instance string, recorded r
 			unchecked = append(unchecked, topic)
 		}
 	}
-	w.noteKeptEvents(ctx, unchecked, current)
-	maps.Copy(current, counts)
+	w.noteKeptEvents(ctx, unchecked, found.current)
+	maps.Copy(found.current, counts)
+	if err := w.logRouting(ctx, recorded, found.current, append(found.changes, counts.changesFrom(recorded)...)); err != nil {
+		return nil, err
+	}
+	return recorded, nil
+}
+
+// logRouting stores the values of current that recorded lacks, and moves them to recorded.
+func (w *Watcher) logRouting(ctx context.Context, recorded, current routing, changes []string) error {
 	maps.DeleteFunc(current, func(name, value string) bool {
 		old, known := recorded[name]
 		return known && old == value
 	})
 	if len(current) == 0 {
-		return recorded, nil
+		return nil
 	}
-	if err := w.Store.LogRouting(ctx, instance, current, append(changes, counts.changesFrom(recorded)...)); err != nil {
-		return nil, err
+	if err := w.Store.LogRouting(ctx, health.InstanceID(w.Application), current, changes); err != nil {
+		return err
 	}
 	w.Changed() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)
-	return recorded, nil
+	return nil
 }
 
 // noteKeptEvents adds the topics that keep their events to r, so that a later switch to compaction is recognized as one.

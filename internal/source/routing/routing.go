@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -26,6 +28,10 @@ type Watcher struct {
 	Application string // application_name
 	Snapshot    func() relay.Snapshot
 	Changed     func() // called after a routing is recorded
+	InCommand   bool   // a refusal ends the relay, because a command waits for it
+	Log         *zap.Logger
+
+	gate gate
 }
 
 // routing has the probes, settings and partition counts that show where events go. Names and values are stored.
