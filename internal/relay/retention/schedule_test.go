@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSpanIsDue lists the sweeps, one an hour, that visit a span whose contents never change.
@@ -174,5 +176,39 @@ func TestConditionWarning(t *testing.T) {
 	p.write(1, "0")
 	for range 2 {
 		expect(true, map[Kept]int64{Unfinished: 2, Young: 2})
+	}
+}
+
+// TestSteadyState writes and expires one span in each round, while vacuum frees the space for new rows.
+func TestSteadyState(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	const kept, rounds = 10, 30
+	p := newPeriodic(t)
+	scans := 0
+	p.pause = func(context.Context, time.Duration) error { scans++; return nil }
+	var written []time.Time
+	for round := range rounds {
+		p.write(spanBlocks, "0")
+		written = append(written, time.Now())
+		p.exec("vacuum outbox_events")
+		tables := p.tables()
+		if round >= kept {
+			p.Keep = time.Since(written[round-kept])
+		}
+		if round == rounds-10 {
+			scans = 0
+		}
+		_, err := p.Sweep(t.Context(), tables)
+		must.OK(t, err)
+		var rows int
+		must.OK(t, p.conn.QueryRow(t.Context(), "select count(*) from outbox_events").Scan(&rows))
+		if rows > kept*spanBlocks {
+			t.Fatalf("round %d leaves %d rows, want at most %d", round, rows, kept*spanBlocks)
+		}
+	}
+	t.Logf("the last ten sweeps scanned %d spans", scans)
+	if scans > 40 {
+		t.Error("want at most 40")
 	}
 }
