@@ -71,9 +71,10 @@ func TestPlanCountsARenamedTable(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
+	o.insertMany("order", 11, 40, 3)
 	o.exec(`alter table outbox_events rename to archive; create table outbox_events (like archive including all)`)
 	o.dropSlot()
-	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`\b[1-9]\d* rows written since transaction [^a]* in public.archive, which previously had that name`).MatchString(plan) {
+	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`and 40 rows written since transaction .* in public.archive, which previously had that name`).MatchString(plan) {
 		t.Errorf("plan:\n%s", plan)
 	}
 }
