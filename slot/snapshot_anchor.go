@@ -37,8 +37,9 @@ func (s *Snapshot) Anchor(ctx context.Context, def *Definition, recent []string)
 		return a, nil
 	}
 	xid, named := stored.LastTransaction(recent, def.String())
-	if named { // one scan finds both the gap and its anchor
-		if err := s.locate(ctx, def, s.inGap()+" or "+writtenBy(xid, subtransactions)); err != nil {
+	if named { // one scan finds both the gap and its anchor, with one comparison for each row
+		gapAge, anchorAge := pg.AgeOf(pg.QuoteLiteral(s.opt.WrittenSince)+"::xid8"), pg.RowAge(pg.QuoteLiteral(xid)+"::xid")
+		if err := s.locate(ctx, def, fmt.Sprintf("%s <= (select greatest(%s, %s))", pg.RowAge("xmin"), gapAge, anchorAge)); err != nil {
 			return a, err
 		}
 	}
