@@ -79,6 +79,8 @@ type reportHealth struct {
 	Findings []health.Finding `json:"findings"`
 	Problems []reportProblem  `json:"problems"`
 	Notes    []health.Finding `json:"notes,omitempty"`
+
+	Instances []health.Replica `json:"instances,omitempty"`
 }
 
 // reportStandby says whether a failover to a standby keeps the slot.
@@ -106,6 +108,7 @@ func newReportQuarantine(f *health.Facts) *reportQuarantine {
 
 func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealth {
 	r := reportHealth{Healthy: len(found.Findings) == 0, Verdict: found.Verdict, Findings: slices.Clone(found.Findings), Problems: []reportProblem{}, Notes: found.Notes}
+	r.Instances = f.Replicas()
 	for i := range r.Findings {
 		x := &r.Findings[i]
 		x.Next, x.Hint = a.WithFlags(x.Next), a.WithFlags(x.Hint)

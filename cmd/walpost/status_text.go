@@ -28,6 +28,9 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	for _, p := range r.Parts {
 		t.Row(string(p.Part), p.State, p.Detail)
 	}
+	for _, replica := range f.Replicas() {
+		t.Row("instance", replica.Role, replica.Name())
+	}
 	if f.Relay != nil {
 		instanceRows(t, f.Relay, r.Verdict.Code)
 	}

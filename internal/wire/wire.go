@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"time"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source"
@@ -121,7 +123,8 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
 	}
 	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, outbox: outbox, translator: translator, metrics: m, noted: map[string]bool{}}
-	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
+	host, _ := os.Hostname() // it is only shown
+	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, health.WithHost(name, host))
 	w.selector = outbox.Selector(cfg.Sink == config.SinkStdout, log)
 	w.useOutbox()
 	w.buildServices()

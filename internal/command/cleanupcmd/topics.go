@@ -81,6 +81,6 @@ func lossesInKafka(ctx context.Context, s *command.Session) (found retention.Liv
 // database, or of a clone, can have the same slot name and address.
 func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
 	// The server cuts a long name off. Without the instance it tells nothing.
-	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
+	const sql = `select exists (select from pg_stat_activity where datname = current_database() and split_part(application_name, '@', 1) = $1::text)`
 	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
 }

@@ -165,10 +165,10 @@ func (v *view) instances() g.Node {
 	if len(v.Instances) == 0 {
 		return h.Table(h.Tr(h.Td(h.Class("dim"), g.Text("No relay is connected to PostgreSQL."))))
 	}
-	return h.Table(g.Map(v.Instances, func(i instance) g.Node {
+	return h.Table(g.Map(v.Instances, func(i health.Replica) g.Node {
 		return h.Tr(
-			h.Td(h.Code(scrubbed(i.ID))),
-			h.Td(g.Text(i.Role), g.If(i.This, aside(g.Text("(this one)")))),
+			h.Td(h.Code(scrubbed(i.ID)), g.If(i.Host != "", h.Div(scrubbed(i.Host)))),
+			h.Td(g.Text(i.Role), g.If(i.Local, aside(g.Text("(this one)")))),
 			h.Td(h.Class("dim"), g.Text(i.Address)),
 		)
 	}))

@@ -27,7 +27,7 @@ func TestForeignTextStaysText(t *testing.T) {
 		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
 		Maintenance: &checkpoint.Maintenance{Reason: nasty},
 		Operations:  []health.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
-		Instances:   []slot.User{{Application: "walpost/s/<img>"}},
+		Instances:   []slot.User{{Application: "walpost/s/<img>", Host: "<img>"}},
 	}
 	var b bytes.Buffer
 	must.OK(t, New(&status.Gatherer{}, "v1", nil).render(&b, f))

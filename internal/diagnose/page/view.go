@@ -27,7 +27,7 @@ type view struct {
 	Retained            retained
 	Quarantine          *checkpoint.QuarantineSummary
 	Gaps                []gap
-	Instances           []instance
+	Instances           []health.Replica
 	Timeline            []entry
 
 	complete func(hint string) string
@@ -44,15 +44,10 @@ type gap struct {
 	Reason, Extent string
 }
 
-type instance struct {
-	ID, Role, Address string
-	This              bool
-}
-
 func (p *Page) newView(f *health.Facts) *view {
 	v := &view{
 		Report: health.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
-		Retained: retainedOf(f), Instances: instancesOf(f), complete: p.complete,
+		Retained: retainedOf(f), Instances: f.Replicas(), complete: p.complete,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
 	for i, part := range v.Parts {
@@ -128,28 +123,4 @@ func retainedOf(f *health.Facts) retained {
 		r.Severity = health.Warn
 	}
 	return r
-}
-
-// instancesOf lists the relays that PostgreSQL sees, and this one. The active one comes first.
-func instancesOf(f *health.Facts) (list []instance) {
-	add := func(id, address string) {
-		if id == "" || slices.ContainsFunc(list, func(i instance) bool { return i.ID == id }) {
-			return
-		}
-		i := instance{ID: id, Role: "standby", Address: address, This: f.Relay != nil && f.Relay.Instance == id}
-		if active := f.ActiveInstance(); active == id {
-			i.Role = "active"
-		} else if active == "" {
-			i.Role = "not streaming"
-		}
-		list = append(list, i)
-	}
-	for _, u := range f.Instances {
-		add(health.InstanceID(u.Application), u.Address)
-	}
-	if add(f.ActiveInstance(), ""); f.Relay != nil {
-		add(f.Relay.Instance, "")
-	}
-	slices.SortStableFunc(list, func(a, b instance) int { return strings.Compare(a.Role, b.Role) })
-	return list
 }

@@ -104,7 +104,7 @@ func stallQuery(instance string, f *health.Finding) string {
 const stallSQL = `
 select substr(s.application_name, length($1::text) + 1), coalesce(s.query, '') from pg_stat_activity s
  where starts_with(s.application_name, $1)
-   and s.usesysid = (select r.usesysid from pg_stat_activity r where r.application_name = $2
+   and s.usesysid = (select r.usesysid from pg_stat_activity r where split_part(r.application_name, '@', 1) = $2
                       order by r.pid in (select active_pid from pg_replication_slots where active) desc limit 1)
  limit 1`
 

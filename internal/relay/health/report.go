@@ -153,7 +153,7 @@ func (f *Facts) flow() string {
 	r := f.Relay
 	switch {
 	case !f.besideActive():
-		return "instance " + OrUnknown(f.ActiveInstance()) + " is active"
+		return "instance " + OrUnknown(f.InstanceName(f.ActiveInstance())) + " is active"
 	case r.State == string(CatchingUp) && r.LagSeconds != nil:
 		return fmt.Sprintf("catching up at %s, lag %s", Rate(r.PublishedSec), Age(seconds(*r.LagSeconds)))
 	case r.State == string(CatchingUp):
@@ -290,7 +290,7 @@ func (f *Facts) relayState() PartState {
 	case f.Unreachable != nil:
 		return PartState{Relay, "", "unknown", unasked}
 	case id != "":
-		return PartState{Relay, Pass, "elsewhere", "instance " + id + " is active; " + unasked}
+		return PartState{Relay, Pass, "elsewhere", "instance " + f.InstanceName(id) + " is active; " + unasked}
 	case f.Snapshot == SnapshotRunning:
 		return PartState{Relay, Pass, "elsewhere", "an instance is running the initial snapshot; " + unasked}
 	case len(f.Instances) > 0:
