@@ -69,11 +69,13 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	if id := f.ActiveInstance(); id == "" && f.Clone == nil && probe.Err == nil && !probe.At.IsZero() {
 		f.Clone = g.findClone(ctx, conn, left)
 	} else if id != "" && (f.Relay == nil || !f.Relay.Streaming) {
-		f.Stall = readStall(ctx, conn, f.Name, id)
+		f.OfActive = readStall(ctx, conn, f, id)
 	}
-	f.Announced = readOthers(ctx, conn, f)
+	if !g.surveying { // each instance has its own gauge
+		f.Announced = readOthers(ctx, conn, f)
+	}
 	g.checkExpiry(ctx, conn, f)
-	f.RecallLossyTopics()
+	f.RecallFindings()
 	return f, nil
 }
 

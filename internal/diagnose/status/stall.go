@@ -18,11 +18,10 @@ import (
 	"github.com/walpost/walpost/internal/relay/job"
 )
 
-// Only the active relay knows that a topic is missing or an event is refused, and it answers only on its own
-// machine. So while it is stalled it keeps one more PostgreSQL session, which pg_stat_activity shows
-// everywhere: application_name has the instance and the code, and the last query has the texts. That writes no
-// WAL, needs no privilege, and disappears with the process. A standby whose routing differs does the same, and so
-// does a relay during its initial snapshot.
+// Only a relay knows that a topic is missing or that its cleanup fails, and it answers only on its own machine. So
+// while it has such findings it keeps one more PostgreSQL session, which pg_stat_activity shows everywhere:
+// application_name has the instance and the codes, and the last query has the texts. That writes no WAL, needs no
+// privilege, and disappears with the process.
 
 const (
 	stallPrefix = "walpost-stalled/"
@@ -32,27 +31,31 @@ const (
 	stallTick = 250 * time.Millisecond
 	// longestQuery fits the default track_activity_query_size.
 	longestQuery = 1000
+	// longestName is the limit of an application_name.
+	longestName = 63
 )
 
 // unannounced are reasons that the reader sees itself, that are part of every start, or that a new session would meet too.
 var unannounced = []health.Code{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, health.PostgresSilent}
 
-// StallJob returns the job that announces the relay's stall in pg_stat_activity, once it has lasted for stallAfter.
+// StallJob returns the job that announces the relay's findings in pg_stat_activity, once one has lasted for stallAfter.
 func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(string) string) job.Job {
 	db := &job.Conn{Dial: g.connect}
 	var announced string // the connection's last query; empty: there is no connection
 	var announcedAt time.Time
 	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
 		s := snapshot()
-		f := stallOf(&s)
-		if f == nil || announced == "" && time.Since(f.Since) < stallAfter {
+		found := findingsToAnnounce(&s)
+		if !slices.ContainsFunc(found, func(f health.Finding) bool { return announced != "" || time.Since(f.Since) >= stallAfter }) {
 			announced = ""
 			db.Close(ctx)
 			return nil, nil
 		}
-		f.Hint = completeHint(f.Hint)
+		for i := range found {
+			found[i].Hint = completeHint(found[i].Hint)
+		}
 		conn, err := db.Open(ctx)
-		if sql := stallQuery(s.Instance, f); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
+		if sql := stallQuery(s.Instance, found); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
 			_, err = conn.PgConn().Exec(ctx, sql).ReadAll()
 			announced, announcedAt = sql, time.Now()
 		}
@@ -67,37 +70,64 @@ func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(st
 	return job.Job{Name: "announce stalls", When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: db, Run: run}
 }
 
-// stallOf returns the finding that an instance should announce, or nil.
-func stallOf(s *relay.Snapshot) *health.Finding {
-	for _, f := range s.Findings {
-		if f.Code == health.RoutingDiffers {
-			return &f
+// findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.
+func findingsToAnnounce(s *relay.Snapshot) []health.Finding {
+	publishing := s.SlotStreaming || s.InitialRows != nil
+	found := slices.DeleteFunc(s.Facts().Findings(), func(f health.Finding) bool {
+		if f.Origin == health.RelayOnly || f.Code == health.RoutingDiffers {
+			return false
+		}
+		return !publishing && !f.Code.Recurs() || slices.Contains(unannounced, f.Code)
+	})
+	for _, f := range s.Diagnose() {
+		if publishing && f.Code.IsRecalled() {
+			found = append(found, f)
 		}
 	}
-	live := s.Facts()
-	f := live.Unready()
-	if f != nil && f.Code == health.RoutingDiffers {
-		return f
-	}
-	publishing := s.SlotStreaming || s.InitialRows != nil
-	if f == nil || !publishing && !f.Code.Recurs() || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
-		return live.Snapshotting()
-	}
-	return f
+	return found
 }
 
-// stallQuery leaves out the texts that do not fit. Percent-encoding keeps them from being SQL.
-func stallQuery(instance string, f *health.Finding) string {
-	sql := "set application_name = '" + stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(f.Code.String()) + "' -- impact=" + strconv.Itoa(int(f.Impact))
-	if !f.Since.IsZero() {
-		sql += "&since=" + strconv.FormatInt(f.Since.Unix(), 10)
+// stallQuery returns the statement that announces findings. It leaves out the fields that do not fit, texts before
+// codes. Percent-encoding keeps them from being SQL.
+func stallQuery(instance string, found []health.Finding) string {
+	name := stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(found[0].Code.String())
+	for _, f := range found[1:] {
+		more := "," + url.QueryEscape(f.Code.String())
+		if len(name)+len(more) > longestName {
+			break
+		}
+		name += more
 	}
-	for _, field := range [][2]string{{"cause", f.Cause}, {"text", f.Text}, {"hint", f.Hint}} {
-		if more := "&" + field[0] + "=" + url.QueryEscape(logging.Scrub(field[1])); len(sql)+len(more) <= longestQuery {
+	sql := "set application_name = '" + name + "' -- "
+	add := func(key string, i int, value string) {
+		if more := fieldName(key, i) + "=" + url.QueryEscape(logging.Scrub(value)) + "&"; value != "" && len(sql)+len(more) <= longestQuery {
 			sql += more
 		}
 	}
+	for i, f := range found {
+		add("code", i, f.Code.String())
+		add("impact", i, strconv.Itoa(int(f.Impact)))
+		add("subject", i, f.Subject)
+	}
+	for i, f := range found {
+		if !f.Since.IsZero() {
+			add("since", i, strconv.FormatInt(f.Since.Unix(), 10))
+		}
+		if f.Cause != f.Code.Kind().Cause {
+			add("cause", i, f.Cause)
+		}
+		add("text", i, f.Text)
+		add("hint", i, f.Hint)
+	}
 	return sql
+}
+
+// fieldName returns the name of a field of the finding at index i. The first has the names that earlier releases read.
+func fieldName(key string, i int) string {
+	if i == 0 {
+		return key
+	}
+	return key + strconv.Itoa(i)
 }
 
 // stallSQL accepts only a session of the role with which that relay is connected.
@@ -110,44 +140,57 @@ select substr(s.application_name, length($1::text) + 1), coalesce(s.query, '') f
 
 // readStall gives what an instance announces, or nil. It looks twice, because an announcement outlives its
 // cause by a moment.
-func readStall(ctx context.Context, conn *pgx.Conn, slot, instance string) *health.Finding {
-	var code, query string
+func readStall(ctx context.Context, conn *pgx.Conn, f *health.Facts, instance string) []health.Finding {
+	var codes, query string
 	read := func() bool {
-		return conn.QueryRow(ctx, stallSQL, stallPrefix+instance+"/", "walpost/"+slot+"/"+instance).Scan(&code, &query) == nil
+		return conn.QueryRow(ctx, stallSQL, stallPrefix+instance+"/", "walpost/"+f.Name+"/"+instance).Scan(&codes, &query) == nil
 	}
 	if !read() || retry.Wait(ctx, 2*stallTick) != nil || !read() {
 		return nil
 	}
-	return parseStall(instance, code, query)
+	return parseStall(f.InstanceName(instance), codes, query)
 }
 
 // readOthers returns the announcements of the instances that are neither active nor local.
 func readOthers(ctx context.Context, conn *pgx.Conn, f *health.Facts) (found []health.Finding) {
-	seen := map[string]bool{f.ActiveInstance(): true}
-	if f.Relay != nil {
-		seen[f.Relay.Instance] = true
-	}
-	for _, user := range f.Instances {
-		if id := health.InstanceID(user.Application); !seen[id] {
-			seen[id] = true
-			if announced := readStall(ctx, conn, f.Name, id); announced != nil {
-				found = append(found, *announced)
+	for _, r := range f.Replicas() {
+		if r.Local || r.ID == f.ActiveInstance() {
+			continue
+		}
+		for _, x := range readStall(ctx, conn, f, r.ID) {
+			if !strings.Contains(x.Text, r.ID) {
+				x.Text = "instance " + r.Name() + ": " + x.Text
 			}
+			if x.Impact == health.Attention { // several instances can have the same fault
+				x.Subject += r.ID
+			}
+			found = append(found, x)
 		}
 	}
 	return found
 }
 
-func parseStall(instance, code, query string) *health.Finding {
+// parseStall decodes an announcement. Another role sees no query, and gets only the codes in the application_name.
+func parseStall(instance, codes, query string) (found []health.Finding) {
 	_, encoded, _ := strings.Cut(query, " -- ")
-	fields, _ := url.ParseQuery(encoded) // another role sees no query
-	impact := health.Stops
-	if n, err := strconv.Atoi(fields.Get("impact")); err == nil {
-		impact = health.Impact(n)
+	fields, _ := url.ParseQuery(encoded)
+	for i, code := range strings.Split(codes, ",") {
+		fields.Set(fieldName("code", i), code)
 	}
-	var since time.Time
-	if n, err := strconv.ParseInt(fields.Get("since"), 10, 64); err == nil {
-		since = time.Unix(n, 0).UTC()
+	for i := 0; fields.Has(fieldName("code", i)); i++ {
+		get := func(key string) string { return fields.Get(fieldName(key, i)) }
+		code := health.ParseCode(get("code"))
+		impact := code.Kind().Impact
+		if n, err := strconv.Atoi(get("impact")); err == nil {
+			impact = health.Impact(n)
+		}
+		var since time.Time
+		if n, err := strconv.ParseInt(get("since"), 10, 64); err == nil {
+			since = time.Unix(n, 0).UTC()
+		}
+		f := health.Stall(instance, code, get("cause"), get("text"), get("hint"), impact, since)
+		f.Subject = get("subject")
+		found = append(found, *f)
 	}
-	return health.Stall(instance, health.ParseCode(code), fields.Get("cause"), fields.Get("text"), fields.Get("hint"), impact, since)
+	return found
 }

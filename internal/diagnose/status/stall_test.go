@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,20 +12,28 @@ import (
 func TestStallRoundTrip(t *testing.T) {
 	t.Parallel()
 	since := time.Unix(1_700_000_000, 0).UTC()
-	sent := health.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", `create "x"`, health.Delays, since)
-	sql := stallQuery("abc", sent)
-	if strings.Count(sql, "'") != 2 || strings.ContainsAny(sql, "\n;") {
-		t.Errorf("the texts became SQL: %s", sql)
+	sent := []health.Finding{*health.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", `create "x"`, health.Delays, since)}
+	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.OtherPartitioner, health.JobFailed} {
+		sent = append(sent, *health.Stall("abc", code, "", "text", "hint", health.Attention, time.Time{}))
 	}
-	if got := parseStall("abc", sent.Code.String(), sql); *got != *sent {
+	sent[4].Subject = "survey"
+	sql := stallQuery("abc", sent)
+	name := strings.Split(sql, "'")[1]
+	if strings.Count(sql, "'") != 2 || strings.ContainsAny(sql, "\n;") || len(name) > longestName {
+		t.Errorf("the texts became SQL, or the name is too long: %s", sql)
+	}
+	codes := strings.TrimPrefix(name, stallPrefix+"abc/")
+	if got := parseStall("abc", codes, sql); !slices.Equal(got, sent) {
 		t.Errorf("got %+v, want %+v", got, sent)
 	}
-	sent.Text = strings.Repeat("x", 2000)
+	sent[0].Text = strings.Repeat("x", 2000)
 	sql = stallQuery("abc", sent)
-	if got := parseStall("abc", sent.Code.String(), sql); len(sql) > longestQuery || got.Hint != sent.Hint || !strings.Contains(got.Text, "instance abc") {
+	got := parseStall("abc", codes, sql)
+	if len(sql) > longestQuery || got[0].Hint != sent[0].Hint || !strings.Contains(got[0].Text, "instance abc") || !slices.Equal(got[1:], sent[1:]) {
 		t.Errorf("with a long text, %d bytes give %+v", len(sql), got)
 	}
-	if got := parseStall("abc", sent.Code.String(), "<insufficient privilege>"); got.Code != sent.Code || got.Severity != health.Fail || got.Cause == "" {
+	got = parseStall("abc", codes, "<insufficient privilege>")
+	if len(got) != 3 || got[0].Severity != health.Fail || got[1].Code != health.HeadersAbsent || got[1].Severity != health.Warn {
 		t.Errorf("without the query: %+v", got)
 	}
 }

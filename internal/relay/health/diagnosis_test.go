@@ -57,7 +57,7 @@ func TestRightCause(t *testing.T) {
 		{"starting server", PostgresUnreachable, "is starting", "unreachable", func(f *Facts) { f.Relay, f.Unreachable = nil, refusal("57P03") }},
 
 		{"quota", KafkaThrottled, "quota", "unreachable", throttled},
-		{"quota, from another machine", KafkaThrottled, "quota", "unreachable", func(f *Facts) { throttled(f); f.Stall, f.Relay = f.Relay.Unready(), nil }},
+		{"quota, from another machine", KafkaThrottled, "quota", "unreachable", func(f *Facts) { throttled(f); f.OfActive, f.Relay = f.Relay.Findings(), nil }},
 		{"slow PostgreSQL", PostgresUnreachable, "relay is connected", "unreachable", func(f *Facts) { f.Unreachable = context.DeadlineExceeded }},
 		{"slow probe", OK, "responds to the relay", "not checked", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = timedOut, noon.Add(-time.Second) }},
 		{"slow probe, from another machine", KafkaUnreachable, "reports no fault", "Not publishing", func(f *Facts) { f.Kafka.Err, f.Relay = timedOut, nil }},
@@ -82,7 +82,7 @@ func TestRightCause(t *testing.T) {
 		{"standby in the DSN", OK, "Next: none", "standby", func(f *Facts) { f.Followers, f.Standbys = []string{"db2"}, []slot.OnStandby{{Usable: true}} }},
 
 		{"standby relay with another template", RoutingDiffers, "routes events differently", "Not publishing", func(f *Facts) {
-			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Stops, time.Time{})}
+			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Attention, time.Time{})}
 		}},
 		{"added partitions", RoutingChanged, "partition count of orders", "announced", func(f *Facts) {
 			f.Maintenance, f.RoutingChanges = &checkpoint.Maintenance{}, []checkpoint.RoutingChange{{At: earlier, Text: "partition count of orders"}}

@@ -63,16 +63,24 @@ func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, too
 	}
 }
 
-// RecallLossyTopics repeats what the relay's last survey found about topics, if Kafka could not be asked for their settings.
-func (f *Facts) RecallLossyTopics() {
-	if len(f.Topics) > 0 || f.Relay == nil {
-		return
+// IsRecalled reports whether RecallFindings handles a relay's findings with this code.
+func (c Code) IsRecalled() bool {
+	return slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy, CertificateExpiring, ProtectionOff}, c)
+}
+
+// RecallFindings repeats what the active relay last found, where this process could not make the check itself.
+func (f *Facts) RecallFindings() {
+	known, noted := f.OfActive, list(f.Notes)
+	if f.Relay != nil {
+		known = slices.Concat(known, f.Relay.Reported)
 	}
-	for _, x := range f.Relay.Reported {
-		switch x.Code {
-		case TopicCompacted, TopicRetention:
+	for _, x := range known {
+		switch {
+		case len(f.Topics) == 0 && (x.Code == TopicCompacted || x.Code == TopicRetention):
 			f.Found = append(f.Found, x)
-		case TopicLossy:
+		case len(f.Topics) == 0 && x.Code == TopicLossy:
+			f.Notes = append(f.Notes, x)
+		case !f.besideActive() && (x.Code == CertificateExpiring || x.Code == ProtectionOff) && !noted.has(x.Code):
 			f.Notes = append(f.Notes, x)
 		}
 	}

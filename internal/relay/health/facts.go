@@ -71,7 +71,7 @@ type Facts struct {
 	LastActive   time.Time   // when a relay last had the slot or lease; zero: not known
 	WaitingSince time.Time   // events have waited since then; zero: none are known to
 	RelayCluster string      // the Kafka cluster that the slot's relay has recorded
-	Stall        *Finding    // what the slot's relay announces in PostgreSQL; nil: nothing
+	OfActive     []Finding   // what the active relay announces in PostgreSQL, unless it is the local one
 	Announced    []Finding   // what other instances announce there
 
 	Relay *Instance // nil: none answered at Listen

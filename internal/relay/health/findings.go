@@ -37,6 +37,11 @@ func (l list) has(codes ...Code) bool {
 	return slices.ContainsFunc(l, func(f Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
+// delaysEvents reports whether one of the findings makes events wait.
+func (l list) delaysEvents() bool {
+	return slices.ContainsFunc(l, func(f Finding) bool { return f.Impact >= Delays })
+}
+
 // isCatchAll reports whether a code stands for many unrelated errors, and so identifies no fault.
 func (c Code) isCatchAll() bool { return c == NotPermitted || c == PostgresRefuses || c == Unexpected }
 
@@ -96,17 +101,13 @@ func (f *Facts) reported() []Finding {
 	if f.Unreachable == nil && f.otherIsActive() && len(found) > 0 && found[0].Impact == Stops {
 		found[0] = standbyFault(found[0], deref(f.Relay.Detail))
 	}
-	if f.Stall != nil && !f.besideActive() {
-		found = slices.Insert(found, 0, *f.Stall)
-	}
+	found = slices.Concat(f.OfActive, found)
 	for _, a := range f.Announced {
-		if a.Code == RoutingDiffers {
-			a.rate(Attention) // another role cannot see the announced impact
-			found = append(found, a)
-		} else if !f.active() && !list(found).has(a.Code) { // a relay releases the slot between its retries
+		if a.Impact == Attention || !f.active() && !list(found).has(a.Code) { // a relay releases the slot between its retries
 			found = append(found, a)
 		}
 	}
+	found = slices.DeleteFunc(found, func(x Finding) bool { return x.Code.IsRecalled() })
 	if i := slices.IndexFunc(found, func(x Finding) bool { return x.Code == RoutingDiffers }); i >= 0 && !f.active() && !f.backfills() && f.Snapshot != SnapshotRunning {
 		found[i].Cause = "the relay would route events differently"
 		found[i].rate(Stops)
@@ -129,14 +130,11 @@ func standbyFault(fault Finding, detail string) Finding {
 	return found
 }
 
-// Stall rebuilds the finding that the active relay has announced. Its texts are empty for a role that may not see them.
+// Stall rebuilds a finding that a relay has announced. Its texts are empty for a role that may not see them.
 func Stall(instance string, code Code, cause, text, hint string, impact Impact, since time.Time) *Finding {
 	f := finding(code, cmp.Or(text, "instance "+instance+" reports "+code.name),
-		cmp.Or(hint, `run "walpost status" on the host of instance `+instance+", or read its log"))
+		cmp.Or(hint, `run "walpost status" beside instance `+instance+", or read its log"))
 	f.Cause, f.Since = cmp.Or(cause, f.Cause), since
-	if code == RoutingDiffers {
-		f.Subject = instance
-	}
 	f.rate(impact)
 	return &f
 }
@@ -251,14 +249,14 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 
 // flowFindings are about a relay that is absent or late, and about the WAL that this retains.
 func (f *Facts) flowFindings(l *list, reported []Finding) {
-	explained := slices.ContainsFunc(reported, func(r Finding) bool { return r.Impact >= Delays })
+	explained := list(reported).delaysEvents()
 	switch {
 	case explained || f.SlotErr != nil || f.CursorErr != nil || f.Clone != nil || f.Snapshot == SnapshotRunning:
 	case !f.active():
 		l.add(f.noRelay())
 	case f.besideActive():
 		f.Source.addLag(f, l)
-	case !slices.ContainsFunc(*l, func(s Finding) bool { return s.Impact >= Delays }):
+	case !l.delaysEvents():
 		f.late(l)
 	}
 	f.Source.addWALFindings(f, l)

@@ -57,7 +57,7 @@ func (f *Facts) probeFinding() *Finding {
 		default:
 			found.Since = l.KafkaContact
 		}
-	} else if e.Pending && f.Stall == nil && f.ActiveInstance() != "" {
+	} else if e.Pending && !list(f.OfActive).delaysEvents() && f.ActiveInstance() != "" {
 		found.Cause = "Kafka did not respond to this check in time, but the active relay reports no fault"
 		found.rate(Attention)
 	}

@@ -116,11 +116,11 @@ func TestSurveyKeepsTopicFindingsWithoutKafka(t *testing.T) {
 	f := healthyFacts()
 	f.Relay.Reported = []Finding{Received(TopicCompacted, Surveyed, "", "")}
 	f.Topics = map[string]client.TopicSettings{"orders": {}}
-	if f.RecallLossyTopics(); len(Survey(f, nil)) > 0 {
+	if f.RecallFindings(); len(Survey(f, nil)) > 0 {
 		t.Error("the finding outlived its cause")
 	}
 	clear(f.Topics)
-	if f.RecallLossyTopics(); !list(Survey(f, nil)).has(TopicCompacted) {
+	if f.RecallFindings(); !list(Survey(f, nil)).has(TopicCompacted) {
 		t.Error("the finding ended although Kafka did not answer")
 	}
 }

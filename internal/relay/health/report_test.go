@@ -120,7 +120,7 @@ func TestDiagnose(t *testing.T) {
 		{"topic missing", "topic_missing", func(f *Facts) { f.stalls(TopicMissing, missing, holdOf(missing)) }},
 		{"topic missing, beside the standby", "topic_missing", func(f *Facts) {
 			f.stalls(TopicMissing, missing, holdOf(missing))
-			f.Stall = f.Relay.Unready()
+			f.OfActive = f.Relay.Findings()
 			f.standsBy()
 		}},
 		{"two kinds of blocked events", "topic_missing blocked", func(f *Facts) {

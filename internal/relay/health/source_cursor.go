@@ -20,7 +20,11 @@ func (CursorSource) addFaults(f *Facts, l *list, _ []Finding) bool {
 	l.addErr(Clone, f.Clone)
 	l.addErr(sourceCode(f.CursorErr), f.CursorErr)
 	if t, told := f.Owner.Troubles[f.Name]; told && len(*l) == 0 && f.Cursor.Held && !f.besideActive() {
-		l.add(finding(Code{t.Reason}, f.Owner.Name()+" has the lease but is not ready: "+t.Detail, t.Hint))
+		code, state := Code{t.Reason}, "is not ready"
+		if code.Kind().Impact == Attention {
+			state = "needs attention"
+		}
+		l.add(finding(code, f.Owner.Name()+" has the lease but "+state+": "+t.Detail, t.Hint))
 	}
 	return false
 }

@@ -217,7 +217,11 @@ func (w *Worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
 func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
-		switch is := w.snapshotOf(s); {
+		is := w.snapshotOf(s)
+		switch found := is.Facts().Findings(); {
+		case is.Ready && len(found) > 0:
+			s.fine = now
+			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint}
 		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == health.Gap.String():
 			s.fine = now
 		case now.Sub(s.fine) >= troubleAfter:
