@@ -31,7 +31,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	for _, replica := range f.Replicas() {
 		t.Row("instance", replica.Role, replica.Name())
 	}
-	if f.Relay != nil {
+	if f.Relay != nil && !f.Relay.IsStandby() && !f.OtherIsActive() {
 		instanceRows(t, f.Relay, r.Verdict.Code)
 	}
 	switch {

@@ -41,13 +41,16 @@ func Probe(ctx context.Context, listen, path string) error {
 	}
 	defer func() { _ = response.Body.Close() }()
 	var body struct {
-		Live, Ready bool
-		Reason      string
+		Live, Ready    bool
+		Reason, Detail string
 	}
 	switch err := json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&body); {
 	case err == nil && response.StatusCode == http.StatusOK && (body.Live || body.Ready):
 		return nil
 	case err == nil && response.StatusCode == http.StatusServiceUnavailable && body.Reason != "":
+		if body.Detail != "" {
+			body.Reason += ": " + body.Detail
+		}
 		return problem.New("the relay fails "+path+": "+body.Reason, `run "walpost status"`)
 	}
 	return problem.New(fmt.Sprintf("the response from %s (HTTP %d) is not a relay's", listen, response.StatusCode), hint)

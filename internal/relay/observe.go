@@ -310,6 +310,10 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		p.FailedReason, p.FailedErr, p.FailedSince = f.reason, f.err, f.since
 	}
 	s.setReadiness(p.Judge())
+	s.StandbyFault = p.StandbyFault()
+	if f := s.StandbyFault; f != nil && f.Part == health.Kafka && f.Code != health.KafkaConnecting { // slot_unchecked is a finding already
+		s.Findings = append(s.Findings, health.CannotTakeOver(*f, f.Text))
+	}
 }
 
 func (s *Snapshot) readiness() health.Readiness {

@@ -46,6 +46,8 @@ type Snapshot struct {
 	// Ready and StandbyReady answer /readyz and /readyz?standby=ok.
 	Ready        bool
 	StandbyReady bool
+	// StandbyFault is why an instance that waits for another relay is not StandbyReady; it may be nil.
+	StandbyFault *health.Finding
 
 	SlotName      string
 	SystemID      string

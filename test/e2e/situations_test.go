@@ -148,7 +148,7 @@ func TestTenSituations(t *testing.T) {
 		active, standby := withStandby(o)
 		must.OK(t, kafka.Kill9(t.Context(), 0))
 		o.insertMany("order", 11, 10, 3)
-		o.shows(standby, situation{health.KafkaUnreachable, "Kafka is unreachable", health.SlotInUse})
+		o.shows(standby, situation{health.KafkaUnreachable, "Not publishing", health.SlotInUse})
 		o.shows(active, situation{health.KafkaUnreachable, "Kafka is unreachable", health.KafkaUnreachable})
 		inBrowser(t, active, "kafka-down", "Not publishing since")
 		var out testkit.Output

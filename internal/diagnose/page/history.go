@@ -55,6 +55,9 @@ func (h *history) record(s *admin.Status) {
 	}
 	if elapsed < 3*sampleInterval && s.Received >= h.received && s.Published.Events >= h.published { // else the counters have restarted
 		next := sample{s.At, float64(s.Received-h.received) / elapsed.Seconds(), float64(s.Published.Events-h.published) / elapsed.Seconds(), math.NaN()}
+		if !s.Slot.Streaming && next.published == 0 { // another instance may be publishing
+			next.published = math.NaN()
+		}
 		if s.LagSeconds != nil {
 			next.lag = *s.LagSeconds
 		}
@@ -128,6 +131,8 @@ func newChart(title string, samples []sample, now time.Time, value func(sample) 
 		run = append(run, fmt.Sprintf("%.1f,%.1f", last, chartHeight-2-(chartHeight-8)*value(s)/max(peak, floor)))
 		c.Now = format(value(s))
 	}
-	flush()
+	if flush(); c.Line == "" {
+		c.Peak = "unknown"
+	}
 	return c
 }

@@ -126,3 +126,19 @@ func TestGapsAreUnknownWithoutPostgres(t *testing.T) {
 		t.Errorf("with and without PostgreSQL, the page shows %s", &none)
 	}
 }
+
+func TestStandbyHasNoRate(t *testing.T) {
+	t.Parallel()
+	for streaming, want := range map[bool]string{true: health.Rate(0), false: "no data"} {
+		var h history
+		s := admin.Status{At: time.Now()}
+		s.Slot.Streaming = streaming
+		h.record(&s)
+		s.At = s.At.Add(sampleInterval)
+		h.record(&s)
+		c := newChart("", h.samples, s.At, func(s sample) float64 { return s.published }, 1, health.Rate)
+		if c.Now != want || (c.Peak == health.Rate(0)) != streaming {
+			t.Errorf("streaming %t: %+v", streaming, c)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package page
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -61,7 +62,9 @@ func (p *Page) newView(f *health.Facts) *view {
 	samples, changes := p.history.read()
 	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
 		last := samples[len(samples)-1]
-		v.Received, v.Published = health.Rate(last.received), health.Rate(last.published)
+		if !math.IsNaN(last.published) {
+			v.Received, v.Published = health.Rate(last.received), health.Rate(last.published)
+		}
 	}
 	v.Charts = []chart{
 		newChart("Throughput", samples, v.At, func(s sample) float64 { return s.published }, 1, health.Rate),

@@ -79,6 +79,9 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	}
 	if r.URL.Query().Get("standby") == "ok" {
 		body.Ready = snapshot.StandbyReady
+		if f := snapshot.StandbyFault; f != nil {
+			body.Reason, snapshot.Detail, snapshot.Hint = text(f.Code.String()), f.Text, f.Hint
+		}
 	}
 	if snapshot.State == relay.WaitingForSlot && snapshot.Slot != nil {
 		body.HolderPID = snapshot.Slot.ActivePID

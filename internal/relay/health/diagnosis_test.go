@@ -84,6 +84,16 @@ func TestRightCause(t *testing.T) {
 		{"standby relay with another template", RoutingDiffers, "routes events differently", "Not publishing", func(f *Facts) {
 			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Attention, time.Time{})}
 		}},
+		{"standby relay without Kafka", KafkaUnreachable, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
+		{"standby relay with another publication", Publication, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.PublicationErr = noPub }},
+		{"compaction, from a machine without Kafka", TopicCompacted, "compaction", "Not publishing", func(f *Facts) {
+			f.Relay, f.OfActive = nil, []Finding{finding(TopicCompacted, "", "")}
+			f.RecallFindings()
+		}},
+		{"compaction that was reverted since the survey", OK, "Publishing", "compaction", func(f *Facts) {
+			f.Relay, f.OfActive, f.Topics = nil, []Finding{finding(TopicCompacted, "", "")}, map[string]client.TopicSettings{"orders": {}}
+			f.RecallFindings()
+		}},
 		{"added partitions", RoutingChanged, "partition count of orders", "announced", func(f *Facts) {
 			f.Maintenance, f.RoutingChanges = &checkpoint.Maintenance{}, []checkpoint.RoutingChange{{At: earlier, Text: "partition count of orders"}}
 		}},

@@ -68,6 +68,11 @@ func (c Code) IsRecalled() bool {
 	return slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy, CertificateExpiring, ProtectionOff}, c)
 }
 
+// withoutRecalled returns a copy of found without the findings that RecallFindings handles.
+func withoutRecalled(found []Finding) []Finding {
+	return slices.DeleteFunc(slices.Clone(found), func(f Finding) bool { return f.Code.IsRecalled() })
+}
+
 // RecallFindings repeats what the active relay last found, where this process could not make the check itself.
 func (f *Facts) RecallFindings() {
 	known, noted := f.OfActive, list(f.Notes)

@@ -86,9 +86,10 @@ func (f *Facts) findings() list {
 	l.merge(reported)
 	f.addFailedQueries(&l)
 	f.explainFullLimit(&l)
-	if p := f.probeFinding(); p != nil && !l.has(KafkaUnreachable, KafkaRefuses, KafkaConnecting, KafkaSilent) {
+	if p := f.probeFinding(); p != nil && !l.has(KafkaUnreachable, KafkaRefuses, KafkaConnecting, KafkaSilent) && !list(f.Relay.Findings()).has(StandbyRelay) {
 		l.add(*p)
 	}
+	f.limitToStandby(l)
 	if f.Snapshot == SnapshotRunning && !l.has(Snapshot) { // no instance reports its progress
 		l.add(snapshotFinding(""))
 	}
@@ -98,16 +99,15 @@ func (f *Facts) findings() list {
 // reported is what the local instance says and, if another one has the slot, what that one has announced.
 func (f *Facts) reported() []Finding {
 	found := f.Relay.Findings()
-	if f.Unreachable == nil && f.otherIsActive() && len(found) > 0 && found[0].Impact == Stops {
-		found[0] = standbyFault(found[0], deref(f.Relay.Detail))
+	if f.Unreachable == nil && f.OtherIsActive() && len(found) > 0 && found[0].Impact == Stops {
+		found[0] = CannotTakeOver(found[0], deref(f.Relay.Detail))
 	}
-	found = slices.Concat(f.OfActive, found)
-	for _, a := range f.Announced {
+	found = append(withoutRecalled(f.OfActive), found...)
+	for _, a := range withoutRecalled(f.Announced) {
 		if a.Impact == Attention || !f.active() && !list(found).has(a.Code) { // a relay releases the slot between its retries
 			found = append(found, a)
 		}
 	}
-	found = slices.DeleteFunc(found, func(x Finding) bool { return x.Code.IsRecalled() })
 	if i := slices.IndexFunc(found, func(x Finding) bool { return x.Code == RoutingDiffers }); i >= 0 && !f.active() && !f.backfills() && f.Snapshot != SnapshotRunning {
 		found[i].Cause = "the relay would route events differently"
 		found[i].rate(Stops)
@@ -115,18 +115,30 @@ func (f *Facts) reported() []Finding {
 	return found
 }
 
-// otherIsActive reports whether the slot or lease belongs to a relay other than the instance that answered.
-func (f *Facts) otherIsActive() bool {
+// OtherIsActive reports whether the slot or lease belongs to a relay other than the instance that answered.
+func (f *Facts) OtherIsActive() bool {
 	active := f.ActiveInstance()
 	return f.Relay != nil && !f.Relay.Streaming && active != "" && active != f.Relay.Instance
 }
 
-// standbyFault restates the fault of an instance that has nothing to publish.
-func standbyFault(fault Finding, detail string) Finding {
+// limitToStandby downgrades the faults that a standby finds with its own settings, because the active relay may have others.
+func (f *Facts) limitToStandby(l list) {
+	for i := range l {
+		x := &l[i]
+		ofSettings := slices.Contains([]Code{Publication, TableUnfit, KafkaDiffers, KafkaUnreachable, KafkaRefuses}, x.Code)
+		if ofSettings && f.OtherIsActive() && !list(f.OfActive).has(x.Code) {
+			x.Cause = "with this standby's settings, " + x.Cause
+			x.rate(Attention)
+		}
+	}
+}
+
+// CannotTakeOver restates the fault of an instance that has nothing to publish.
+func CannotTakeOver(fault Finding, detail string) Finding {
 	found := finding(StandbyRelay, "this standby instance cannot take over: "+OrUnknown(detail), fault.Hint)
 	found.Cause += " (" + fault.Cause + ")"
 	found.Since = fault.Since
-	found.Role = fault.Role
+	found.Role, found.Origin = fault.Role, RelayOnly
 	return found
 }
 

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -95,6 +96,25 @@ func (p Process) Judge() Readiness {
 	p.StandbyReady = p.Ready || p.State == WaitingForSlot && p.Reason != OnlyPrinted && p.Reason != AnotherProgram &&
 		p.SlotErr == nil && p.Now.Sub(p.SlotAt) < Silence && p.Now.Sub(p.Sink.LastContact) < Silence
 	return p.Readiness
+}
+
+// StandbyFault returns why an instance that waits for another relay could not take over, or nil.
+func (p *Process) StandbyFault() *Finding {
+	switch hold := worst(p.Sink.Holds, p.Now); {
+	case p.Reason != SlotInUse:
+		return nil
+	case p.SlotErr != nil:
+		return new(FindingOf(SlotUnchecked, p.SlotErr))
+	case p.Now.Sub(p.Sink.LastContact) < Silence:
+		return nil
+	case hold != nil && hold.Err != nil:
+		found := finding(holdReason(hold, true), hold.Err.Error(), p.HintOf(hold.Err))
+		found.Cause, found.Since = cmp.Or(kafkaCause(hold.Reason), found.Cause), hold.Since
+		return &found
+	case p.Now.Sub(p.Since) < Silence:
+		return new(finding(KafkaConnecting, KafkaConnecting.Kind().Cause, ""))
+	}
+	return new(finding(KafkaUnreachable, fmt.Sprintf("no Kafka broker has responded for %s", Silence), "check kafka.brokers and this instance's network"))
 }
 
 func (p *Process) connected() bool { return p.State == CatchingUp || p.State == Streaming }

@@ -138,7 +138,7 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 // mayBeStandby reports whether another instance may be publishing, as far as the local one last knew.
 func (f *Facts) mayBeStandby() bool {
 	r := f.Relay
-	return r == nil || r.IsStandby() || f.otherIsActive() || !r.Streaming && r.Published == 0 && f.ActiveInstance() == ""
+	return r == nil || r.IsStandby() || f.OtherIsActive() || !r.Streaming && r.Published == 0 && f.ActiveInstance() == ""
 }
 
 func (f *Facts) since(t time.Time) string {

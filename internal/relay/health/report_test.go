@@ -96,7 +96,11 @@ func TestDiagnose(t *testing.T) {
 			f.stalls(KafkaUnreachable, kafkaDown, holdOf(kafkaDown))
 			f.Kafka.Err = probeError(kafkaDown)
 		}},
-		{"broker down, beside the standby", "kafka_unreachable", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
+		{"broker down, beside the standby", "kafka_unreachable", func(f *Facts) {
+			f.stalls(KafkaUnreachable, kafkaDown, holdOf(kafkaDown))
+			f.OfActive, f.Kafka.Err = f.Relay.Findings(), probeError(kafkaDown)
+			f.standsBy()
+		}},
 		{"only this shell cannot reach Kafka", "", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = probeError(kafkaDown), noon.Add(time.Second) }},
 		{"only this shell has a wrong password", "", func(f *Facts) { f.Kafka.Err = probeError(wrongLogin) }},
 		{"wrong Kafka password", "kafka_refuses", func(f *Facts) { f.stalls(KafkaRefuses, wrongLogin, holdOf(wrongLogin)); f.Slot.Active = false }},
