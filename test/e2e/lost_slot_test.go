@@ -20,7 +20,7 @@ import (
 // unattended returns the flags of a relay that needs no operator after a lost slot. Its outbox exceeds the size
 // limit of other automatic backfills.
 func unattended(more ...string) []string {
-	return append([]string{"--on-lost-slot", "recover", "--retention-only-walpost-deletes", "--auto-backfill-bytes", "1KiB"}, more...)
+	return append([]string{"--on-lost-slot", "recover", "--retention-only-walpost-deletes", "--topics-on-change", "refuse", "--auto-backfill-bytes", "1KiB"}, more...)
 }
 
 // wantRecoveries checks how many automatic recoveries the operator log has.
