@@ -150,6 +150,9 @@ func (c *Cursor) selected(ctx context.Context, sel Selection) (rows rowSet, err 
 		if rows.blocks, err = rows.locate(ctx); err != nil {
 			return rows, err
 		}
+		if rows.blocks != "" && c.def.Partitioned && c.time != "" && len(sel.Any) == 0 {
+			rows.blocks = c.def.from() // the time prunes partitions, whereas each range would be read in all of them
+		}
 		c.located = rows
 	}
 	rows.blocks = c.located.blocks

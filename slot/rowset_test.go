@@ -92,7 +92,8 @@ func TestOneScan(t *testing.T) {
 		"create index on out using brin (at) with (pages_per_range = 8)", "create role reader login", "grant select on out to reader")
 	recent := []string{value[string](t, writer, "insert into out (id) values (0) returning xmin::text") + " public.out"}
 	since := value[string](t, writer, "select pg_current_xact_id()::text")
-	exec(t, writer, "insert into out (id) select 0 from generate_series(1, 4)", "analyze out")
+	// The first two rows are swapped, as those of concurrent writers can be.
+	exec(t, writer, "insert into out (id, seq) values (0, 1003)", "insert into out (id, seq) values (0, 1002), (0, 1004), (0, 1005)", "analyze out")
 	def, err := FindTable(t.Context(), writer, Table{"public", "out"})
 	must.OK(t, err)
 	must.OK(t, writer.Close(t.Context()))
@@ -156,5 +157,23 @@ func TestRewindFindsMovedRows(t *testing.T) {
 	must.OK(t, c.Rewind(t.Context()))
 	if rows := c.ids(t, 10); len(rows) != 3 {
 		t.Errorf("rows %v", rows)
+	}
+}
+
+// TestRestartByAnOlderTransaction checks a restart by a migration that began before the selected rows were written.
+func TestRestartByAnOlderTransaction(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t)
+	conn, migration := connect(t, dsn), connect(t, dsn)
+	exec(t, conn, "create table out (id text, seq serial, at timestamptz default now())",
+		"insert into out (at) select now() - interval '2 hours' from generate_series(1, 20)")
+	exec(t, migration, "begin", "select pg_current_xact_id()")
+	exec(t, conn, "insert into out values ('before')")
+	exec(t, migration, "select setval('out_seq_seq', 5)", "insert into out values ('migration')", "commit")
+	exec(t, conn, "insert into out values ('after')", "select setval('out_seq_seq', 100)")
+	c, err := cursorOf(t, conn, "out", Selection{From: time.Now().Add(-time.Hour)})
+	must.OK(t, err)
+	if got := strings.Join(c.ids(t, 10), " "); got != "migration before after" {
+		t.Errorf("rows %s", got)
 	}
 }

@@ -43,15 +43,33 @@ func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column strin
 	return name, last, nil
 }
 
-// disagreeSQL compares the numbers of some rows with their fallback order, and returns their range and whether a restart
-// is possible. Concurrent writers swap neighbors, which a contiguous set tolerates: a restart during its period either
-// repeats one of its numbers, or goes below the number of its oldest row.
+// disagreeSQL compares the numbers of some rows with their fallback order. It returns their range, whether the orders
+// differ, whether concurrent writers cannot be the cause, and the block of the lowest number.
 const disagreeSQL = `
-select coalesce(min(n), 0), coalesce(max(n), 0),
-       count(distinct n) < count(n) or coalesce(bool_or(by_number <> by_fallback and (by_number = 1 or not %[4]t or at < previous_at - interval '1 day')), false)
-  from (select %[2]s::bigint as n, %[5]s as at, lag(%[5]s) over numbers as previous_at,
+select coalesce(min(n), 0), coalesce(max(n), 0), count(distinct n) < count(n) or coalesce(bool_or(by_number <> by_fallback), false),
+       count(distinct n) < count(n) or coalesce(not %[4]t and max(n) - min(n) >= count(n) or bool_or(at < previous_at - interval '1 day'), false),
+       coalesce(min((ctid::text::point)[0]::bigint) filter (where by_number = 1), 0)
+  from (select ctid, %[2]s::bigint as n, %[5]s as at, lag(%[5]s) over numbers as previous_at,
                row_number() over numbers as by_number, row_number() over (order by %[3]s) as by_fallback
           from %[1]s window numbers as (order by %[2]s)) ranked`
+
+// continuesSQL reports whether some blocks have one of the 100 numbers before a given one, and no number twice.
+const continuesSQL = `
+select count(*) filter (where %[2]s between %[3]d - 100 and %[3]d - 1) > 0 and count(distinct %[2]s) = count(%[2]s)
+  from %[1]s where ctid >= '(%[4]d,0)' and ctid < '(%[5]d,0)'`
+
+// suspectRestart returns the range of the rows' numbers, and whether they are out of order in a way that concurrent
+// writers do not explain. A restart within a contiguous set either repeats one of its numbers, or yields its lowest
+// one. That row then does not continue the numbers of the rows that are stored before it.
+func (r rowSet) suspectRestart(ctx context.Context, k keys, number, at string) (least, greatest int64, suspect bool, err error) {
+	var disagree, unexplained, continues bool
+	var block int64
+	err = r.query(ctx, fmt.Sprintf(disagreeSQL, r, number, k.fallbackOrder().By, r.contiguous, at), &least, &greatest, &disagree, &unexplained, &block)
+	if err == nil && disagree && !unexplained {
+		err = r.query(ctx, fmt.Sprintf(continuesSQL, r.def.from(), number, least, max(block-8, 0), block+8), &continues)
+	}
+	return least, greatest, disagree && !continues, err
+}
 
 const numberRangeSQL = `select coalesce(min(%[2]s)::bigint, 0), coalesce(max(%[2]s)::bigint, 0) from %[1]s`
 
@@ -78,7 +96,7 @@ func (r rowSet) sequenceRestarted(ctx context.Context, k keys) (restarted bool, 
 	if r.blocks == "" {
 		err = r.query(ctx, fmt.Sprintf(numberRangeSQL, r, number), &least, &greatest)
 	} else {
-		err = r.query(ctx, fmt.Sprintf(disagreeSQL, r, number, k.fallbackOrder().By, r.contiguous, at), &least, &greatest, &possible)
+		least, greatest, possible, err = r.suspectRestart(ctx, k, number, at)
 	}
 	if err == nil && possible && least < greatest {
 		err = r.query(ctx, fmt.Sprintf(repeatedSQL, r.def.from(), number, at, pg.RowAge("xmin"), least, greatest), &restarted)
