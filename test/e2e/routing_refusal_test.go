@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -103,4 +104,25 @@ func TestRoutingRefusalInCommand(t *testing.T) {
 		t.Errorf("recover exits with %d: %s", exit, stderr)
 	}
 	o.noRepeats("order", 10)
+}
+
+// TestOldStandbyNeedsItsOwnAnnouncement: the window of a rollout does not allow the way back.
+func TestOldStandbyNeedsItsOwnAnnouncement(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	o := newOutbox(t, 0)
+	active := o.publishTen()
+	o.awaitRoutingRecorded("partition count of " + o.topic("order"))
+	o.createTopic("other")
+	old := o.start(refuseChanges)
+	standsBy := func(s admin.Status) bool { return s.StandbyReady }
+	old.await("the standby", standsBy)
+	old.signal(syscall.SIGSTOP)
+	o.must("maintenance", "start", "--reason", "another topic")
+	active.stop()
+	o.start(refuseChanges, "--topic", o.topic("other")).awaitReady()
+	old.signal(syscall.SIGCONT)
+	old.awaitRefusal()
+	o.must("maintenance", "start", "--reason", "the rollback")
+	old.await("the standby", standsBy)
 }

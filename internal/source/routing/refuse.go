@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -26,6 +27,10 @@ type gate struct {
 	mu       sync.Mutex
 	refusal  error  // the result of the last comparison that could be made
 	recorded string // the digest of the settings that this relay has recorded
+	matched  bool   // the recorded routing has been this relay's
+	// spent is the end of the window that was open when another relay replaced that routing. It announced that change,
+	// and not its rollback.
+	spent time.Time
 }
 
 // Admit returns an error if the relay must not take the slot, because it would change the routing unannounced. Once
@@ -72,6 +77,7 @@ func (w *Watcher) updateGate(ctx context.Context, record bool) error {
 		return err
 	}
 	needsAnnouncement := len(found.changes) > 0
+	w.gate.matched = w.gate.matched || !needsAnnouncement
 	if needsAnnouncement && w.gate.refusal == nil {
 		if needsAnnouncement, err = w.hasPublished(ctx); err != nil {
 			return err
@@ -82,7 +88,11 @@ func (w *Watcher) updateGate(ctx context.Context, record bool) error {
 		if window, err = w.Store.Maintenance(ctx); err != nil {
 			return err
 		}
-		if window != nil && !announced.Swap(true) {
+		if window != nil && w.gate.matched && recorded[probedWith] != found.current[probedWith] {
+			w.gate.spent = window.Until
+		}
+		w.gate.matched = false
+		if window != nil && !window.Until.Equal(w.gate.spent) && !announced.Swap(true) {
 			w.Log.Info("the change of routing is announced", zap.Strings("changes", found.changes), zap.String("reason", window.Reason))
 		}
 		if !announced.Load() {
