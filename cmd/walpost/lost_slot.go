@@ -53,7 +53,8 @@ func (a *app) relayRecovering(ctx context.Context, cfg *config.Config, log *zap.
 
 // recoverSlot answers probes and repeats the recovery until the slot is usable or an operator is needed.
 func (a *app) recoverSlot(ctx context.Context, cfg *config.Config, log *zap.Logger, cause error) error {
-	w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.CompleteHint, a.page, relay.ReasonOf(cause), cause)
+	begun := &problem.Error{Err: cause, HintText: "no action is needed: the relay is recreating the slot, which waits for open transactions"}
+	w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.CompleteHint, a.page, relay.ReasonOf(cause), begun)
 	if err != nil {
 		return err
 	}

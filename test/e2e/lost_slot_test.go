@@ -294,3 +294,22 @@ func TestRecoverKeepsNewSlot(t *testing.T) {
 		t.Errorf("the slot is at %s, want %s and a requested backfill", now, created)
 	}
 }
+
+// TestUnattendedRecoveryOutwaitsTransaction checks a transaction that lasts longer than one attempt to create the slot.
+func TestUnattendedRecoveryOutwaitsTransaction(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	open := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, open, "begin; select pg_current_xact_id()")
+	r := o.start(unattended()...)
+	testkit.Await(t, "the slot's creation", func() bool { return query[bool](o, "select exists (select from pg_replication_slots where active)") })
+	o.says(3, "Not publishing", "status", "--admin-listen", "off")
+	r.awaitSaid("waiting to recreate the lost slot")
+	testkit.ExecOn(t, open, "commit")
+	r.awaitReady()
+	o.noRepeats("order", 20)
+}

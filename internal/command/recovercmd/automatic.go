@@ -68,8 +68,12 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 	if _, postponed := errors.AsType[*Postponed](err); postponed || errors.Is(err, pg.ErrTwoPrimaries) {
 		return err
 	}
+	state := pg.SQLState(err)
+	if e, ok := errors.AsType[*slot.Error](err); ok {
+		state = cmp.Or(e.SQLState, state)
+	}
 	switch {
-	case pg.IsLocked(err), pg.SQLState(err) == pgerrcode.QueryCanceled, errors.Is(err, slot.ErrInUse): // as behind an open transaction
+	case pg.IsLocked(err), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled, errors.Is(err, slot.ErrInUse): // as behind an open transaction
 		return &Postponed{health.SlotMissing, err}
 	case pg.IsPassing(err):
 		return &Postponed{health.PostgresUnreachable, err}

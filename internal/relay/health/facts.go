@@ -118,14 +118,19 @@ func (f *Facts) ActiveInstance() string {
 	switch {
 	case f.Cursor != nil && f.Cursor.Held:
 		return f.Cursor.Owner
-	case f.Slot != nil && f.Slot.Active && slot.Stranger(f.Slot) == nil:
+	case f.slotIsRead() && slot.Stranger(f.Slot) == nil:
 		return InstanceID(f.Slot.HolderApplication)
 	}
 	return ""
 }
 
 func (f *Facts) active() bool {
-	return f.Cursor != nil && f.Cursor.Held || f.Slot != nil && f.Slot.Active
+	return f.Cursor != nil && f.Cursor.Held || f.slotIsRead()
+}
+
+// slotIsRead reports whether the slot is active, other than for the session that is still creating it.
+func (f *Facts) slotIsRead() bool {
+	return f.Slot != nil && f.Slot.Active && f.Slot.HolderApplication != "walpost/"+f.Name+"/init"
 }
 
 // besideActive says that the instance that answered is the one that publishes.

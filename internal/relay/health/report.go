@@ -310,7 +310,7 @@ func (f *Facts) kafkaState(found []Finding) PartState {
 	case k.At.IsZero():
 		s = PartState{Kafka, "", "not checked", "no brokers are configured here"}
 	case probe != nil:
-		s.Detail = "no metadata from " + strings.Join(k.Brokers, ",")
+		s = PartState{Kafka, Warn, "no response", "no metadata from " + strings.Join(k.Brokers, ",")}
 	case k.Err != nil:
 		s = PartState{Kafka, "", "not checked", "no response with the settings given here: " + k.Err.Error()}
 	}
