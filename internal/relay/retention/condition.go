@@ -7,14 +7,17 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// ConditionWarning returns a warning if the retention condition keeps every expired row, and otherwise nil. Rows that
-// are left between deleted ones do not count, unless an hour's worth of rows has expired without a deletion.
+// fewRows can be unfinished after the last deleted row without showing that the condition is wrong.
+const fewRows = 4
+
+// ConditionWarning returns a warning if the retention condition keeps every expired row, and otherwise nil. A few rows,
+// or rows that are left between deleted ones, do not count unless an hour's worth has expired without a deletion.
 func (r *Result) ConditionWarning() *problem.Error {
 	kept := r.Kept[Unfinished]
 	if kept == nil || r.Deleted.Rows > 0 {
 		return nil
 	}
-	if !kept.Oldest.After(r.newestDeleted) && kept.Newest.Sub(r.newestDeleted) < time.Hour {
+	if (kept.Rows <= fewRows || !kept.Oldest.After(r.newestDeleted)) && kept.Newest.Sub(r.newestDeleted) < time.Hour {
 		return nil
 	}
 	return &problem.Error{

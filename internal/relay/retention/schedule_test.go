@@ -158,6 +158,17 @@ func TestScheduleRetriesLockedAndBlockedRows(t *testing.T) {
 	p.expect(map[Kept]int64{deletable: 3, Young: 1})
 }
 
+func TestOneUnfinishedRowIsNoWarning(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for rows, want := range map[int64]bool{1: false, 100: true} {
+		r := Result{Kept: map[Kept]*Count{Unfinished: {Rows: rows, Oldest: now, Newest: now}}, newestDeleted: now.Add(-time.Minute)}
+		if got := r.ConditionWarning(); (got != nil) != want {
+			t.Errorf("%d rows: %v", rows, got)
+		}
+	}
+}
+
 func TestConditionWarning(t *testing.T) {
 	t.Parallel()
 	p := newPeriodic(t)
