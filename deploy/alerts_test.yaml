@@ -377,6 +377,14 @@ tests:
       - {series: 'walpost_ready{job="unready", slot="s"}', values: 0x60}
       - {series: 'walpost_build_info{job="unready", slot="t"}', values: 1x60}
       - {series: 'walpost_ready{job="unready", slot="t"}', values: 1x60}
+      - {series: 'walpost_build_info{job="share", slot="s.poll.1of2"}', values: 1x60}
+      - {series: 'walpost_ready{job="share", slot="s.poll.1of2"}', values: 1x60}
+      - {series: 'walpost_build_info{job="share", slot="s.poll.2of2"}', values: 1x30 stale}
+      - {series: 'walpost_ready{job="share", slot="s.poll.2of2"}', values: 1x30 stale}
+      - {series: 'walpost_build_info{job="gave up", slot="s"}', values: 1x30 stale}
+      - {series: 'walpost_ready{job="gave up", slot="s"}', values: 0x30 stale}
+      - {series: 'walpost_build_info{job="gave up", slot="t"}', values: 1x60}
+      - {series: 'walpost_ready{job="gave up", slot="t"}', values: 1x60}
       - {series: 'walpost_build_info{job="alone", slot="s"}', values: 1 stale}
       - {series: 'walpost_ready{job="alone", slot="s"}', values: 0 stale}
     promql_expr_test:
@@ -388,6 +396,8 @@ tests:
           - {labels: '{job="successor", slot="s.poll"}', value: 1}
           - {labels: '{job="typo", slot="s"}', value: 1}
           - {labels: '{job="unready", slot="s"}', value: 1}
+          - {labels: '{job="share", slot="s.poll.2of2"}', value: 1}
+          - {labels: '{job="gave up", slot="s"}', value: 1}
           - {labels: '{job="alone", slot="s"}', value: 1}
 
   - name: the page for a deleted topic ends when the topic is forgotten
