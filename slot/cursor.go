@@ -107,6 +107,9 @@ func (c *Cursor) declare(ctx context.Context, fullCheck bool) error {
 		return c.explain(err)
 	}
 	err := pgx.BeginTxFunc(ctx, c.conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, pg.CancelOnDisconnect); err != nil {
+			return err
+		}
 		rows, err := c.selected(ctx, c.sel)
 		if err != nil {
 			return err

@@ -177,3 +177,25 @@ func TestRestartByAnOlderTransaction(t *testing.T) {
 		t.Errorf("rows %s", got)
 	}
 }
+
+func TestSearchEndsWithItsClient(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t)
+	conn, observer := connect(t, dsn), connect(t, dsn)
+	exec(t, conn, "create table out as select 1 as id")
+	def, err := FindTable(t.Context(), conn, Table{"public", "out"})
+	must.OK(t, err)
+	socket, ended := conn.PgConn().Conn(), make(chan error, 1)
+	conn.PgConn().SecretKey()[0]++ // a killed process sends no valid request to cancel
+	go func() {
+		_, err := OpenCursor(t.Context(), conn, def, Selection{Order: "pg_sleep(600)::text"})
+		ended <- err
+	}()
+	searches := func() bool {
+		return value[bool](t, observer, "select exists (select from pg_stat_activity where datname = current_database() and state = 'active' and wait_event = 'PgSleep')")
+	}
+	testkit.Await(t, "the search", searches)
+	must.OK(t, socket.Close())
+	<-ended
+	testkit.Await(t, "its end", func() bool { return !searches() })
+}

@@ -15,7 +15,7 @@ func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err
 		return nil, err
 	}
 	if _, err = s.conn.Exec(ctx, readingSettings+"; set statement_timeout = 0"); err == nil {
-		_, err = s.conn.Exec(ctx, "begin isolation level repeatable read read only")
+		_, err = s.conn.Exec(ctx, "begin isolation level repeatable read read only; "+pg.CancelOnDisconnect)
 	}
 	if err != nil {
 		s.Close(context.WithoutCancel(ctx))

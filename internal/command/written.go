@@ -27,7 +27,10 @@ func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table
 	if xid != "" {
 		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
-	err := pg.WithTimeout(ctx, conn, 0, func() error {
+	err := pg.InTransaction(ctx, conn, func() error {
+		if _, err := conn.Exec(ctx, pg.CancelOnDisconnect+"; set local statement_timeout = 0"); err != nil {
+			return err
+		}
 		if err := pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)); err != nil {
 			return err
 		}

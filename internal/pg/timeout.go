@@ -47,3 +47,8 @@ func WithTimeout(ctx context.Context, conn *pgx.Conn, timeout time.Duration, f f
 	}
 	return err
 }
+
+// CancelOnDisconnect is a statement after which the server cancels the transaction's queries if the client has gone. A
+// scan without a timeout would otherwise outlive an interrupted command. It needs PostgreSQL 14 on Linux.
+const CancelOnDisconnect = `select set_config(name, '1s', true) from unnest(array['client_connection_check_interval']) name
+ where current_setting(name, true) is not null and version() like '%linux%'`
