@@ -43,7 +43,7 @@ groups:
 
       # The slots that need no relay: one whose successor never ran beside it for long, and one that was never established
       # in a job where another was, and ran for at most ten minutes, such as a mistyped name. A slot whose relay keeps running
-      # or restarting is not retired, nor is a share while others of its cursor run.
+      # or restarting is not retired.
       - record: walpost:retired
         expr: |
           (group by (cluster, namespace, job, slot) (
@@ -54,9 +54,6 @@ groups:
             and ignoring (slot, lineage) max_over_time(walpost:established[3d])))
           unless on (cluster, namespace, job, slot) (
             max_over_time(walpost_build_info[5m]) and on (cluster, namespace, job, slot) max_over_time(walpost_build_info[1h] offset 5m))
-          unless on (cluster, namespace, job, slot) (
-            label_replace(max_over_time(walpost_build_info{slot=~".*[.][0-9]+of[0-9]+"}[3d]), "cursor", "$1$2", "slot", "(.*[.])[0-9]+(of.*)")
-              and on (cluster, namespace, job, cursor) label_replace(walpost_build_info, "cursor", "$1$2", "slot", "(.*[.])[0-9]+(of.*)"))
 
       # This alert excludes the next four, so that one cause pages once.
       - alert: WalpostNotReady

@@ -377,10 +377,6 @@ tests:
       - {series: 'walpost_ready{job="unready", slot="s"}', values: 0x60}
       - {series: 'walpost_build_info{job="unready", slot="t"}', values: 1x60}
       - {series: 'walpost_ready{job="unready", slot="t"}', values: 1x60}
-      - {series: 'walpost_build_info{job="share", slot="s.poll.1of2"}', values: 1x60}
-      - {series: 'walpost_ready{job="share", slot="s.poll.1of2"}', values: 1x60}
-      - {series: 'walpost_build_info{job="share", slot="s.poll.2of2"}', values: 1x30 stale}
-      - {series: 'walpost_ready{job="share", slot="s.poll.2of2"}', values: 1x30 stale}
       - {series: 'walpost_build_info{job="gave up", slot="s"}', values: 1x30 stale}
       - {series: 'walpost_ready{job="gave up", slot="s"}', values: 0x30 stale}
       - {series: 'walpost_build_info{job="gave up", slot="t"}', values: 1x60}
@@ -396,7 +392,6 @@ tests:
           - {labels: '{job="successor", slot="s.poll"}', value: 1}
           - {labels: '{job="typo", slot="s"}', value: 1}
           - {labels: '{job="unready", slot="s"}', value: 1}
-          - {labels: '{job="share", slot="s.poll.2of2"}', value: 1}
           - {labels: '{job="gave up", slot="s"}', value: 1}
           - {labels: '{job="alone", slot="s"}', value: 1}
 
