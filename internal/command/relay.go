@@ -65,7 +65,8 @@ func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
 		return nil, err
 	}
 	users, err := slot.KnownUsers(ctx, s.SlotConn, s.Config.Postgres.Slot)
-	if err != nil || info.Active || len(users) > 0 {
+	mayPublish := func(u slot.User) bool { return !status.RefusesRouting(ctx, s.SlotConn, s.Config.Postgres.Slot, u) }
+	if err != nil || info.Active || slices.ContainsFunc(users, mayPublish) {
 		return nil, err
 	}
 	next, err := ReplacedBy(ctx, s.SlotConn, info)

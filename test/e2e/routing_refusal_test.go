@@ -58,6 +58,7 @@ func TestRoutingRefusal(t *testing.T) {
 			rollback.awaitRefusal()
 			o.shows(rollback, situation{health.RoutingDiffers, "Not publishing", health.RoutingDiffers})
 			o.noRepeats("order", 10)
+			o.must(append([]string{"drain", "--wait", "1m", "--admin-listen", "off"}, changed...)...) // with a relay of its own
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
+	"github.com/walpost/walpost/slot"
 )
 
 // Only a relay knows that a topic is missing or that its cleanup fails, and it answers only on its own machine. So
@@ -193,4 +194,10 @@ func parseStall(instance, codes, query string) (found []health.Finding) {
 		found = append(found, *f)
 	}
 	return found
+}
+
+// RefusesRouting reports whether a relay of a free slot announces that topics.on_change keeps it from publishing.
+func RefusesRouting(ctx context.Context, conn *pgx.Conn, name string, relay slot.User) bool {
+	found := readStall(ctx, conn, &health.Facts{Name: name}, health.InstanceID(relay.Application))
+	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == health.RoutingDiffers })
 }
