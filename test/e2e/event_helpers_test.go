@@ -420,7 +420,7 @@ func (o *outbox) write(w *traffic, aggregateType string, n int) int {
 	if err != nil {
 		return n
 	}
-	defer conn.Close(ctx)
+	defer func() { _ = conn.Close(ctx) }()
 	for err == nil && !w.stopped.Load() {
 		size := n%3 + 1
 		_, err = conn.Exec(ctx, `insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)

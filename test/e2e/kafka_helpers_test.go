@@ -41,7 +41,8 @@ func kafkaAdmin(t *testing.T, brokers []string) *kafka.Client {
 // alterTopic sets one setting of a topic.
 func alterTopic(t *testing.T, brokers []string, name, key, value string) {
 	t.Helper()
-	resp, err := kafkaAdmin(t, brokers).IncrementalAlterConfigs(testkit.Context(t), &kafka.IncrementalAlterConfigsRequest{
+	client := kafkaAdmin(t, brokers)
+	resp, err := client.IncrementalAlterConfigs(testkit.Context(t), &kafka.IncrementalAlterConfigsRequest{
 		Resources: []kafka.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kafka.ResourceTypeTopic, ResourceName: name,
 			Configs: []kafka.IncrementalAlterConfigsRequestConfig{{Name: key, Value: value}},
@@ -51,6 +52,12 @@ func alterTopic(t *testing.T, brokers []string, name, key, value string) {
 	for _, r := range resp.Resources {
 		must.OK(t, r.Error)
 	}
+	testkit.Await(t, "a broker to apply "+key, func() bool {
+		got, err := client.DescribeConfigs(t.Context(), &kafka.DescribeConfigsRequest{
+			Resources: []kafka.DescribeConfigRequestResource{{ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: []string{key}}},
+		})
+		return err == nil && len(got.Resources[0].ConfigEntries) == 1 && got.Resources[0].ConfigEntries[0].ConfigValue == value
+	})
 }
 
 // addPartitions raises the number of a topic's partitions.

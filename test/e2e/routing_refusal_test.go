@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -58,7 +60,14 @@ func TestRoutingRefusal(t *testing.T) {
 			rollback.awaitRefusal()
 			o.shows(rollback, situation{health.RoutingDiffers, "Not publishing", health.RoutingDiffers})
 			o.noRepeats("order", 10)
-			o.must(append([]string{"drain", "--wait", "1m", "--admin-listen", "off"}, changed...)...) // with a relay of its own
+
+			testkit.Await(t, "the refusal in pg_stat_activity", func() bool {
+				return query[bool](o, "select exists (select"+sessionsSQL+" and application_name like 'walpost-stalled/%')")
+			})
+			drain := slices.Concat([]string{"drain", "--wait", "1m", "--admin-listen", "off"}, o.flags(), changed)
+			if _, stderr, exit := o.runPlain(drain...); exit != 0 {
+				t.Errorf("drain, which needs a relay of its own, exits with %d: %s", exit, stderr)
+			}
 		})
 	}
 }
