@@ -27,6 +27,11 @@ func (o *Operation) Log(ctx context.Context, db Executor, outcome string) error 
 	}).exec(ctx, db)
 }
 
+// LogOperation is Operation.Log on the Store's connection.
+func (s *Store) LogOperation(ctx context.Context, op *Operation, outcome string) error {
+	return s.do(ctx, "write the operator log", func(conn *pgx.Conn) error { return op.Log(ctx, conn, outcome) })
+}
+
 // Maintenance is a window of planned work, during which delays are expected.
 type Maintenance struct {
 	Since, Until time.Time     // by PostgreSQL's clock

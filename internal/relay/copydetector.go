@@ -117,7 +117,7 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, saved *checkpoint
 // explainMissingSlot returns the error of a clone in place of cause, if that is why the slot is missing: a backup
 // contains no slot, and "walpost recover" would be the wrong advice. An automatic recovery has a stricter check.
 func (r *Relay) explainMissingSlot(ctx context.Context, cause error) error {
-	if r.opt.RecoversSlot || r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
+	if r.opt.LogRecovery != nil || r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

@@ -125,8 +125,8 @@ type Options struct {
 	BackfillWait time.Duration
 	// OnlyWalpostDeletes is the operator's declaration that nothing else deletes outbox rows. See backfill.Evidence.
 	OnlyWalpostDeletes bool
-	// RecoversSlot backfills the gaps of a lost slot at any table size.
-	RecoversSlot bool
+	// LogRecovery is set if a lost slot is recovered automatically, at any table size. It records such a backfill.
+	LogRecovery func(context.Context)
 	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
 	WaitOnLoss bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the

@@ -89,7 +89,7 @@ func assemble(opt Options) (*Relay, error) {
 
 	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Describe: opt.Source.describeGap, IdleInterval: opt.Source.IdleInterval, Log: e.log, Now: e.now})
 	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{
-		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now, RecoversSlot: opt.RecoversSlot,
+		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now, LogRecovery: opt.LogRecovery,
 	})
 	p.checkpointer = &checkpointer{parts: p, writeLock: ctxlock.New()}
 	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}

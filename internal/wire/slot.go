@@ -18,7 +18,12 @@ import (
 func (w *wiring) useSlot(opt *relay.Options) {
 	w.slotFree = make(chan struct{})
 	onFree := sync.OnceFunc(func() { close(w.slotFree) })
-	opt.RecoversSlot = w.opt.Config.Postgres.OnLostSlot == config.LostSlotRecover
+	if w.opt.Config.Postgres.OnLostSlot == config.LostSlotRecover {
+		opt.LogRecovery = func(ctx context.Context) {
+			w.startup.LogRecovery(ctx)
+			w.resurvey.Send()
+		}
+	}
 	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor

@@ -142,6 +142,7 @@ func TestUnattendedSlotOfPatroni(t *testing.T) {
 	o.start(unattended()...).awaitReady()
 	o.awaitConfirmed()
 	o.noRepeats("order", 30)
+	o.says(3, health.SlotRecovered.String(), "status", "-o", "json")
 }
 
 // TestI6LostSlotNeedsOperator has the reasons to stop that need only one server.

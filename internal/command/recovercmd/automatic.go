@@ -185,7 +185,7 @@ func (r *recovering) refuseReplaced(ctx context.Context) error {
 
 // refuseRepeatedLoss is an error if the hourly limit of automatic recoveries is reached.
 func (r *recovering) refuseRepeatedLoss(ctx context.Context) error {
-	recent, err := status.ListRecoveries(ctx, r.Conn, r.Config.Postgres.Slot, time.Hour)
+	recent, err := status.ListRecoveries(ctx, r.Conn, r.Config.Postgres.Slot, time.Hour, stored.AutomaticRecovery)
 	if err != nil {
 		return pg.Describe(err)
 	}

@@ -48,8 +48,8 @@ type SchedulerOptions struct {
 	Relay  Relay
 	Log    *zap.Logger
 	Now    func() time.Time
-	// RecoversSlot lifts the size limit for the gaps of a lost slot.
-	RecoversSlot bool
+	// LogRecovery, if set, lifts the size limit for the gaps of a lost slot. It is called before their request.
+	LogRecovery func(context.Context)
 }
 
 // Scheduler decides when gaps are filled. A backfill runs between two sessions, before the stream brings
@@ -226,11 +226,11 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 		s.Reconsider()
 		return nil
 	}
-	if !slices.ContainsFunc(gaps, s.hasNoSizeLimit) {
+	if slices.ContainsFunc(gaps, s.hasNoSizeLimit) {
+		s.opt.LogRecovery(ctx)
+	} else if small, err := s.opt.Source.Small(ctx, plan.Selection); !small && !pg.IsLocked(err) {
 		// A lock belongs to a transaction that the backfill waits for. TooLarge measures the tables after that.
-		if small, err := s.opt.Source.Small(ctx, plan.Selection); !small && !pg.IsLocked(err) {
-			return err
-		}
+		return err
 	}
 	if err := s.opt.Gaps.Change(ctx, s.opt.Store.RequestAutoRefill); err != nil {
 		return err
@@ -241,7 +241,7 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 
 // hasNoSizeLimit reports whether the operator has chosen in advance to backfill the gap from tables of any size.
 func (s *Scheduler) hasNoSizeLimit(g checkpoint.Gap) bool {
-	return s.opt.RecoversSlot && stored.KindOf(g.Reason).OfLostSlot
+	return s.opt.LogRecovery != nil && stored.KindOf(g.Reason).OfLostSlot
 }
 
 // TooLarge returns the gaps to leave to an operator, so that the rest of an automatic backfill takes only seconds.

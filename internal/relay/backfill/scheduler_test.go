@@ -149,13 +149,14 @@ func TestLargeTables(t *testing.T) {
 	}
 }
 
-// TestLostSlotHasNoSizeLimit checks that RecoversSlot lifts the limit only for the gaps of a lost slot.
+// TestLostSlotHasNoSizeLimit checks that LogRecovery lifts the limit only for the gaps of a lost slot.
 func TestLostSlotHasNoSizeLimit(t *testing.T) {
 	t.Parallel()
 	s := withGap(0, nil)
-	s.opt.Source, s.opt.RecoversSlot = largeB{}, true
-	if err := s.Check(t.Context()); !errors.Is(err, ErrDue) {
-		t.Errorf("got %v, want %v", err, ErrDue)
+	logged := 0
+	s.opt.Source, s.opt.LogRecovery = largeB{}, func(context.Context) { logged++ }
+	if err := s.Check(t.Context()); !errors.Is(err, ErrDue) || logged != 1 {
+		t.Errorf("got %v and %d log entries, want %v and 1", err, logged, ErrDue)
 	}
 	for reason, want := range map[string]int{
 		checkpoint.SlotMissing: 0, checkpoint.SlotLost: 0, checkpoint.Released: 0, checkpoint.Upgraded: 1, checkpoint.PublicationChanged: 1,

@@ -212,8 +212,8 @@ var (
 	TopicRetention = define("topic_retention", Kind{Kafka, Loses, Page, false, byKafka, "a topic's retention was cut to less than an hour",
 		"A topic's retention has been cut to less than an hour, so a lagging consumer loses events.",
 		"Raise `retention.ms` and run `walpost replay`, or list the topic in `topics.lossy`."})
-	SlotRecovered = define("slot_recovered", Kind{Postgres, Attention, Ticket, false, byOperator, "a lost slot was recreated automatically",
-		"With `postgres.on_lost_slot: recover`, a relay recreated the slot within the last 24 hours. A restore looks like a failover.",
+	SlotRecovered = define("slot_recovered", Kind{Postgres, Attention, Ticket, false, byOperator, "a lost slot was recovered automatically",
+		"With `postgres.on_lost_slot: recover`, a relay recreated the slot or backfilled its gap within the last 24 hours. A restore looks like a failover.",
 		"Run `walpost verify`, then `walpost maintenance acknowledge`."})
 	KafkaOnly = define("kafka_only", Kind{Postgres, Loses, Ticket, false, byRelay, "the database lacks events that Kafka has",
 		"A failover or restore lost transactions whose events were already published.",
