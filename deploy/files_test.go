@@ -455,7 +455,6 @@ func TestNames(t *testing.T) {
 	if len(commands) < 5 {
 		t.Fatalf("only %v found", commands)
 	}
-	global := p.must("--help") // a command's help lists only its own flags
 	for command := range commands {
 		words := strings.Fields(command)
 		n := slices.IndexFunc(words, func(w string) bool {
@@ -464,12 +463,12 @@ func TestNames(t *testing.T) {
 		if n < 0 {
 			n = len(words)
 		}
-		help := p.must(append(words[:n:n], "--help")...)
+		help := p.must(append([]string{"help", "--all"}, words[:n]...)...)
 		if !strings.Contains(help, "walpost "+strings.Join(words[:n], " ")+" [") {
 			t.Errorf("there is no command %q", command)
 		}
 		for _, word := range words[n:] {
-			if flag, _, _ := strings.Cut(word, "="); strings.HasPrefix(flag, "--") && !strings.Contains(help+global, flag+" ") {
+			if flag, _, _ := strings.Cut(word, "="); strings.HasPrefix(flag, "--") && !strings.Contains(help, flag+" ") {
 				t.Errorf("%q: there is no %s", command, flag)
 			}
 		}

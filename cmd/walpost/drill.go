@@ -72,6 +72,9 @@ expected and observed result of each check. The exit code is 3 if a check fails.
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return a.drillRun(cmd, args[0], events, keep) },
 	}
+	for _, d := range drill.List() {
+		cmd.ValidArgs = append(cmd.ValidArgs, cobra.CompletionWithDesc(d.Name, d.Shows))
+	}
 	cmd.Flags().IntVar(&events, "events", events, "number of events to commit")
 	cmd.Flags().BoolVar(&keep, "keep", keep, "keep the schema, slot, publication and topic; the slot retains WAL until it is dropped")
 	addRelayFlags(cmd)

@@ -28,11 +28,22 @@ var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Setup commands", []string{"init", "check", "config", "drill", "completion"}},
+	{"Setup commands", []string{"init", "check", "config", "debezium", "drill", "completion"}},
 	{"Run commands", []string{"run", "drain", "maintenance", "guard", "cleanup", "hold"}},
 	{"Inspection commands", []string{"status", "probe", "peek", "verify", "version", "help"}},
 	{"Repair commands", []string{"recover", "quarantine", "replay", "kafka-only", "slot"}},
-	{"Migration commands", []string{"debezium"}},
+}
+
+// commonFlags end the short help of every command.
+var commonFlags = []string{"config", "dsn", "brokers", "output", "help"}
+
+// featuredFlags are the further settings that a command's short help lists.
+var featuredFlags = map[string][]string{
+	"walpost init":              {"table"},
+	"walpost run":               {"table", "slot", "source", "snapshot", "topic", "topics-create", "sink", "debezium", "admin-listen", "log-level"},
+	"walpost debezium convert":  {"worker"},
+	"walpost debezium explain":  {"worker"},
+	"walpost debezium takeover": {"worker", "snapshot"},
 }
 
 // helpSection is a titled list of commands or flags.
@@ -43,9 +54,9 @@ type helpSection struct {
 
 type helpRow struct{ name, text string }
 
-func printHelp(c *cobra.Command) error {
+func printHelp(c *cobra.Command, all bool) error {
 	out := c.OutOrStdout()
-	_, err := io.WriteString(out, helpText(c, helpWidth(cli.Columns(out))))
+	_, err := io.WriteString(out, helpText(c, helpWidth(cli.Columns(out)), all))
 	return err
 }
 
@@ -54,9 +65,9 @@ func helpWidth(columns int) int {
 	return min(max(cmp.Or(columns, pipedHelpWidth), minHelpWidth), cli.Width)
 }
 
-// helpText is the help screen of a command. Usage lines and examples are never
-// wrapped, so that they can be copied.
-func helpText(c *cobra.Command, width int) string {
+// helpText is the help screen of a command, with its main flags or all of them. Usage
+// lines and examples are never wrapped, so that they can be copied.
+func helpText(c *cobra.Command, width int, all bool) string {
 	var blocks []string
 	for paragraph := range strings.SplitSeq(description(c), "\n\n") {
 		blocks = append(blocks, cli.WrapTo(width, "", paragraph))
@@ -66,13 +77,12 @@ func helpText(c *cobra.Command, width int) string {
 		blocks = append(blocks, "Examples:\n"+c.Example)
 	}
 	blocks = append(blocks, layOut(commandSections(c), width)...)
-	blocks = append(blocks, layOut(flagSections(c), width)...)
-	if c.HasParent() {
-		note := `Global flags such as --config and --dsn are listed by "walpost --help".`
-		if takesRelayFlags(c) {
-			note += ` The flags of "walpost run" are also accepted.`
-		}
-		blocks = append(blocks, cli.WrapTo(width, "", note))
+	if all {
+		blocks = append(blocks, layOut(groupFlags(c.Flags()), width)...)
+	} else {
+		blocks = append(blocks, layOut([]helpSection{listMainFlags(c)}, width)...)
+		name := cmp.Or(strings.TrimPrefix(c.CommandPath(), "walpost"), " run") // the root lacks the relay's settings
+		blocks = append(blocks, cli.WrapTo(width, "", `"walpost help`+name+` --all" lists all flags by subject.`))
 	}
 	return strings.Join(blocks, "\n\n") + "\n"
 }
@@ -111,7 +121,6 @@ func commandSections(c *cobra.Command) []helpSection {
 		}
 		return sections
 	}
-	c.InitDefaultHelpCmd()
 	for _, group := range commandGroups {
 		for _, name := range group.names {
 			sections = addRow(sections, group.title, helpRow{name, subcommand(c, name).Short})
@@ -120,28 +129,39 @@ func commandSections(c *cobra.Command) []helpSection {
 	return sections
 }
 
-// flagSections lists a command's own flags. Those of run are grouped as in the
-// configuration reference.
-func flagSections(c *cobra.Command) []helpSection {
-	titles, other := map[string]string{}, "Flags"
-	switch c.CommandPath() {
-	case "walpost":
-		other = "Global flags"
-		titles["--version"] = "Flags"
-	case "walpost run":
-		other = "Other flags"
-		for _, e := range config.Reference() {
-			titles[e.Flag] = strings.TrimPrefix(e.Group, "From ") + " flags"
+// listMainFlags returns the flags of the short help: the command's own, then the featured and the common ones.
+func listMainFlags(c *cobra.Command) helpSection {
+	var rows []helpRow
+	if c.CommandPath() != "walpost run" { // its own flags are all of the relay's settings
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && f.Name != "help" && c.PersistentFlags().Lookup(f.Name) == nil {
+				rows = append(rows, flagRow(f))
+			}
+		})
+	}
+	for _, name := range slices.Concat(featuredFlags[c.CommandPath()], commonFlags) {
+		rows = append(rows, flagRow(c.Flag(name)))
+	}
+	return helpSection{"Flags", rows}
+}
+
+// groupFlags lists the flags that are not settings, and then the settings, hidden ones included, by
+// their subject in the configuration reference.
+func groupFlags(flags *pflag.FlagSet) []helpSection {
+	var others, settings []helpSection
+	isSetting := map[string]bool{}
+	for _, e := range config.Reference() {
+		if f := flags.Lookup(strings.TrimPrefix(e.Flag, "--")); f != nil {
+			settings = addRow(settings, strings.TrimPrefix(e.Group, "From ")+" flags", flagRow(f))
+			isSetting[f.Name] = true
 		}
 	}
-	var sections []helpSection
-	c.InitDefaultHelpFlag()
-	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			sections = addRow(sections, cmp.Or(titles["--"+f.Name], other), flagRow(f))
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && !isSetting[f.Name] {
+			others = addRow(others, "Flags", flagRow(f))
 		}
 	})
-	return sections
+	return append(others, settings...)
 }
 
 func addRow(sections []helpSection, title string, row helpRow) []helpSection {
@@ -182,12 +202,6 @@ func shortDuration(value string) string {
 		return fmt.Sprintf("%dm", d/time.Minute)
 	}
 	return value
-}
-
-// takesRelayFlags reports whether addRelayFlags was called for c.
-func takesRelayFlags(c *cobra.Command) bool {
-	f := c.Flags().Lookup("sink")
-	return f != nil && f.Hidden
 }
 
 // layOut sets sections in two columns. A name that would take more than a third of

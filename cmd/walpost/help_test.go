@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,7 +99,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 			t.Errorf("%d columns: width %d, want %d", columns, got, width)
 		}
 		for _, c := range listedCommands() {
-			for block := range strings.SplitSeq(helpText(c, width), "\n\n") {
+			for block := range strings.SplitSeq(helpText(c, width, false)+"\n"+helpText(c, width, true), "\n\n") {
 				if strings.HasPrefix(block, "Usage:") || strings.HasPrefix(block, "Examples:") {
 					continue
 				}
@@ -112,9 +113,46 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 	}
 }
 
-// TestRelayFlagsAreAcceptedButNotListed: scripts pass the flags of run to these
-// commands, although only the help of run lists them.
-func TestRelayFlagsAreAcceptedButNotListed(t *testing.T) {
+func TestHelpIsShort(t *testing.T) {
+	t.Parallel()
+	const limit = 62
+	for _, c := range listedCommands() {
+		if lines := strings.Count(helpText(c, pipedHelpWidth, false), "\n"); lines > limit {
+			t.Errorf("%s: %d lines of help, want at most %d", c.CommandPath(), lines, limit)
+		}
+	}
+}
+
+// TestHelpLeadsToEveryFlag runs the command in the last line of each help.
+func TestHelpLeadsToEveryFlag(t *testing.T) {
+	t.Parallel()
+	listedFlag := regexp.MustCompile(`(?m)^  (?:-\w, )?--([\w-]+)`)
+	for _, c := range listedCommands() {
+		quoted := quotedCommand.FindAllStringSubmatch(helpText(c, pipedHelpWidth, false), -1)
+		full := execute(t, nil, strings.Fields(quoted[len(quoted)-1][1])[1:]...)
+		if !c.HasParent() {
+			c = subcommand(c, "run")
+			c.InitDefaultHelpFlag()
+		}
+		want, got := map[string]int{}, map[string]int{}
+		for _, match := range listedFlag.FindAllStringSubmatch(full.stdout, -1) {
+			got[match[1]]++
+		}
+		for _, flags := range []*pflag.FlagSet{c.LocalFlags(), c.InheritedFlags()} {
+			flags.VisitAll(func(f *pflag.Flag) {
+				if !strings.HasPrefix(f.Usage, "same as --") {
+					want[f.Name] = 1
+				}
+			})
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s (-accepted +listed):\n%s", c.CommandPath(), diff)
+		}
+	}
+}
+
+// TestRelayFlagsAreAccepted: scripts pass the flags of run to these commands, although --help does not list them.
+func TestRelayFlagsAreAccepted(t *testing.T) {
 	t.Parallel()
 	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(relay, config.IsLocal)
@@ -128,12 +166,6 @@ func TestRelayFlagsAreAcceptedButNotListed(t *testing.T) {
 		if got.code != 0 {
 			t.Errorf("%s: %+v", command, got)
 		}
-		relay.VisitAll(func(f *pflag.Flag) {
-			listed := slices.ContainsFunc([]string{" ", "\n"}, func(end string) bool { return strings.Contains(got.stdout, "\n  --"+f.Name+end) })
-			if listed != (command == "run") {
-				t.Errorf("%s: --%s listed: %v", command, f.Name, listed)
-			}
-		})
 	}
 	if got := execute(t, nil, "version", "--sink=stdout", "--help"); got.code != 2 {
 		t.Errorf("--help hides an unknown flag, so this test proves nothing: %+v", got)

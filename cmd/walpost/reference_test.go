@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -49,7 +50,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 		details[command] = strings.TrimSpace(text)
 	}
 	var b strings.Builder
-	b.WriteString("# Commands\n\nThis page has the `--help` of every command, and details that the help leaves out. " +
+	b.WriteString("# Commands\n\nThis page has every command and flag, and details that `--help` leaves out. " +
 		"[Configuration keys](configuration.md) gives the environment variable and key of each setting.\n\n")
 	for _, c := range listedCommands() {
 		writeCommand(&b, c)
@@ -80,18 +81,24 @@ func writeCommand(b *strings.Builder, c *cobra.Command) {
 		}
 		b.WriteString("\n")
 	}
-	for _, section := range flagSections(c) {
-		var rows string
-		for _, row := range section.rows {
-			if row.name != "-h, --help" {
-				rows += fmt.Sprintf("| %s | %s |\n", codeCell(row.name), markdown(envSuffix.ReplaceAllString(row.text, "")))
-			}
+	own := pflag.NewFlagSet("", pflag.ContinueOnError)
+	own.SortFlags = false
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && f.Name != "help" {
+			own.AddFlag(f)
 		}
-		if rows != "" {
-			fmt.Fprintf(b, "| %s | Description |\n|---|---|\n%s\n", section.title, rows)
-		}
+	})
+	if !c.HasParent() {
+		b.WriteString("Every command accepts these flags, except `--version`.\n\n")
 	}
-	if takesRelayFlags(c) {
+	for _, section := range groupFlags(own) {
+		fmt.Fprintf(b, "| %s | Description |\n|---|---|\n", section.title)
+		for _, row := range section.rows {
+			fmt.Fprintf(b, "| %s | %s |\n", codeCell(row.name), markdown(envSuffix.ReplaceAllString(row.text, "")))
+		}
+		b.WriteString("\n")
+	}
+	if f := c.Flag("sink"); f != nil && f.Hidden { // see addRelayFlags
 		b.WriteString("The flags of [`walpost run`](#walpost-run) are also accepted.\n\n")
 	}
 }

@@ -64,8 +64,8 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	root.SetOut(cli.Verbatim(a.Stdout))
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(flagError)
-	root.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c) })
-	root.SetUsageFunc(printHelp)
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c, false) })
+	root.SetUsageFunc(func(c *cobra.Command) error { return printHelp(c, false) })
 
 	flags := root.PersistentFlags()
 	flags.SortFlags = false
@@ -77,9 +77,10 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	for _, c := range commands(a) {
 		root.AddCommand(c)
 	}
-	root.SetHelpCommand(newHelpCommand(root))
+	addHelpCommand(root)
 	addCompletionCommand(root)
 	finishFlags(root)
+	registerCompletions(root)
 	return root
 }
 
@@ -94,7 +95,7 @@ func finishFlags(cmd *cobra.Command) {
 	}
 }
 
-// addRelayFlags lets a command accept the flags of run. Only the help of run lists them.
+// addRelayFlags lets a command accept the flags of run. Its short help leaves them out.
 func addRelayFlags(cmd *cobra.Command) {
 	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(relay, config.IsLocal)
@@ -144,18 +145,19 @@ func flagError(cmd *cobra.Command, err error) error {
 	return cli.UsageError(err.Error(), hint)
 }
 
-func newHelpCommand(root *cobra.Command) *cobra.Command {
-	return &cobra.Command{
-		Use:     "help [command]",
-		Short:   "Show help for a command",
-		Example: "  walpost help quarantine retry",
-		RunE: func(_ *cobra.Command, args []string) error {
-			target, rest, err := root.Find(args)
-			if err != nil || len(rest) > 0 {
-				return cli.UsageError(fmt.Sprintf("no help for %q", strings.Join(args, " ")), `see "walpost --help" for the commands`)
-			}
-			return target.Help()
-		},
+// addHelpCommand adds cobra's command, which completes command names, with --all and an error for an unknown name.
+func addHelpCommand(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	cmd := subcommand(root, "help")
+	cmd.Short, cmd.Long = "Show help for a command", ""
+	cmd.Example = "  walpost help quarantine retry\n  walpost help run --all"
+	all := cmd.Flags().Bool("all", false, "list every flag that the command accepts, by subject")
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		target, rest, err := root.Find(args)
+		if err != nil || len(rest) > 0 {
+			return cli.UsageError(fmt.Sprintf("no help for %q", strings.Join(args, " ")), `see "walpost --help" for the commands`)
+		}
+		return printHelp(target, *all)
 	}
 }
 

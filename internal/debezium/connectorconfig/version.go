@@ -25,6 +25,16 @@ var patches = map[[2]int]string{
 	{3, 0}: "8", {3, 1}: "3", {3, 2}: "7", {3, 3}: "2", {3, 4}: "3", {3, 5}: "2", {3, 6}: "1", {3, 7}: "1",
 }
 
+// Versions returns the supported versions of Debezium, such as 3.6.
+func Versions() []string {
+	var list []string
+	for v := range patches {
+		list = append(list, version{major: v[0], minor: v[1]}.String())
+	}
+	slices.Sort(list)
+	return list
+}
+
 // release is how Debezium names the version in what it publishes.
 func (v version) release() string {
 	return v.String() + "." + v.patchNumber() + ".Final"
