@@ -38,8 +38,10 @@ func hint(class string) string {
 	if class == debezium+"Filter" {
 		return "remove it if it passes every outbox insert; otherwise use Kafka's Filter with a TopicNameMatches predicate"
 	}
+	const otherwise = ". If it only sets the topic, key or headers from columns, use walpost's own mapping instead of the connector's file " +
+		"(docs/from-your-own-relay.md); otherwise keep using Debezium"
 	if strings.HasPrefix(class, "io.debezium.") {
-		return "remove it if consumers do not depend on it; otherwise keep using Debezium"
+		return "remove it if consumers do not depend on it" + otherwise
 	}
-	return "remove it if consumers do not depend on it, or if it changes nothing but the Java type of the payload, such as ByteBuffer to byte[]; otherwise keep using Debezium"
+	return "remove it if consumers do not depend on it, or if it changes only the Java type of the payload" + otherwise
 }
