@@ -101,7 +101,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "postgres.mark_column", Flag: "mark-column", Group: groupPostgres, Global: true,
-			Help: "with source poll, for a table that cannot be altered: the column, such as published_at, to set when a row is published",
+			Help: "with source poll, for a table that cannot be altered: the timestamp column, such as published_at, to set when a row is published",
 			at:   func(c *Config) any { return &c.Postgres.MarkColumn },
 		},
 		{
