@@ -69,7 +69,7 @@ func (h *history) record(s *admin.Status) {
 func (h *history) noteState(s *admin.Status) {
 	change, state := entry{At: s.At, Severity: health.Warn, What: s.State}, s.State
 	if s.Reason != nil && *s.Reason != s.State {
-		state, change.Detail = state+" "+*s.Reason, label(*s.Reason)
+		state, change.Detail = state+" "+*s.Reason, health.Label(*s.Reason)
 	}
 	if state == h.state {
 		return

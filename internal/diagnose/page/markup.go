@@ -199,7 +199,7 @@ func scrubbed(s string) g.Node { return g.Text(cli.Cut(logging.Scrub(s))) }
 // labelled shows a code's label. If the two differ, the code is the tooltip.
 func labelled(code string) g.Node {
 	code = cli.Cut(logging.Scrub(code))
-	text := label(code)
+	text := health.Label(code)
 	if text == code {
 		return g.Text(code)
 	}

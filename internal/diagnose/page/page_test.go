@@ -2,7 +2,6 @@ package page
 
 import (
 	"bytes"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -55,24 +54,13 @@ func TestLabels(t *testing.T) {
 			t.Errorf("%s: the page shows %q", code, words)
 		}
 		shown := []string{s.State, checkpoint.KafkaLost}
-		if f.Relay.Unready() != nil && label(code.String()) != code.String() {
+		if f.Relay.Unready() != nil && health.Label(code.String()) != code.String() {
 			shown = append(shown, code.String())
 		}
 		for _, name := range shown {
-			if !strings.Contains(b.String(), name+`">`+label(name)+"<") {
+			if !strings.Contains(b.String(), name+`">`+health.Label(name)+"<") {
 				t.Errorf("%s: no label has the tooltip %s", code, name)
 			}
-		}
-	}
-}
-
-func TestLabelsAreDocumented(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../docs/reference/readiness.md")
-	must.OK(t, err)
-	for code, text := range labels {
-		if !regexp.MustCompile(`\| ` + text + ` \|.*` + "`" + code + "`").Match(page) {
-			t.Errorf("readiness.md lacks the label of %s", code)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (p *Page) newView(f *health.Facts) *view {
 			continue
 		}
 		if rest, ok := strings.CutSuffix(part.Detail, ": "+*f.Relay.Reason); ok {
-			v.Parts[i].Detail = rest + ": " + label(*f.Relay.Reason)
+			v.Parts[i].Detail = rest + ": " + health.Label(*f.Relay.Reason)
 		}
 	}
 	samples, changes := p.history.read()
