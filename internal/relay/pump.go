@@ -51,6 +51,7 @@ type pump struct {
 	proof          bool                   // newest has to come again before anything else
 	server         string                 // of the session, see slot.History
 	nextHeartbeat  time.Time
+	rejects        rejectLog
 	blocked        atomic.Bool // in Submit or holding: the stream is not read
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	waitsForServer atomic.Bool // in Receive, or outside of a session; live.go reads it
@@ -460,8 +461,7 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if reject, known := errors.AsType[*event.Reject](cause); known && reject.EventID != "" {
 		p.record.Headers = append(p.record.Headers, sink.Header{Name: "id", Value: []byte(reject.EventID)})
 	}
-	p.log.Warn("cannot convert a row to an event; it will be quarantined", zap.Error(cause), zap.String("hint",
-		`"walpost quarantine list" shows the event once it is quarantined; while it is queued behind older events of its topic, use "walpost peek"`))
+	p.rejects.warn(p.log, p.record.Time, cause)
 	return func(ctx context.Context, r *sink.Record) error {
 		switch replaced, err := p.quarantine.TakeReplaced(ctx, r, true); {
 		case err != nil:

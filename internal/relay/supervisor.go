@@ -245,8 +245,10 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		case waiting:
 		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:
 			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", health.Hint(cause)))
+		case r.opt.Source.Polls:
+			r.log.Info("waiting for the lease", zap.String("detail", cause.Error()))
 		default:
-			r.log.Info("waiting for the slot", zap.Error(cause))
+			r.log.Info("waiting for the slot", zap.String("detail", cause.Error()))
 		}
 		return time.Second, nil
 	case awaitAnnouncement:
