@@ -134,7 +134,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Instance: instance,
 		Source: relay.Source{
 			Locate:           w.locate,
-			Peers:            w.startup.Peers,
+			Peers:            w.findPeers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
 			Messages:         w.opt.Config.Messages(),
@@ -333,3 +333,12 @@ const lateAfter = 10 * time.Second
 
 // ErrStopped is the cause with which intake ends.
 var ErrStopped = shares.ErrStopped
+
+// findPeers implements relay.Source.Peers. The warning about older rows follows it, because a peer may have published them.
+func (w *wiring) findPeers(ctx context.Context, cluster string, first bool) ([]*checkpoint.Checkpoint, error) {
+	peers, err := w.startup.Peers(ctx, cluster, first)
+	if err == nil {
+		w.snapshots.WarnOfOlderRows(ctx)
+	}
+	return peers, err
+}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -40,8 +41,12 @@ func TestSwitchSources(t *testing.T) {
 			r.stop()
 		}
 		old.wantExit(4, "give up", "slot", "drop", "--reason", "too early")
+		next.wantExit(3, `"older_rows_undecided": false`, "status", "--output", "json")
 		r = next.start()
 		flows()
+		if strings.Contains(r.logText(), "--snapshot") {
+			t.Errorf("the new relay advises a snapshot:\n%s", r.logText())
+		}
 		next.wantExit(3, `"abandoned_reader"`, "status", "--output", "json")
 		old.wantExit(4, "duplicate", "drain")
 		old.must("slot", "drop", "--reason", "switched")

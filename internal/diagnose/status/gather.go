@@ -74,6 +74,9 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	if !g.surveying { // each instance has its own gauge
 		f.Announced = readOthers(ctx, conn, f)
 	}
+	if f.Older && f.Unstarted && g.peerCoversOlderRows(ctx, conn, f) {
+		f.Older = false
+	}
 	g.checkExpiry(ctx, conn, f)
 	f.RecallFindings()
 	return f, nil

@@ -40,3 +40,10 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
 	}
 	return err
 }
+
+// peerCoversOlderRows reports whether the first relay will find that the older rows need no snapshot, as in a switch of source.
+func (g *Gatherer) peerCoversOlderRows(ctx context.Context, conn *pgx.Conn, f *health.Facts) bool {
+	group, err := readers.Find(ctx, conn, f.Name, g.Outbox.Template, f.Tables)
+	group.Own.Cluster = f.Kafka.Cluster
+	return err == nil && f.Kafka.Cluster != "" && slices.ContainsFunc(group.Peers(), group.CoversOlderRows)
+}

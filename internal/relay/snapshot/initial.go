@@ -42,9 +42,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		}
 		note, err := r.Store.Snapshot(ctx)
 		if note == checkpoint.SnapshotUndecided {
-			r.olderTold.Do(func() {
-				r.Log.Warn("the outbox had rows that are older than the slot, and the relay does not publish them", zap.String("hint", retention.OlderThanSlotHint))
-			})
+			r.olderHint = retention.OlderThanSlotHint
 		}
 		if err != nil || note != checkpoint.SnapshotBegun {
 			return nil, err
@@ -294,7 +292,7 @@ func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
 	return err
 }
 
-// DecideOlderPolled records the configured decision on the rows from before a cursor, or warns that there is none.
+// DecideOlderPolled records the configured decision on the rows from before a cursor, if there is one.
 // Only a cursor's first session can publish them.
 func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
 	cfg := r.Config
@@ -305,7 +303,17 @@ func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
 		_, _ = r.note(ctx, checkpoint.SnapshotNone) // if that fails, status goes on asking
 		return
 	}
+	r.olderHint = retention.OlderThanCursorHint
+}
+
+// WarnOfOlderRows warns once if the rows from before the slot or cursor still await a decision.
+func (r *Reader) WarnOfOlderRows(ctx context.Context) {
+	if r.olderHint == "" {
+		return
+	}
 	r.olderTold.Do(func() {
-		r.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", retention.OlderThanCursorHint))
+		if note, err := r.Store.Snapshot(ctx); err != nil || isOpen(note) {
+			r.Log.Warn("the outbox had rows before the first start, and the relay does not publish them", zap.String("hint", r.olderHint))
+		}
 	})
 }

@@ -34,7 +34,8 @@ type Reader struct {
 
 	delivered *sink.Since // see Predecessor
 	spare     pg.Spare
-	olderTold sync.Once // the warning about rows from before the slot
+	olderHint string // how to decide on the rows from before the slot or cursor; empty: no decision is due
+	olderTold sync.Once
 }
 
 // Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial

@@ -3,7 +3,6 @@ package startup
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -59,8 +58,7 @@ func (c *Checks) findPeers(ctx context.Context, cluster string, first bool) (lis
 		if saved != nil && len(saved.Offsets) > 0 {
 			list = append(list, saved)
 		}
-		decided := peer.Snapshot != checkpoint.SnapshotUndecided && peer.Snapshot != checkpoint.SnapshotBegun
-		if first && decided && g.Own.Snapshot == checkpoint.SnapshotUndecided && slices.Contains(g.Own.Beside, peer.Name) {
+		if first && g.CoversOlderRows(peer) {
 			c.Log.Info("the older rows need no snapshot: another slot or cursor has published them", zap.String("other", peer.Name))
 			_ = c.Store.NoteSnapshot(ctx, checkpoint.SnapshotNone) // if this fails, status asks about them
 		}
