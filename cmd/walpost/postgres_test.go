@@ -77,6 +77,7 @@ func TestPostgresUnreachable(t *testing.T) {
 			"hint: start the server, or check host and port in --dsn and listen_addresses of the server\n"}
 		if verdict := "Publishing status unknown: PostgreSQL is unreachable\n"; command == "status" {
 			got.stdout, want.stdout = got.stdout[:min(len(verdict), len(got.stdout))], verdict
+			want.stderr, _, _ = strings.Cut(want.stderr, "hint: start") // that is the next step
 		}
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(result{})); diff != "" {
 			t.Errorf("result differs (-want +got):\n%s", diff)
@@ -125,7 +126,7 @@ func TestInitAndStatus(t *testing.T) {
 					"slot  walpost  does not exist\n" +
 					"publication  walpost  missing or misconfigured: see below\n",
 				"error: slot \"walpost\" does not exist\n" +
-					`hint: for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
+					`hint: if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
 					"error: publication \"walpost\" does not exist\n" +
 					`hint: run "walpost init" to create or recreate the publication; rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first` + "\n",
 			},
@@ -183,11 +184,10 @@ func TestInitAndStatus(t *testing.T) {
 					"relay  not running  admin.listen is off\n" +
 					"kafka  not checked  no brokers are configured here\n" +
 					"slot  walpost  not active\n" +
-					"  wal_status reserved, retained N of unlimited\n" +
-					"confirmed  0/N  lag N, seconds unknown\n" +
+					"confirmed  0/N  lag N, retained WAL N of unlimited\n" +
 					"publication  walpost  publishes public.outbox_events\n",
 				"error: slot \"walpost\" is not active: no events are streamed, and its retained WAL is growing\n" +
-					"hint: start \"walpost run\"; if it is already running, its log shows why it is not streaming\n",
+					"hint: if a relay is already running, its log shows why it is not streaming\n",
 			},
 		},
 		{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -90,7 +91,8 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return nil, err
 	}
 	if f.Unreachable != nil && (!described || f.Maintenance == nil) {
-		return &r, command.WithExitCode(f.Unreachable)
+		err := command.WithExitCode(f.Unreachable)
+		return &r, &problem.Error{Code: problem.Code(err), Text: err.Error(), HintText: a.unprintedHint(&r, problem.Hint(err))}
 	}
 	for _, err := range f.Skipped {
 		a.Warn(err.Error(), problem.Hint(err))
@@ -98,21 +100,33 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	if f.Unreachable == nil {
 		a.WarnOfServer(cfg, f.Slot)
 	}
-	return &r, a.statusExit(f, r.Findings)
+	return &r, a.statusExit(f, &r)
+}
+
+// unprintedHint returns a hint without the step that the text output has printed after "Next:".
+func (a *app) unprintedHint(r *health.Report, hint string) string {
+	if a.JSON() {
+		return hint
+	}
+	return health.HintAfter(r.First().Next, hint)
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.
-func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
+func (a *app) statusExit(f *health.Facts, r *health.Report) error {
 	var unexplained []health.Finding
-	for _, x := range found {
+	for _, x := range r.Findings {
 		if f.Maintenance == nil || !x.Planned {
+			x.Hint = a.unprintedHint(r, x.Hint)
+			if slices.ContainsFunc(unexplained, func(earlier health.Finding) bool { return earlier.Hint == x.Hint }) {
+				x.Hint = ""
+			}
 			unexplained = append(unexplained, x)
 		}
 	}
 	if len(unexplained) > 0 {
 		return &problem.Error{Code: cli.Findings, Err: command.ProblemsOf(unexplained)}
 	}
-	for _, x := range found {
+	for _, x := range r.Findings {
 		a.Note("expected during maintenance: " + x.Text)
 	}
 	return nil

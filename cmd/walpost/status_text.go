@@ -26,10 +26,12 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	}
 	t := cli.NewTable(a.Stdout)
 	for _, p := range r.Parts {
-		t.Row(string(p.Part), p.State, p.Detail)
+		t.Row(string(p.Part), health.Label(p.State), p.Detail)
 	}
-	for _, replica := range f.Replicas() {
-		t.Row("instance", replica.Role, replica.Name())
+	if replicas := f.Replicas(); len(replicas) > 1 || f.Relay == nil && f.ActiveInstance() == "" { // else the relay's row names it
+		for _, replica := range replicas {
+			t.Row("instance", replica.Role, replica.Name())
+		}
 	}
 	if f.Relay != nil && !f.Relay.IsStandby() && !f.OtherIsActive() {
 		instanceRows(t, f.Relay, r.Verdict.Code)
@@ -43,17 +45,17 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 		publicationRow(t, cfg, f)
 	}
 	storeRows(t, f)
-	for i, n := range r.Notes {
-		if t.Row("note", n.Code.String(), n.Text); i > 0 || len(r.Findings) > 0 {
-			t.Row("", "", a.WithFlags(n.Hint))
+	for _, n := range r.Notes {
+		t.Row("note", n.Code.String(), n.Text)
+		if hint := health.HintAfter(r.First().Next, n.Hint); hint != "" {
+			t.Row("", "", a.WithFlags(hint))
 		}
 	}
 	return t.Flush()
 }
 
 func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
-	t.Row("in flight", health.Plural(l.InFlight, "event"), "in "+health.Plural(l.Partitions, "partition"))
-	t.Row("published", health.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s", l.PublishedSec))
+	t.Row("published", health.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.PublishedSec, l.InFlight))
 	if why := l.Protection.Fence; why != nil {
 		t.Row("at-least-once", "fence off", *why)
 	}
@@ -67,7 +69,7 @@ func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
 		t.Row("clones", "not detected", *why)
 	}
 	if p := l.Poison; p != nil {
-		t.Row("poison", p.EventID, p.Table+" at "+p.CommitLSN)
+		t.Row("refused", p.EventID, p.Table+" at "+p.CommitLSN)
 	}
 }
 
@@ -78,6 +80,8 @@ func slotRows(t *cli.Table, f *health.Facts) {
 		t.Row("slot", i.Name, "not checked yet")
 	case !i.Exists:
 		t.Row("slot", i.Name, "does not exist")
+	case i.WALStatus == "lost":
+		t.Row("slot", i.Name, "lost")
 	case i.Active:
 		t.Row("slot", i.Name, "active, "+health.Holder(i))
 	default:
@@ -87,19 +91,18 @@ func slotRows(t *cli.Table, f *health.Facts) {
 		if f.Unreachable != nil {
 			t.Row("", "", "last known state, from before "+health.Stamp(f.At))
 		}
-		t.Row("", "", "wal_status "+health.OrUnknown(i.WALStatus)+", retained "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 		if p := i.RestartPinner; p != nil {
 			t.Row("", "", "WAL is retained by "+health.Pinner(p))
 			t.Row("", "", "to release it: "+p.End())
 		}
-		confirmed, age := "unknown", "seconds unknown"
+		confirmed, lag := "unknown", health.Size(i.LagBytes)
 		if i.ConfirmedFlushLSN != nil {
 			confirmed = i.ConfirmedFlushLSN.String()
 		}
 		if f.Relay != nil && f.Relay.LagSeconds != nil {
-			age = fmt.Sprintf("%.1f s", *f.Relay.LagSeconds)
+			lag += fmt.Sprintf(" (%.1f s)", *f.Relay.LagSeconds)
 		}
-		t.Row("confirmed", confirmed, "lag "+health.Size(i.LagBytes)+", "+age)
+		t.Row("confirmed", confirmed, "lag "+lag+", retained WAL "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 	}
 	if others := health.OthersText(i, &f.WAL); others != "" {
 		t.Row("WAL", "", others)

@@ -24,6 +24,12 @@ func (o *outbox) run(args ...string) (stdout, stderr string, code int) {
 	return o.runPlain(append(args, o.flags()...)...)
 }
 
+// runJSON is run with JSON output. status then writes whole hints to stderr, because it prints no "Next:" line.
+func (o *outbox) runJSON(args ...string) (stdout, stderr string, code int) {
+	o.t.Helper()
+	return o.run(append(args, "-o", "json")...)
+}
+
 // runPlain runs a command of the binary, without the outbox's own flags.
 func (o *outbox) runPlain(args ...string) (stdout, stderr string, code int) {
 	o.t.Helper()
@@ -352,6 +358,9 @@ func (o *outbox) shows(r *relay, want situation, flags ...string) (output string
 	for _, f := range report.Findings {
 		if strings.Count(stdout+stderr, f.Text) > 1 {
 			t.Errorf("said more than once: %s", f.Text)
+		}
+		if strings.Contains(stdout, "Next: "+f.Next) && strings.Contains(stderr, "hint: "+f.Next) {
+			t.Errorf("the next step is repeated as a hint: %s", f.Next)
 		}
 	}
 	return stdout + stderr

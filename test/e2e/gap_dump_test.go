@@ -45,7 +45,7 @@ func TestI9RestoredBesideTheOld(t *testing.T) {
 		old.createTopic("waiting")
 		old.insertMany("waiting", 1, 5, 3)
 		o.start().wantExit(4, "belongs to database", "--slot NAME")
-		if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, `"walpost drain" against "`+query[string](old, `select current_database()::text`)+`", run`) {
+		if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, `"walpost drain" against "`+query[string](old, `select current_database()::text`)+`", run`) {
 			t.Errorf("status: exit %d\n%s", code, stderr)
 		}
 		old.must("drain")
@@ -169,7 +169,7 @@ func TestI9SwappedBeforeTheDump(t *testing.T) {
 				r.awaitReason("gap")
 				const insert = "insert into public.outbox_events overriding user value select * from public.outbox_events_archive"
 				testkit.Await(t, "the table and a command that publishes its rows", func() bool {
-					_, stderr, _ := o.run("status")
+					_, stderr, _ := o.runJSON("status")
 					return strings.Contains(stderr, insert)
 				})
 				o.exec(insert)

@@ -40,7 +40,7 @@ func (o *outbox) wantGap(r *relay, reason string) {
 		return err == nil && strings.Contains(string(metrics), `walpost_gaps{slot="`+o.slot+`"} 1`)
 	})
 	fix := regexp.MustCompile(`walpost recover|add it to the configuration`)
-	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "may be missing in Kafka") || !fix.MatchString(stderr) {
+	if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "may be missing in Kafka") || !fix.MatchString(stderr) {
 		o.t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	if tables := query[[]string](o, `select array(select split_part(t, ' ', 2) from unnest(tables) t) from walpost.gap where slot = $1`, o.slot); !slices.Contains(tables, o.table) {

@@ -30,7 +30,7 @@ func TestI9SlotOfAnotherOutbox(t *testing.T) {
 			if when == "beside the relay" && strings.Contains(stderr, "in use") {
 				continue
 			}
-			if code == 0 || !strings.Contains(stderr, "is for public.outbox_events") || !strings.Contains(stderr, "--publication "+o.slot+" --table public.outbox_events") {
+			if code == 0 || !strings.Contains(stderr, "is for public.outbox_events") || !strings.Contains(stdout+stderr, "--publication "+o.slot+" --table public.outbox_events") {
 				t.Errorf("%s %s: exit %d\n%s%s", command, when, code, stdout, stderr)
 			}
 		}

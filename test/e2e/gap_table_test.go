@@ -59,7 +59,7 @@ func TestI9RowsThatAreGone(t *testing.T) {
 			if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "--give-up") {
 				t.Errorf("recover: exit %d\n%s", code, stderr)
 			}
-			if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "--give-up") {
+			if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "--give-up") {
 				t.Errorf("status: exit %d\n%s", code, stderr)
 			}
 			o.must("recover", "--give-up", "the billing team has looked")
@@ -279,7 +279,7 @@ func TestI9Inherited(t *testing.T) {
 		o.insertMany("order", 11, 10, 3)
 		r.awaitReason("table")
 		for _, command := range []string{"status", "init"} {
-			if _, stderr, code := o.run(command); code == 0 || !strings.Contains(stderr, "inherits from the outbox table") || !strings.Contains(stderr, "drop table") {
+			if _, stderr, code := o.runJSON(command); code == 0 || !strings.Contains(stderr, "inherits from the outbox table") || !strings.Contains(stderr, "drop table") {
 				t.Errorf("%s: exit %d\n%s", command, code, stderr)
 			}
 		}

@@ -17,7 +17,7 @@ func TestI9GiveUpOneGap(t *testing.T) {
 		($1, '0/10', '0/20', 'slot_moved', 'somebody advanced it', '{}'), ($1, '0/30', null, 'table_unknown', 'archive looks like an outbox', '{1 public.archive}')`, o.slot)
 	gaps := o.openGaps()
 	one := fmt.Sprintf("--gap %d", gaps[1])
-	if _, stderr, _ := o.run("status"); !strings.Contains(stderr, "recover --give-up REASON "+one) {
+	if _, stderr, _ := o.runJSON("status"); !strings.Contains(stderr, "recover --give-up REASON "+one) {
 		t.Errorf("status does not say which gap it means:\n%s", stderr)
 	}
 	if _, stderr, code := o.run("recover", "--give-up", "no outbox"); code != 4 || !strings.Contains(stderr, "walpost recover --give-up 'no outbox' "+one) {

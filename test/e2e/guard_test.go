@@ -52,7 +52,7 @@ func TestGuardReleases(t *testing.T) {
 	o.exec(`create role stranger login password 'x'`)
 	stranger := testkit.Connect(t, server.DSNAs(query[string](o, `select current_database()::text`), "stranger", "x"))
 	testkit.ExecOn(t, stranger, `select pg_advisory_lock(hashtextextended('walpost snapshot `+o.slot+`', 0))`)
-	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "(role stranger) holds the lock") || !strings.Contains(stderr, "pg_terminate_backend") {
+	if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "(role stranger) holds the lock") || !strings.Contains(stderr, "pg_terminate_backend") {
 		t.Errorf("beside a stranger, exit code %d: %s", code, stderr)
 	}
 	testkit.ExecOn(t, stranger, `select pg_advisory_unlock_all()`)

@@ -83,7 +83,7 @@ func TestTopicNamesCollide(t *testing.T) {
 	r.awaitPublished(1)
 	o.insertMany("e.f", 1, 3, 2)
 	o.awaitQuarantined("topic", 3)
-	_, stderr, code := o.run("status")
+	_, stderr, code := o.runJSON("status")
 	command := regexp.MustCompile(`"walpost (quarantine replace [^"]+)"`).FindStringSubmatch(stderr)
 	if code != 3 || command == nil || !strings.Contains(stderr, "collides") {
 		t.Fatalf("status: exit %d\n%s", code, stderr)

@@ -160,7 +160,7 @@ func TestKafkaOnlyIDsFromASequence(t *testing.T) {
 		return strings.Contains(r.logText(), `"msg":"finished checking for events that exist only in Kafka"`)
 	})
 
-	_, stderr, code := now.run("status")
+	_, stderr, code := now.runJSON("status")
 	setval := regexp.MustCompile(`select setval\('public\.out_id_seq', .*\)\)\)`).FindString(stderr)
 	if code != 3 || setval == "" {
 		t.Fatalf("status: exit %d\n%s", code, stderr)

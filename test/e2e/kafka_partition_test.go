@@ -58,7 +58,7 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	r.awaitReady()
 	where := fmt.Sprintf("topic %q partition %d", name, dead)
 	start := fmt.Sprintf("start broker %d", broker+1)
-	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, where) || !strings.Contains(stderr, start) {
+	if _, stderr, code := o.runJSON("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, where) || !strings.Contains(stderr, start) {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	var ready struct{ Detail string }
@@ -261,7 +261,7 @@ func TestNewPartitionWithoutLeader(t *testing.T) {
 	write()
 	o.awaitQuarantined("refused", n)
 	r.awaitReady()
-	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, fmt.Sprintf("start broker %d", broker+1)) {
+	if _, stderr, code := o.runJSON("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, fmt.Sprintf("start broker %d", broker+1)) {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	r.kill()
@@ -354,7 +354,7 @@ func TestMissingTopicIsNoOutage(t *testing.T) {
 		t.Errorf("drain: %s", out)
 	}
 	r.await("readiness with a finding", func(s admin.Status) bool { return s.Ready && strings.Contains(value(s.Detail), "does not exist") })
-	out, stderr, code := o.run("status", "--admin-listen", r.Admin())
+	out, stderr, code := o.runJSON("status", "--admin-listen", r.Admin())
 	if code != 3 || strings.Contains(stderr, "is not publishing") || !strings.Contains(stderr, "create topic "+o.topic("missing")) {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}

@@ -109,7 +109,7 @@ func TestI9RelayWithOtherBrokers(t *testing.T) {
 	told := func() {
 		t.Helper()
 		for _, args := range [][]string{{"status"}, {"status", "--admin-listen", r.Admin()}, {"status", "--admin-listen", theirs.Admin()}, {"recover"}, {"drain"}} {
-			if _, stderr, code := o.run(args...); code != 3 || !strings.Contains(stderr, "publishes to another Kafka cluster: ") || !strings.Contains(stderr, " instead of the configured ") || !strings.Contains(stderr, "stop that relay") {
+			if _, stderr, code := o.runJSON(args...); code != 3 || !strings.Contains(stderr, "publishes to another Kafka cluster: ") || !strings.Contains(stderr, " instead of the configured ") || !strings.Contains(stderr, "stop that relay") {
 				t.Errorf("%v: exit %d\n%s", args, code, stderr)
 			}
 		}

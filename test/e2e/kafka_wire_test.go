@@ -172,7 +172,7 @@ func TestOnlyPrinted(t *testing.T) {
 		t.Errorf("ready to take over: %t; %v", s.StandbyReady, s.Detail)
 	}
 	testkit.Await(t, "an age that an alarm can see", func() bool { return r.metric("walpost_oldest_unpublished_age_seconds") > 0 })
-	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, said) || !strings.Contains(stderr, "hint: stop that relay") {
+	if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, said) || !strings.Contains(stderr, "hint: stop that relay") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	if !strings.Contains(r.logText(), said) {

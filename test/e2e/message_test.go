@@ -264,7 +264,7 @@ func TestI9MessagesLost(t *testing.T) {
 		o.dropSlot()
 		r = o.start()
 		r.wantExit(4, "does not exist", "the application must write them again")
-		if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "the application must write them again") || strings.Contains(stderr, "from the table") {
+		if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "the application must write them again") || strings.Contains(stderr, "from the table") {
 			t.Errorf("status: exit %d\n%s", code, stderr)
 		}
 		if _, stderr, code := o.run("recover"); code != 3 || !strings.Contains(stderr, "recreated slot") || !strings.Contains(stderr, "recover --give-up") {
@@ -278,7 +278,7 @@ func TestI9MessagesLost(t *testing.T) {
 			t.Errorf("hint of the relay: %v", s.Hint)
 		}
 		o.awaitCount("order", 15) // events flow meanwhile
-		if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "may be missing in Kafka") || !strings.Contains(stderr, "recover --give-up") {
+		if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "may be missing in Kafka") || !strings.Contains(stderr, "recover --give-up") {
 			t.Errorf("status: exit %d\n%s", code, stderr)
 		}
 		o.must("recover", "--give-up", "the shop has written them again")

@@ -81,7 +81,7 @@ func TestI9EventsOfAnOldPrimary(t *testing.T) {
 		r = c.start()
 		r.awaitReason("gap")
 		for _, command := range []string{"recover", "status"} {
-			if _, stderr, code := c.onNew.run(command, "--source", c.source); code == 0 || !strings.Contains(stderr, "--give-up") {
+			if _, stderr, code := c.onNew.runJSON(command, "--source", c.source); code == 0 || !strings.Contains(stderr, "--give-up") {
 				t.Errorf("%s: exit %d\n%s", command, code, stderr)
 			}
 		}

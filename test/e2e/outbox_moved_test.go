@@ -34,7 +34,7 @@ func TestOutboxMoved(t *testing.T) {
 				}
 				r.awaitReason("table")
 				for _, command := range [][]string{{"status"}, {"init"}, {"init", "--create-table"}, {"recover"}} {
-					_, stderr, code := o.run(command...)
+					_, stderr, code := o.runJSON(command...)
 					if code == 0 || !strings.Contains(stderr, "error: public.outbox_events is "+name+" now\n") || !strings.Contains(stderr, "--table '"+name+"'") && !strings.Contains(stderr, "--table "+name) {
 						t.Errorf("%v: exit %d\n%s", command, code, stderr)
 					}

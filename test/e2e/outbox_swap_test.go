@@ -97,7 +97,7 @@ func TestSwapGivesIDsAgain(t *testing.T) {
 		o.must("status")
 		o.statements(`begin; alter table outbox_events rename to outbox_events_archive; create table outbox_events (like outbox_events_archive including all); alter publication PUB add table outbox_events; commit`)
 		for _, command := range []string{"status", "init"} {
-			_, stderr, _ := o.run(command)
+			_, stderr, _ := o.runJSON(command)
 			_, hint, found := strings.Cut(stderr, "the ids of events of public.outbox_events_archive, up to 10")
 			_, hint, _ = strings.Cut(hint, "hint: ")
 			hint, _, _ = strings.Cut(hint, "\n")

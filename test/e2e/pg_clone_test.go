@@ -330,7 +330,7 @@ func TestCopyOnTheSameServer(t *testing.T) {
 	if strings.Count(staging.logText(), `"reason":"copy"`) > 5 { // production may be late with an answer or two
 		t.Error("the copy has waited for production's relay to end")
 	}
-	if _, stderr, _ := clone.run("status"); !strings.Contains(stderr, "walpost init --copy") {
+	if _, stderr, _ := clone.runJSON("status"); !strings.Contains(stderr, "walpost init --copy") {
 		t.Errorf("status:\n%s", stderr)
 	}
 	if _, stderr, code := clone.run("replay", "--from", "1h"); code != 4 || !strings.Contains(stderr, "walpost init --copy") {

@@ -214,7 +214,7 @@ func TestTableLocked(t *testing.T) {
 			strings.Contains(text, ": alter table") && !strings.Contains(text, "note") && strings.Contains(text, "select pg_terminate_backend("+pid+")")
 	}
 	for _, command := range [][]string{{"status"}, {"verify", "--settle", "1s"}, {"recover", "--plan"}, {"replay", "--from", "1h", "--plan"}, {"cleanup", "--retention-published", "1h", "--plan"}} {
-		if _, stderr, code := o.run(command...); code == 0 || !named(stderr) {
+		if _, stderr, code := o.runJSON(command...); code == 0 || !named(stderr) {
 			t.Errorf("%s: exit %d\n%s", command, code, stderr)
 		}
 	}

@@ -142,8 +142,8 @@ func TestWrongPassword(t *testing.T) {
 		if (args[0] == "status") != strings.Contains(verdict, "PostgreSQL refuses the password") || args[0] == "init" && stdout != "" {
 			t.Errorf("%s prints:\n%s", args[0], stdout)
 		}
-		if code != 2 || len(lines) != 2 || !strings.HasPrefix(lines[0], "error: connect to PostgreSQL at ") ||
-			!strings.Contains(lines[0], "(SQLSTATE 28P01)") || !strings.HasPrefix(lines[1], "hint: check the password of role ") {
+		if code != 2 || len(lines) > 2 || !strings.HasPrefix(lines[0], "error: connect to PostgreSQL at ") ||
+			!strings.Contains(lines[0], "(SQLSTATE 28P01)") || strings.Count(stdout+stderr, ": check the password of role ") != 1 {
 			t.Errorf("%s: exit %d\n%s%s", args[0], code, stdout, stderr)
 		}
 		if strings.Contains(stdout+stderr, "s3cret") {
@@ -171,7 +171,7 @@ func TestUnreachableServer(t *testing.T) {
 	line.Refuse()
 	r := via.start()
 	r.awaitReason("postgres_unreachable")
-	if _, stderr, code := via.run("status", "--admin-listen", "off"); code != 1 || !strings.HasPrefix(stderr, "error: connect to PostgreSQL at ") || !strings.Contains(stderr, "\nhint: ") {
+	if _, stderr, code := via.runJSON("status", "--admin-listen", "off"); code != 1 || !strings.HasPrefix(stderr, "error: connect to PostgreSQL at ") || !strings.Contains(stderr, "\nhint: ") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	o.insertMany("order", 1, 3, 1)

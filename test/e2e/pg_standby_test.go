@@ -200,7 +200,7 @@ func TestStandbyIsCutOff(t *testing.T) {
 	if !strings.Contains(value(s.Detail), standby.Addr()) || !strings.Contains(value(s.Hint), "pg_wal_replay_resume()") {
 		t.Errorf("detail %q, hint %q", value(s.Detail), value(s.Hint))
 	}
-	if out, stderr, code := there.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, "pg_wal_replay_resume()") || strings.Contains(out, "lag 0 B") {
+	if out, stderr, code := there.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(out+stderr, "pg_wal_replay_resume()") || strings.Contains(out, "lag 0 B") {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}
 	its.exec(`select pg_wal_replay_resume()`)
@@ -253,7 +253,7 @@ func TestSeveralStandbys(t *testing.T) {
 	r.awaitPublished(10)
 	r.awaitReady()
 	startAgain(t, holder)
-	if _, stderr, code := all.run("status"); code != 3 || !strings.Contains(stderr, holder.Addr()) || !strings.Contains(stderr, "pg_drop_replication_slot('"+o.slot+"')") {
+	if _, stderr, code := all.runJSON("status"); code != 3 || !strings.Contains(stderr, holder.Addr()) || !strings.Contains(stderr, "pg_drop_replication_slot('"+o.slot+"')") {
 		t.Errorf("status does not tell of the other slot: exit %d\n%s", code, stderr)
 	}
 	o.at(holder).exec(`select pg_drop_replication_slot($1)`, o.slot)
@@ -488,7 +488,7 @@ func TestFailoverWouldLoseTheSlot(t *testing.T) {
 	there.exec(`alter system set sync_replication_slots = on`)
 	there.exec(`select pg_reload_conf()`)
 	testkit.Await(t, "a problem", func() bool { return r.metric(metric) == 1 })
-	if out, stderr, code := both.run("status"); code != 3 || !strings.Contains(stderr, words) || !strings.Contains(stderr, "hot_standby_feedback = on") {
+	if out, stderr, code := both.runJSON("status"); code != 3 || !strings.Contains(stderr, words) || !strings.Contains(stderr, "hot_standby_feedback = on") {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}
 	r.stop()

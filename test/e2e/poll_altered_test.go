@@ -124,7 +124,7 @@ func TestI9PolledSwappedTwice(t *testing.T) {
 	}
 	r = o.start()
 	o.wantGapOf(r, "another table has taken the place")
-	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "; public.o2 may have had the name") || !strings.Contains(stderr, "does not read public.o2: ") {
+	if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "; public.o2 may have had the name") || !strings.Contains(stderr, "does not read public.o2: ") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	r.stop()

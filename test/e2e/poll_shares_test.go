@@ -147,7 +147,7 @@ func TestSharesOfAnotherTemplate(t *testing.T) {
 	o.insertMany("order", 1, 100, 17)
 	o.awaitMarks()
 	o.inOrder("order", 100)
-	if _, stderr, code := o.run(inShares(2, "status", "--admin-listen", other.Admin())...); code != 3 || !strings.Contains(stderr, "To change the template") {
+	if _, stderr, code := o.runJSON(inShares(2, "status", "--admin-listen", other.Admin())...); code != 3 || !strings.Contains(stderr, "To change the template") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	later.stop()
@@ -168,7 +168,7 @@ func TestReadyBesideAKeptShare(t *testing.T) {
 	r := o.start(inShares(2)...)
 	r.await("readiness", func(s admin.Status) bool {
 		keep()
-		return s.Ready && strings.Contains(r.logText(), "waiting for the slot")
+		return s.Ready && strings.Contains(r.logText(), "waiting for the lease")
 	})
 }
 

@@ -317,7 +317,7 @@ func TestPollSwitch(t *testing.T) {
 	}
 	r = polled.start()
 	r.awaitReason("gap")
-	if _, stderr, code := polled.run("status"); code == 0 || !strings.Contains(stderr, "made anew") {
+	if _, stderr, code := polled.runJSON("status"); code == 0 || !strings.Contains(stderr, "made anew") {
 		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stderr)
 	}
 	if out := polled.must("recover", "--give-up", "nothing was written"); !strings.Contains(out, "walpost verify") {
@@ -485,7 +485,7 @@ func TestPollMoved(t *testing.T) {
 			r.stop()
 			o.insertMany("order", 11, 5, 3)
 			o.exec(sql)
-			if _, stderr, code := o.run("status"); code == 0 || !strings.Contains(stderr, "--table "+name) {
+			if _, stderr, code := o.runJSON("status"); code == 0 || !strings.Contains(stderr, "--table "+name) {
 				t.Errorf("exit %d: %s", code, stderr)
 			}
 			o.table = name
@@ -559,7 +559,7 @@ func TestPollMarks(t *testing.T) {
 	})
 	o.noRepeats("order", written)
 	o.exec("insert into walpost.gap (slot, from_lsn, reason, detail) select source, '0/1', 'kafka_lost', 'a test' from walpost.poll_cursor")
-	_, stderr, _ := o.run("status", mark)
+	_, stderr, _ := o.runJSON("status", mark)
 	again := regexp.MustCompile(`update \S+ set \S+ = null where \S+ >= 'TIME'`).FindString(stderr)
 	if again == "" {
 		t.Fatalf("no statement is named that publishes events again: %s", stderr)

@@ -30,7 +30,7 @@ func TestPublicationAgain(t *testing.T) {
 				o.exec(`drop publication ` + o.slot)
 				o.insertMany("order", before+6, 5, 3)
 				for _, command := range [][]string{{"status"}, {"recover", "--plan"}, {"recover"}, {"slot", "drop", "--reason", "x"}} {
-					if _, stderr, code := o.run(command...); code == 0 || !strings.Contains(stderr, `"walpost init"`) || strings.Contains(stderr, "pg_drop") {
+					if _, stderr, code := o.runJSON(command...); code == 0 || !strings.Contains(stderr, `"walpost init"`) || strings.Contains(stderr, "pg_drop") {
 						t.Errorf("%v: exit %d\n%s", command, code, stderr)
 					}
 				}

@@ -362,7 +362,7 @@ func TestFullQuarantineStopsARefill(t *testing.T) {
 	r := o.start("--quarantine-max-events", "5")
 	r.awaitReason("quarantine")
 	o.createTopic("late")
-	if _, stderr, _ := o.run("status", "--admin-listen", r.Admin()); !strings.Contains(stderr, "raise quarantine.max_events") || strings.Contains(stderr, "create topic") {
+	if _, stderr, _ := o.runJSON("status", "--admin-listen", r.Admin()); !strings.Contains(stderr, "raise quarantine.max_events") || strings.Contains(stderr, "create topic") {
 		t.Errorf("status:\n%s", stderr)
 	}
 	o.says(1, "the quarantine is full", "recover", "--wait", "1s", "--admin-listen", r.Admin())

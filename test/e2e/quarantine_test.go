@@ -499,7 +499,7 @@ func TestQuarantineKeyless(t *testing.T) {
 	o.exec(`insert into out (aggregatetype, type, payload) values ('order', 'Created', '{"n": 1}')`)
 	o.awaitQuarantined("refused", 1)
 	o.awaitConfirmed()
-	if _, stderr, code := o.run("status", "--admin-listen", "off"); code != 3 || !strings.Contains(stderr, "INVALID_RECORD") || !strings.Contains(stderr, "walpost quarantine replace ID --key KEY --reason WHY") {
+	if _, stderr, code := o.runJSON("status", "--admin-listen", "off"); code != 3 || !strings.Contains(stderr, "INVALID_RECORD") || !strings.Contains(stderr, "walpost quarantine replace ID --key KEY --reason WHY") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	id := query[int](o, `select coalesce(number, id) from walpost.quarantine where slot = $1`, o.slot)

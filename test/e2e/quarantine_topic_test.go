@@ -85,13 +85,13 @@ func TestQuarantineOlderThanItsTopicKeeps(t *testing.T) {
 	o.insertMany("late", 1, 10, 3)
 	o.awaitQuarantined("topic", 10)
 	setting := regexp.MustCompile(`retention\.ms(?:=| of at least )(\d+)`)
-	if _, stderr, code := o.run("status"); code != 3 || !setting.MatchString(stderr) {
+	if _, stderr, code := o.runJSON("status"); code != 3 || !setting.MatchString(stderr) {
 		t.Errorf("before there is a topic: exit %d\n%s", code, stderr)
 	}
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("late"), Partitions: 3, Config: map[string]string{"retention.ms": "1"}})
 	var hint []string
 	testkit.Await(t, "a status that says what Kafka would do", func() bool {
-		_, stderr, _ := o.run("status")
+		_, stderr, _ := o.runJSON("status")
 		hint = setting.FindStringSubmatch(stderr)
 		return strings.Contains(stderr, "Kafka would delete them immediately") && len(hint) > 0
 	})

@@ -33,7 +33,7 @@ func TestRecoverDuringALongTransaction(t *testing.T) {
 				o.wantGap(r, "slot_moved")
 			}
 			named := func() bool {
-				_, stderr, _ := o.run("status")
+				_, stderr, _ := o.runJSON("status")
 				return strings.Contains(stderr, "older transaction") && strings.Contains(stderr, "pg_terminate_backend(")
 			}
 			if !running {
@@ -113,7 +113,7 @@ func TestTransactionOfAnotherRole(t *testing.T) {
 	end := fmt.Sprintf("select pg_terminate_backend(%d)", other.PgConn().PID())
 	testkit.Await(t, "recover and status to name it", func() bool {
 		_, recovering, _ := least.run("recover", "--wait", "8s")
-		_, status, _ := least.run("status")
+		_, status, _ := least.runJSON("status")
 		return strings.Contains(recovering, end) && strings.Contains(status, end)
 	})
 	testkit.ExecOn(t, other, `commit`)

@@ -281,7 +281,7 @@ func TestI9StatusMayNotReadTheGaps(t *testing.T) {
 	o := newOutbox(t, kafkaMajor)
 	limited := o.limited(`grant usage on schema walpost`, `grant select on walpost.checkpoint`)
 	grant := `grant select on all tables in schema walpost to "` + query[string](limited, `select session_user::text`) + `"`
-	if _, stderr, code := limited.run("status"); code != 3 || !strings.Contains(stderr, grant) {
+	if _, stderr, code := limited.runJSON("status"); code != 3 || !strings.Contains(stderr, grant) {
 		t.Errorf("exit %d, want %q:\n%s", code, grant, stderr)
 	}
 	o.exec(grant)

@@ -23,7 +23,7 @@ func TestStatusFromElsewhere(t *testing.T) {
 	release := o.holdSlotAs("walpost/" + o.slot + "/other")
 	for saved, want := range map[string]int{"now()": 3, "now() - interval '1 hour'": 0} {
 		o.exec(`update walpost.checkpoint set updated_at = now() - interval '1 hour', saved_at = `+saved+` where slot = $1`, o.slot)
-		_, stderr, code := o.run("status")
+		_, stderr, code := o.runJSON("status")
 		if code != want || (want == 3) != strings.Contains(stderr, "/other from 127.0.0.1") {
 			t.Errorf("saved %s: exit %d\n%s", saved, code, stderr)
 		}

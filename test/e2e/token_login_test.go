@@ -178,7 +178,7 @@ func TestDatabaseTokens(t *testing.T) {
 	command := func(succeeds bool, want string, args ...string) {
 		t.Helper()
 		ran, _ := runner.Command(testkit.Context(t), binary(t, false), append(os.Environ(), env...), slices.Concat(args, login.flags(), source)...)
-		if (ran.Code == 0) != succeeds || !strings.Contains(ran.Stderr, want) {
+		if (ran.Code == 0) != succeeds || !strings.Contains(ran.Stdout+ran.Stderr, want) {
 			t.Errorf("%v: exit code %d, want success %v and %q\n%s%s", args, ran.Code, succeeds, want, ran.Stdout, ran.Stderr)
 		}
 		service.wantHidden(t, ran.Stdout+ran.Stderr)

@@ -85,7 +85,7 @@ func TestTopicsWithoutEnd(t *testing.T) {
 	r.arrived(late, 1)
 	r.event(late, "a", 10)
 	r.arrived(late, 2)
-	if stdout, stderr, _ := r.run("status"); !strings.Contains(stderr, "topics.allow") || strings.Count(stderr, "\n") > 20 {
+	if stdout, stderr, _ := r.run("status"); !strings.Contains(stdout+stderr, "topics.allow") || strings.Count(stderr, "\n") > 20 {
 		t.Errorf("status: %s%s", stdout, stderr)
 	}
 	r.stop()

@@ -116,7 +116,7 @@ func TestRelayBeforeInit(t *testing.T) {
 
 func (s *site) wantOutdated() {
 	s.t.Helper()
-	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "have version 1") || !strings.Contains(got.Stderr, `run "walpost init`) {
+	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "have version 1") || !strings.Contains(got.Stdout+got.Stderr, `run "walpost init`) {
 		s.t.Errorf("status on outdated tables: %+v", got)
 	}
 }

@@ -95,9 +95,10 @@ func (v *view) flow() g.Node {
 }
 
 func (v *view) finding(f health.Finding) g.Node {
+	hint := health.HintAfter(v.Findings[0].Next, f.Hint)
 	return item(f.Severity,
 		h.P(h.B(labelled(f.Code.String()), g.Text(":")), g.Text(" "), scrubbed(f.Text)),
-		g.If(f.Hint != "" && f.Hint != v.Findings[0].Next, h.P(h.Class("hint"), v.hint(f.Hint))),
+		g.If(hint != "", h.P(h.Class("hint"), v.hint(hint))),
 	)
 }
 

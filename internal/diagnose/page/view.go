@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -51,14 +50,6 @@ func (p *Page) newView(f *health.Facts) *view {
 		Retained: retainedOf(f), Instances: f.Replicas(), complete: p.complete,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
-	for i, part := range v.Parts {
-		if part.Part != health.Relay || f.Relay == nil || f.Relay.Reason == nil {
-			continue
-		}
-		if rest, ok := strings.CutSuffix(part.Detail, ": "+*f.Relay.Reason); ok {
-			v.Parts[i].Detail = rest + ": " + health.Label(*f.Relay.Reason)
-		}
-	}
 	samples, changes := p.history.read()
 	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
 		last := samples[len(samples)-1]

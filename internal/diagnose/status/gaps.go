@@ -3,13 +3,13 @@ package status
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -40,8 +40,9 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 		return nil, nil, pg.Describe(err)
 	case hidden.History:
 		return nil, &pg.Error{
-			Text:     pg.HistoryDeniedText,
-			HintText: "for a relay's role: " + strings.Join(checkpoint.Grants(role), "; ") + ". For a monitoring role: grant usage on schema walpost to " + role + "; " + grant,
+			Text: pg.HistoryDeniedText,
+			HintText: "grant usage on schema walpost to " + role + "; " + grant +
+				`; if a relay uses this role, run "walpost init --grant-relay ` + shell.Quote(conn.Config().User) + `" instead`,
 		}, nil
 	}
 	return nil, nil, nil

@@ -74,7 +74,7 @@ func (v Verdict) WithAdvertised(addrs []string) Verdict {
 		return v
 	}
 	v.Hint = "the cluster responds and advertises its brokers at " + strings.Join(addrs[:min(len(addrs), 5)], ", ") + advice +
-		". If these addresses are wrong for this host, correct advertised.listeners on the brokers"
+		", or correct advertised.listeners on the brokers"
 	if v.Reason == ReasonConnection {
 		v.Hint += connectionLimit
 	}

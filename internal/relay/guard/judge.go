@@ -230,11 +230,11 @@ func (v *Verdict) Hint(i *slot.Info) string {
 			return `start "walpost run": little is left to publish, but PostgreSQL releases WAL only while the slot is consumed`
 		}
 		if p := i.Unaged; p != nil {
-			return fmt.Sprintf("the oldest open transaction, of PID %d (%s), may retain the WAL; this role needs pg_read_all_stats to see its age. "+
-				"If that PID persists, finish its transaction, or %s", p.PID, p.Application, p.End())
+			return fmt.Sprintf("if the oldest open transaction, of PID %d (%s), persists, finish it, or %s. "+
+				"It may retain the WAL, but this role needs pg_read_all_stats to see its age", p.PID, p.Application, p.End())
 		}
-		return "the relay is up to date, and its role sees no old transaction. " +
-			"Unless the next checkpoint releases the WAL, check pg_stat_activity on the primary as a superuser"
+		return "unless the next checkpoint releases the WAL, check pg_stat_activity on the primary as a superuser. " +
+			"The relay is up to date, and its role sees no old transaction"
 	case OtherSlot:
 		return fmt.Sprintf("start the consumer of slot %q; if it is retired, see docs/operator-commands.md#drain-and-drop", i.OtherSlot)
 	case Archiver:

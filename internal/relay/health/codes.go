@@ -5,22 +5,22 @@ var (
 	// Reasons of /readyz.
 	RelayStarting = define("starting", Kind{Relay, Stops, Page, true, byOperator, "the relay is starting",
 		"The relay has not begun to stream.",
-		"Wait. If it persists, read the relay's log."})
+		"Wait for the relay to start. If it does not, read its log."})
 	RelayDraining = define("draining", Kind{Relay, Stops, Page, true, byOperator, "the relay is shutting down",
 		"The relay is delivering the events in flight before it exits.",
-		"None."})
+		"No action is needed."})
 	RelayStopped = define("stopped", Kind{Relay, Stops, Page, true, byOperator, "the relay has stopped",
 		"The relay has stopped.",
 		"Read its log, and start it again."})
-	SlotInUse = define("waiting_for_slot", Kind{Relay, Stops, Page, true, byOperator, "the relay is waiting for the slot",
+	SlotInUse = define("waiting_for_slot", Kind{Relay, Stops, Page, true, byOperator, "the relay is waiting to take over",
 		"Another instance is streaming, or a command is creating the slot.",
-		"None. `walpost status` shows the PID."})
+		"No action is needed. `walpost status` shows the PID."})
 	Recovering = define("recovering", Kind{Relay, Stops, Page, true, byOperator, "the relay is running its deduplication scan",
 		"The relay is running its deduplication scan: it reads from Kafka what the previous instance delivered.",
-		"Wait. If it takes long, check the brokers' load and the network."})
+		"Wait for the scan to finish. If it takes long, check the brokers' load and the network."})
 	StreamEnded = define("stream_ended", Kind{Relay, Stops, Page, false, byOperator, "the replication stream has ended",
 		"The replication stream closed without an error.",
-		"None; the relay reconnects."})
+		"No action is needed: the relay reconnects."})
 	OnlyPrinted = define("only_printed", Kind{Relay, Stops, Page, false, byOperator, "the slot's relay only prints events (--sink stdout)",
 		"A relay with `--sink stdout` has the slot, so nothing reaches Kafka.",
 		"Stop that relay. This one then publishes all events."})
@@ -77,14 +77,14 @@ var (
 		"Run the `walpost quarantine replace` command in the hint."})
 	MappingMismatch = define("mapping", Kind{Relay, Stops, Page, false, byOwner, "a row does not match the mapping",
 		"A row or its table does not match the configuration, for example after a column was dropped. Nothing is skipped.",
-		"Make the mapping match the table, and restart the relay; the hint has the details."})
+		"Make the mapping match the table, and restart the relay."})
 	UnsendableRow = define("unsendable_row", Kind{Postgres, Stops, Page, false, byRelay, "PostgreSQL cannot send a row",
 		"PostgreSQL cannot send a row or logical message: its text exceeds 1 GB or cannot be converted to UTF-8, a row filter failed, or the server has a [known bug](../high-availability.md#minor-releases).",
 		"Follow the hint, which names the command that skips only that transaction, or the minor release to install."})
 	PostgresUnreachable = define("postgres_unreachable", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL is unreachable",
 		"The connection failed or was lost.",
 		"Check the server and the DSN. The relay keeps retrying."})
-	PostgresSilent = define("postgres_silent", Kind{Postgres, Stops, Page, true, byDBA, "PostgreSQL has stopped sending replication messages",
+	PostgresSilent = define("postgres_silent", Kind{Postgres, Stops, Page, true, byDBA, "the relay receives nothing from PostgreSQL",
 		"The relay is connected, but has received nothing for 30 s.",
 		"Check the server and the network. The relay reconnects."})
 	PostgresRefuses = define("postgres_refuses", Kind{Postgres, Stops, Page, false, byDBA, "PostgreSQL returns an error",
@@ -117,7 +117,7 @@ var (
 	Publication = define("publication", Kind{Postgres, Stops, Page, false, byOwner, "the publication is missing or does not cover the outbox",
 		"The publication no longer covers the outbox tables.",
 		"Follow the hint. Rows written meanwhile are backfilled or reported as a gap."})
-	TableUnfit = define("table", Kind{Postgres, Stops, Page, false, byOwner, "an outbox table is missing or unsuitable",
+	TableUnfit = define("table", Kind{Postgres, Stops, Page, false, byOwner, "an outbox table is missing, unsuitable or wrongly mapped",
 		"An outbox table is missing or lacks a required column.",
 		"Fix the table or its mapping. The relay resumes automatically."})
 	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, byOwner, "a selected table is not published",
@@ -149,7 +149,7 @@ var (
 		"Follow the hint: resume replay, or repair replication."})
 	NewerPrimary = define("newer_primary", Kind{Postgres, Stops, Page, true, byDBA, "the relay is moving to a promoted primary",
 		"A standby was promoted, so the relay closed its session to continue on the new primary.",
-		"None; the relay reconnects."})
+		"No action is needed: the relay reconnects."})
 	StalePrimary = define("stale_primary", Kind{Postgres, Stops, Page, false, byDBA, "the DSN leads to a former primary",
 		"The DSN leads to a former primary.",
 		"Stop that server, or point the DSN at the current primary."})
@@ -173,7 +173,7 @@ var (
 		"Check that the DSN names the intended server, then follow the hint."})
 	TakenOver = define("taken_over", Kind{Relay, Stops, Page, false, byOperator, "another instance has taken over",
 		"Another instance fenced this one (exit code 5).",
-		"None if that is intended. A restarted instance waits for the slot."})
+		"No action is needed if that is intended. A restarted instance waits for the slot."})
 	StatusLocked = define("status_locked", Kind{Relay, Stops, Page, false, byOperator, "the relay does not report its status",
 		"The relay did not report its status in time.",
 		"Restart it if this persists or `/livez` fails too."})
@@ -238,7 +238,7 @@ var (
 		"Apply the fix in the hint."})
 	Snapshot = define("snapshot", Kind{Relay, Delays, NoAlert, true, byOperator, "the initial snapshot is running",
 		"The relay is publishing the existing rows. Newer events wait for it.",
-		"None."})
+		"No action is needed."})
 	Lagging = define("lagging", Kind{Relay, Delays, Page, true, byOperator, "the relay is lagging",
 		"The oldest unpublished event is more than 5 minutes old.",
 		"Run `walpost status`: it names the bottleneck."})

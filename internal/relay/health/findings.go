@@ -202,7 +202,7 @@ func routingChanged(changes []checkpoint.RoutingChange) Finding {
 		texts = append(texts, c.Text+" at "+Stamp(c.At))
 	}
 	found := finding(RoutingChanged, "the routing has changed, so consumers may have missed events or read them out of order: "+FirstNames(texts),
-		`check the consumers ("walpost verify" lists events in the wrong topic), then run "walpost maintenance acknowledge --reason WHY"`)
+		`revert the change if it is unintended, check the consumers, and run "walpost maintenance acknowledge --reason WHY". "walpost verify" lists events in the wrong topic`)
 	found.Cause, found.Since = found.Cause+" ("+changes[len(changes)-1].Text+")", changes[0].At
 	return found
 }
@@ -287,10 +287,13 @@ func (f *Facts) noRelay() Finding {
 	switch running := f.Relay != nil || len(f.Instances) > 0; {
 	case !running && f.Older: // a plain start would publish newer events before these rows
 		found.advise(f.olderRowsFinding().Hint)
+	case !running && f.GapsDenied != nil:
+		f.adviseGrant(&found)
 	case !running:
 		found.run(f.Source.runCommand())
 	case f.backfills():
 		found.Cause = "the relay is backfilling a gap"
+		found.advise("wait for the backfill to finish; if it does not, read the relay's log")
 	case code == NoRelay:
 		found.Cause = "a relay is running, but not streaming"
 		if f.Relay == nil {
@@ -298,6 +301,12 @@ func (f *Facts) noRelay() Finding {
 		}
 	}
 	return found
+}
+
+// adviseGrant makes access to walpost's tables the next step of a finding whose remedy depends on their contents.
+func (f *Facts) adviseGrant(found *Finding) {
+	found.advise(Hint(f.GapsDenied))
+	found.NeedOwner()
 }
 
 // late reports events that wait for a relay that cannot be asked why.

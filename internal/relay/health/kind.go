@@ -102,7 +102,7 @@ func finding(code Code, text, hint string) Finding {
 	k := code.Kind()
 	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
 	if f.advise(hint); hint == "" || code == MappingMismatch { // its hint ends with a last resort that can lose events
-		f.Next = strings.ReplaceAll(k.Next, "`", `"`)
+		f.Next = firstStep(strings.ReplaceAll(k.Next, "`", `"`))
 	}
 	if code == PostgresRefuses {
 		f.Cause = cmp.Or(refusalCause(text), f.Cause)
@@ -132,8 +132,8 @@ func (f *Finding) rate(impact Impact) {
 	}
 }
 
-// advise sets the hint, which is also the next step until the caller names a shorter one.
-func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, hint, false }
+// advise sets the hint, and makes its first step the next step.
+func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, firstStep(hint), false }
 
 // run makes a command the next step.
 func (f *Finding) run(command string) { f.Next, f.NextIsCommand = command, true }

@@ -11,6 +11,7 @@ import (
 // docs/reference/readiness.md lists them.
 var labels = map[string]string{
 	string(Holding):           "stalled",
+	string(WaitingForSlot):    "standby",
 	Poison.String():           "refused event",
 	Recovering.String():       "deduplication scan",
 	Clone.String():            "clone",
@@ -24,7 +25,7 @@ var labels = map[string]string{
 
 var properNames = map[string]string{"kafka": "Kafka", "postgres": "PostgreSQL", "wal": "WAL", "dsn": "DSN", "tls": "TLS"}
 
-// Label returns the words that the page shows for a state, a finding's code or a gap's reason.
+// Label returns the words that status and the page show for a state, a finding's code or a gap's reason.
 func Label(code string) string {
 	if text, ok := labels[code]; ok {
 		return text

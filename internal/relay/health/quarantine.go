@@ -278,7 +278,7 @@ func quarantineCause(reason, topic string) string {
 	case stored.TableUnfit:
 		return "the table lacked a column"
 	case NotMappable:
-		return "no valid event in the row"
+		return "rows do not match the mapping"
 	}
 	return ""
 }

@@ -157,8 +157,7 @@ func (p *Process) findReason() {
 			"check the brokers' load and the network; "+client.SlowBrokersHint)
 	case p.Recovering:
 		p.tell(Recovering, "the deduplication scan is reading what the previous instance delivered", "no action is needed: the log shows when the scan is complete")
-	case !p.Blocked && (!p.Initial && p.LastServerMessage.IsZero() && now.Sub(p.Since) > Silence ||
-		!p.LastServerMessage.IsZero() && now.Sub(p.LastServerMessage) > Silence):
+	case p.isServerSilent():
 		p.tell(PostgresSilent, fmt.Sprintf("no message from PostgreSQL for %s", Silence), "check the PostgreSQL server and the network; the relay reconnects automatically")
 		if p.SlotErr == nil && now.Sub(p.SlotAt) < Silence && p.Slot != nil && p.Slot.ActivePID != nil {
 			p.Detail, p.Hint = p.Detail+" or more, though it responds to queries", slot.SilentSenderHint(*p.Slot.ActivePID)
@@ -189,6 +188,15 @@ func (p *Process) findReason() {
 	default:
 		p.Ready = true
 	}
+}
+
+// isServerSilent reports whether a message from PostgreSQL is overdue. None is due while the stream is closed for a
+// snapshot or a backfill.
+func (p *Process) isServerSilent() bool {
+	if p.Blocked || p.Initial || !p.Streaming && len(p.Gaps) > 0 {
+		return false
+	}
+	return p.Now.Sub(cmp.Or(p.LastServerMessage, p.Since)) > Silence
 }
 
 func (r *Readiness) tell(reason Code, detail, hint string) {

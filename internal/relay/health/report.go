@@ -129,7 +129,7 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 		}
 	}
 	if f.Relay.IsStandby() {
-		v.Cause += "; this instance is a standby, waiting for the slot"
+		v.Cause += "; this instance is a standby"
 	}
 	v.Text = v.Headline + ": " + v.Cause
 	return v
@@ -272,7 +272,7 @@ func (f *Facts) relayState() PartState {
 			s.Detail += ", instance " + r.Instance
 		}
 		if r.Reason != nil && *r.Reason != r.State {
-			s.Detail += ": " + *r.Reason
+			s.Detail += ": " + Label(*r.Reason)
 		}
 		if r.State != string(Streaming) && !r.IsStandby() {
 			s.Severity = Warn
@@ -295,6 +295,8 @@ func (f *Facts) relayState() PartState {
 		return PartState{Relay, Pass, "elsewhere", "an instance is running the initial snapshot; " + unasked}
 	case len(f.Instances) > 0:
 		return PartState{Relay, Fail, "not streaming", Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
+	case f.SlotErr != nil && f.HadSlot: // a relay that waits for a new slot keeps no connection
+		return PartState{Relay, Fail, "not streaming", unasked}
 	}
 	return PartState{Relay, Fail, "not running", unasked}
 }

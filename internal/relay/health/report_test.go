@@ -136,6 +136,14 @@ func TestDiagnose(t *testing.T) {
 		{"WAL near its limit", "wal_near_limit", func(f *Facts) {
 			f.WAL = guard.Verdict{Stage: guard.Critical, Limit: "slot", Share: .8, Left: 20 * time.Minute, Fault: guard.Ours}
 		}},
+		{"no relay, hardly any WAL", "no_relay", func(f *Facts) {
+			f.exits()
+			f.WAL = guard.Verdict{Limit: "slot", Share: .001, Left: 26 * time.Hour}
+		}},
+		{"no relay, unreadable tables", "no_relay checkpoint_denied", func(f *Facts) {
+			f.exits()
+			f.GapsDenied = &pg.Error{Text: "permission denied", HintText: "grant usage on schema walpost to monitor"}
+		}},
 		{"a gap that is not written yet", "gap", func(f *Facts) {
 			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(Gap.String()), new("events may be missing"), new(`"walpost recover" publishes them`), true
 		}},
@@ -146,7 +154,7 @@ func TestDiagnose(t *testing.T) {
 		{"another program", "another_program", func(f *Facts) { f.Relay, f.Slot.HolderApplication = nil, "pg_recvlogical" }},
 		{"another Kafka", "other_kafka", func(f *Facts) { f.Kafka.Cluster = "other" }},
 		{"Kafka has moved", "kafka_moved", func(f *Facts) {
-			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(KafkaMoved.String()), new("kafka.brokers leads elsewhere"), new("restart")
+			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(KafkaMoved.String()), new("kafka.brokers leads elsewhere"), new("restart the relay")
 		}},
 		{"maintenance", "no_relay gap", func(f *Facts) {
 			f.exits()
@@ -170,9 +178,7 @@ func TestDiagnose(t *testing.T) {
 		for _, found := range r.Findings {
 			codes = append(codes, found.Code.String())
 			fmt.Fprintf(&golden, "- %s\n  next: %s (%s)\n", found.Text, found.Next, found.Role)
-			if found.Next == "" {
-				t.Errorf("%s: %+v has no next step", c.name, found)
-			}
+			wantOneStep(t, found)
 		}
 		if got := strings.Join(codes, " "); got != c.codes || r.Verdict.Code.String() != append(codes, OK.String())[0] {
 			t.Errorf("%s: verdict %s, codes %q, want %q", c.name, r.Verdict.Code, got, c.codes)

@@ -37,7 +37,7 @@ func (CursorSource) relayExplainsQuarantine(*Facts) bool { return false }
 
 func (CursorSource) inactive(_ *Facts, relayHint string) (text, hint string) {
 	return "no relay has the cursor's lease, so no events are published",
-		cmp.Or(relayHint, `start "walpost run --source poll"; if it is already running, its log shows why it is not polling`)
+		cmp.Or(relayHint, `start "walpost run --source poll"; if a relay is already running, its log shows why it is not polling`)
 }
 
 func (CursorSource) runCommand() string { return "walpost run --source poll" }

@@ -71,10 +71,13 @@ func (f *Facts) slotFault() Finding {
 		found.Role = byOwner
 	case f.Serving != nil:
 		found.advise(f.Serving.Hint)
+	case f.GapsDenied != nil && !f.HadSlot:
+		f.adviseGrant(&found)
 	case found.Code == SlotMissing && !f.HadSlot:
 		found.run("walpost init")
 		found.Role = byOwner
 	case found.Code == SlotMissing, found.Code == SlotLost:
+		found.advise(HintAfter("walpost init", found.Hint)) // this is not a first setup
 		if !f.Messages {
 			found.run("walpost recover")
 		}
@@ -139,10 +142,7 @@ func (SlotSource) relayExplainsQuarantine(f *Facts) bool {
 }
 
 func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {
-	hint = cmp.Or(relayHint, `start "walpost run"; if it is already running, its log shows why it is not streaming`)
-	if f.backfills() {
-		hint = "no action is needed if a relay is backfilling the gap, because it acquires the slot afterwards; otherwise " + hint
-	}
+	hint = cmp.Or(relayHint, `start "walpost run"; if a relay is already running, its log shows why it is not streaming`)
 	if f.Snapshot == SnapshotOwed && !f.Slot.Exists {
 		return fmt.Sprintf("the initial snapshot is owed, and no relay has created slot %q yet", f.Name), hint
 	}
@@ -152,11 +152,7 @@ func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {
 func (SlotSource) runCommand() string { return "walpost run" }
 
 func (SlotSource) late(f *Facts) (text, hint string) {
-	hint = "check the active relay: "
-	if f.Relay != nil {
-		hint = "this instance is a standby; check the active relay: "
-	}
-	hint += Holder(f.Slot) + "; " + askThere
+	hint = "check the active relay, " + Holder(f.Slot) + ": " + askThere
 	if pid := f.Slot.ActivePID; pid != nil {
 		hint += ". If that relay has exited, " + slot.SilentSenderHint(*pid)
 	}
@@ -176,8 +172,8 @@ func (SlotSource) walLimit(f *Facts) string {
 		return "the slot retains no WAL"
 	case v.Limit == "" && i.LimitBytes == nil:
 		return "none is set, so an outage can fill the disk"
-	case v.Limit == "":
-		return "0 % used"
+	case v.Share < .01: // too little for a forecast
+		return "less than 1 % used"
 	case v.Stage == guard.Calm && v.Fault == guard.NoFault && i.Active && !slices.ContainsFunc(f.reported(), func(r Finding) bool { return r.Impact >= Delays }):
 		return fmt.Sprintf("%.0f %% used", 100*v.Share) // retained WAL rises and falls with checkpoints, so its growth predicts nothing
 	}
@@ -185,7 +181,7 @@ func (SlotSource) walLimit(f *Facts) string {
 	if v.Left < 0 {
 		text += "no growth measured"
 	} else {
-		text += v.String()
+		text += v.String() + " at this rate"
 	}
 	if v.Stage > guard.Calm {
 		text += " (" + v.Stage.String() + ")"

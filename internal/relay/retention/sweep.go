@@ -467,8 +467,8 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 		if strings.Contains(err.Error(), "row-level security") {
 			ways = append(ways, "alter role "+role+" bypassrls")
 		}
-		if len(ways) == 0 {
-			ways = checkpoint.Grants(role) // its own tables are read in the same statement
+		if len(ways) == 0 || strings.Contains(err.Error(), "schema walpost") {
+			ways = append(ways, checkpoint.Grants(role)...) // its own tables are read in the same statement
 		}
 		e.HintText = strings.Join(ways, "; ")
 	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:

@@ -23,8 +23,16 @@ const recoveredCode = "slot_recovered"
 
 // finding is an entry of "walpost status", or of the relay's /status.json.
 type finding struct {
-	Code, Text, Next string
-	Detail           string // the Text of /status.json
+	Code, Text, Next, Hint string
+	Detail                 string // the Text of /status.json
+}
+
+// steps returns the next step if it is a bare command, and otherwise the hint, which also has the further steps.
+func (f finding) steps() string {
+	if strings.HasPrefix(f.Next, "walpost ") || strings.HasPrefix(f.Next, "select ") || f.Next == "" || f.Hint == "" {
+		return f.Next
+	}
+	return f.Hint
 }
 
 // remedies has what the operator does about a code. For any other code, the operator waits.
@@ -195,7 +203,7 @@ func (r *round) noteWarnings(findings []finding) {
 func (r *round) repairAndRunNext(ctx context.Context, f finding) error {
 	repaired := false
 	for _, t := range r.tenants {
-		if t.defect == "" || !t.isNamedIn(f) || !defects[t.defect].symptom.MatchString(f.Text+f.Next) {
+		if t.defect == "" || !t.isNamedIn(f) || !defects[t.defect].symptom.MatchString(f.Text+f.steps()) {
 			continue
 		}
 		r.schemaMu.Lock()
@@ -224,12 +232,12 @@ var (
 // the operator gives up the events of a closed tenant.
 func (r *round) runNext(ctx context.Context, f finding) error {
 	err := errNoStep
-	if statements := statementPattern.FindAllString(f.Next, -1); statements != nil {
+	if statements := statementPattern.FindAllString(f.steps(), -1); statements != nil {
 		err = r.exec(ctx, strings.Join(statements, "; "))
 	}
-	match := commandPattern.FindStringSubmatch(strings.ReplaceAll(f.Next, `as "walpost`, "as")) // such a command is only mentioned
-	if slices.ContainsFunc(r.tenants, func(t *tenant) bool { return t.closed && t.isNamedIn(f) }) && giveUpPattern.MatchString(f.Next) {
-		match = commandPattern.FindStringSubmatch(giveUpPattern.FindString(f.Next))
+	match := commandPattern.FindStringSubmatch(strings.ReplaceAll(f.steps(), `as "walpost`, "as")) // such a command is only mentioned
+	if slices.ContainsFunc(r.tenants, func(t *tenant) bool { return t.closed && t.isNamedIn(f) }) && giveUpPattern.MatchString(f.steps()) {
+		match = commandPattern.FindStringSubmatch(giveUpPattern.FindString(f.steps()))
 	}
 	if match == nil {
 		return err

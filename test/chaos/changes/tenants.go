@@ -91,7 +91,7 @@ func (r *round) awaitNotice(ctx context.Context, t *tenant) bool {
 }
 
 // isNamedIn reports whether a finding names the tenant's schema, by any name that it has had.
-func (t *tenant) isNamedIn(f finding) bool { return t.isNamedBy(f.Text + f.Detail + f.Next) }
+func (t *tenant) isNamedIn(f finding) bool { return t.isNamedBy(f.Text + f.Detail + f.steps()) }
 
 func (t *tenant) isNamedBy(text string) bool {
 	return strings.Contains(text, "tenant_"+t.name) || strings.Contains(text, "closed_"+t.name)
