@@ -46,7 +46,7 @@ type Message struct {
 
 // The names under which a header may come: walpost's own first, then those that
 // Debezium's event router is usually configured to give. A writer must not forge a column with one of
-// them: see ownHeaders, sql/table.sql, and synonyms in the relay's package event.
+// them: see ownHeaders, rules, and synonyms in the relay's package event.
 var headerNames = map[string][]string{
 	"id":                {"id"},
 	"aggregate_type":    {"aggregate_type", "aggregateType", "aggregatetype"},

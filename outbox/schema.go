@@ -51,6 +51,11 @@ type SchemaOptions struct {
 	//
 	// Deprecated: Every new outbox table has that index.
 	UniqueVersions bool
+
+	// CheckByTrigger makes a new outbox enforce its rules with one trigger instead of check
+	// constraints. The same rows are refused, and a single insert costs the server less, but COPY
+	// costs more. An existing table is not converted: see docs/reference/outbox-checks.md.
+	CheckByTrigger bool
 }
 
 // payloads are the types that the payload column can have.
@@ -61,10 +66,10 @@ var payloads = []string{"jsonb", "json", "text", "bytea"}
 // and 131,072 digits. The method double ends the statement with an error: to say that a row violates a
 // constraint, the server would print it.
 var bounds = map[string]string{
-	"jsonb": `not jsonb_path_exists(payload, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and octet_length(payload::text) <= 12582912`,
-	"json":  `octet_length(payload::text) <= 12582912`,
-	"text":  `octet_length(payload) <= 12582912`,
-	"bytea": `octet_length(payload) <= 6291456`,
+	"jsonb": `not jsonb_path_exists(new.payload, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and octet_length(new.payload::text) <= 12582912`,
+	"json":  `octet_length(new.payload::text) <= 12582912`,
+	"text":  `octet_length(new.payload) <= 12582912`,
+	"bytea": `octet_length(new.payload) <= 6291456`,
 }
 
 // object is what a migration makes: one entry of the version table.
@@ -103,13 +108,25 @@ func (o SchemaOptions) objects() ([]object, error) {
 		processed = pgx.Identifier{o.Schema, "processed_events"}
 	}
 	name := table[len(table)-1]
-	fill := strings.NewReplacer("{table}", table.Sanitize(), "{payload}", o.Payload, "{bound}", bounds[o.Payload], "{schema}", schema,
+	function := append(slices.Clone(table[:len(table)-1]), derivedName(name, "_checks"))
+	checks := rules(name, o.Payload)
+	constraints := constraintsSQL(checks)
+	if o.CheckByTrigger {
+		constraints = ""
+	}
+	fill := strings.NewReplacer("{table}", table.Sanitize(), "{payload}", o.Payload, "{schema}", schema,
+		"{constraints}", constraints, "{tests}", testsSQL(checks), "{function}", function.Sanitize(),
 		// The name tells Write which constraint it was, and fits whatever the
 		// table is called.
-		"{versions}", pgx.Identifier{name[:min(len(name), 54)] + "_versions"}.Sanitize())
+		"{versions}", pgx.Identifier{derivedName(name, "_versions")}.Sanitize())
+	create := read("table", fill)
+	if o.CheckByTrigger {
+		// The function outlives a dropped table, so it is replaced, and taken from its previous owner.
+		create = append(create, read("checks", fill)...)
+	}
 	all := []object{
 		{part: Guard, title: "guard", table: pgx.Identifier{"walpost", "append_only"}, steps: [][]string{read("guard", fill)}},
-		{part: Table, title: "outbox", table: table, steps: [][]string{read("table", fill)}, needs: set(columns)},
+		{part: Table, title: "outbox", table: table, steps: [][]string{create}, needs: set(columns)},
 		{part: Counter, title: "counter", table: pgx.Identifier{"walpost", "aggregate_versions"}, steps: [][]string{read("counter", fill)}},
 		{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill), read("consumer_2", fill), read("consumer_3", fill), read("consumer_4", fill), read("consumer_5", fill), read("consumer_6", fill), read("consumer_7", fill), read("consumer_8", fill)}, marks: []string{"consumer_groups", "event_key", "continue_at", "parked_events.begun", "continue_at_first", "consumer_starts.failing", "park_event"}},
 	}

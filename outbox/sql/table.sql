@@ -12,17 +12,7 @@ create table {table} (
   tenant_id         text,
   traceparent       text,
   tracestate        text,
-  headers           jsonb,
-  check (length(aggregate_type) <= 200 and aggregate_type ~ '^[A-Za-z0-9._-]+$'),
-  check (octet_length(aggregate_id) between 1 and 1024),
-  check (aggregate_version between 1 and 9223372036854775806),
-  check (length(event_type) between 1 and 255),
-  check (length(tenant_id) <= 255 and length(traceparent) <= 512 and length(tracestate) <= 512),
-  check (isfinite(created_at)),
-  check (occurred_at between '1970-01-01 00:00:00+00' and created_at + interval '1 day'),
-  check (jsonb_typeof(headers) = 'object' and not jsonb_path_exists(headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(headers || '{}') <= 65536 and octet_length(headers::text) <= 1000000 and headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = headers and not jsonb_path_exists(headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')),
-  check ({bound}),
-  constraint walpost_utf8 check (getdatabaseencoding() in ('UTF8', 'SQL_ASCII') or convert_to(concat(aggregate_id, event_type, payload, tenant_id, traceparent, tracestate, headers), 'UTF8') is not null)
+  headers           jsonb{constraints}
 );
 
 create index on {table} using brin (created_at);
