@@ -31,6 +31,7 @@ type Application struct {
 	Emitted *Emitted `json:"row_vs_message"`
 	Durable []Work   `json:"durable_commits"`
 	Async   []Work   `json:"synchronous_commit_off"`
+	Inserts *Inserts `json:"insert_checks,omitempty"`
 }
 
 // Trips are counted, at the second and any later use of a connection.
@@ -133,6 +134,9 @@ func benchApplication(ctx context.Context, opt options, say func(string, ...any)
 			return nil, "", fmt.Errorf("consumer: %w", err)
 		}
 		say("consumer measured, synchronous_commit = %s", set.mode)
+	}
+	if a.Inserts, err = compareInserts(ctx, conn, rounds); err != nil {
+		return nil, "", fmt.Errorf("inserts: %w", err)
 	}
 	return a, server.String(), nil
 }
@@ -240,7 +244,8 @@ func applicationFloors(a *Application) []Floor {
 	}
 	return append(list,
 		Floor{Name: workBatch + ", a message against the side effect alone", Limit: 1.5, Value: whole},
-		Floor{Name: workBatchAgain + ", against an applied message", Limit: 0.3, Value: a.ratio(workBatchAgain)})
+		Floor{Name: workBatchAgain + ", against an applied message", Limit: 0.3, Value: a.ratio(workBatchAgain)},
+		a.Inserts.floor())
 }
 
 // print writes the tables for people.
@@ -261,6 +266,11 @@ func (a *Application) print(w io.Writer) error {
 	}
 	if a.Emitted != nil {
 		if err := a.Emitted.print(w); err != nil {
+			return err
+		}
+	}
+	if a.Inserts != nil {
+		if err := a.Inserts.print(w); err != nil {
 			return err
 		}
 	}

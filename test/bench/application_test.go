@@ -19,6 +19,10 @@ func application() *Application {
 	a := &Application{
 		Trips: []Trips{{tripsPlain, 3}, {tripsWrite, 4}, {tripsWriteMany, 4}, {tripsProcess, 3}},
 		Copy:  &Stat{4, 5, 6},
+		Inserts: &Inserts{
+			Forms:  []InsertCost{{"constraints", one(200), one(10)}, {"trigger", one(120), one(15)}},
+			Single: &Stat{0.5, 0.6, 0.7}, Copy: one(1.5),
+		},
 		Durable: []Work{
 			{What: workPlain, Micros: one(400)},
 			{What: workBatch, Micros: one(600), Ratio: one(9), To: workPlainBatch},
@@ -54,6 +58,7 @@ func TestApplicationFloors(t *testing.T) {
 		{"a round trip more", func(a *Application) { a.Trips[1].N++ }, "round trips that an event adds to a transaction"},
 		{"a round trip more for many", func(a *Application) { a.Trips[2].N++ }, "round trips that 100 events add to a transaction"},
 		{"Copy slow", func(a *Application) { a.Copy.Median = 4.9 }, "Copy against single inserts, events per second"},
+		{"trigger slow", func(a *Application) { a.Inserts.Single.Median = 0.61 }, "server CPU of an insert, trigger against constraints"},
 		{"consumer slow", func(a *Application) { work(a, workBoth).Ratio.Median = 1.51 }, workBoth + ", against the side effect alone"},
 		{"consumer unknown", func(a *Application) { work(a, workID).Ratio.Median = nan() }, workID + ", against the side effect alone"},
 		{"duplicates slow", func(a *Application) { work(a, workVersionAgain).Ratio.Median = 0.31 }, workVersionAgain + ", against an applied message"},
@@ -107,6 +112,11 @@ RunTx: the same with 100 events    4
 Process, handler of one statement  3
 
 application: 5000 events in one transaction, Copy against single inserts: 5.0 times as fast (4.0 to 6.0)
+
+application: server CPU      insert    min    max  row of COPY   min   max
+constraints, µs               200.0  200.0  200.0         10.0  10.0  10.0
+trigger, µs                   120.0  120.0  120.0         15.0  15.0  15.0
+trigger against constraints    0.60   0.50   0.70         1.50  1.50  1.50
 
 application: durable commits           µs per message  min  max  ratio   min   max
 side effect alone                                 400  400  400
