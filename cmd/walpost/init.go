@@ -25,6 +25,7 @@ import (
 type initFlags struct {
 	createTable bool
 	payload     string
+	checks      string
 	failover    bool
 	checkpoint  bool
 
@@ -40,7 +41,7 @@ type initFlags struct {
 }
 
 func newInitCommand(a *app) *cobra.Command {
-	f := initFlags{payload: setup.Payloads[0]}
+	f := initFlags{payload: setup.Payloads[0], checks: "constraints"}
 	cmd := &cobra.Command{
 		Use:   "init [flags]",
 		Short: "Create the publication, the slot and optionally the table",
@@ -61,6 +62,7 @@ Alternatively, give the output of --print to your DBA.`,
 	flags := cmd.Flags()
 	flags.BoolVar(&f.createTable, "create-table", false, "create missing outbox tables, as append-only")
 	flags.Var(&choice{&f.payload, setup.Payloads[:]}, "payload", "type of a new table's payload column")
+	flags.Var(&choice{&f.checks, []string{"constraints", "trigger"}}, "checks", "how a new table checks rows; trigger makes single inserts cheaper")
 	flags.BoolVar(&f.checkpoint, "checkpoint", true, "create the tables that prevent duplicates after a restart")
 	flags.BoolVar(&f.failover, "failover", true, "let standbys synchronize the slot (PostgreSQL 17 and later)")
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long slot creation may wait for open transactions")
@@ -132,6 +134,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
 	})
+	opt.CheckByTrigger = f.checks == "trigger"
 	opt.NoSlot = opt.LaterSlot && outbox.SnapshotMode == "initial_only"
 	if f.print {
 		return a.printSQL(opt, src.InitSQL)

@@ -288,7 +288,7 @@ func PollSQL(opt Options) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		statements, err := tableStatements(t, opt.Payload)
+		statements, err := tableStatements(t, opt)
 		if err != nil {
 			return "", err
 		}

@@ -60,7 +60,7 @@ func SQL(opt Options) (string, error) {
 		line(guard + ";")
 		for _, t := range opt.Tables {
 			line("")
-			statements, err := tableStatements(t, opt.Payload)
+			statements, err := tableStatements(t, opt)
 			if err != nil {
 				return "", err
 			}

@@ -19,6 +19,19 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 		if err := noteDefaultPrivileges(ctx, conn, opt, t, &result.Steps[i]); err != nil {
 			return nil, failed("check the default privileges on "+t.String(), err)
 		}
+		if !opt.CheckByTrigger {
+			continue
+		}
+		var hasTrigger bool
+		if err := conn.QueryRow(ctx, checksTriggerSQL, t.Schema, t.Name).Scan(&hasTrigger); err != nil {
+			return nil, failed("check the triggers of "+t.String(), err)
+		}
+		if !hasTrigger {
+			warnings = append(warnings, &slot.Error{
+				Kind: slot.ErrTable, Text: "--checks trigger has no effect on the existing table " + t.String(),
+				HintText: "see docs/reference/outbox-checks.md#converting-a-table",
+			})
+		}
 	}
 	exposed, err := exposure(ctx, conn, opt)
 	if err != nil {
@@ -44,6 +57,11 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 	partitions, err := PartitionWarnings(ctx, conn, opt.Tables)
 	return slices.Concat(warnings, moving, partitions), err
 }
+
+// checksTriggerSQL returns whether a table has the trigger of Options.CheckByTrigger.
+const checksTriggerSQL = `
+select exists (select from pg_trigger join pg_class c on c.oid = tgrelid join pg_namespace n on n.oid = relnamespace
+                where nspname = $1 and relname = $2 and tgname = 'walpost_checks')`
 
 // partitionRisksSQL returns the outbox's default partitions, and whether it is partitioned on PostgreSQL 14. A cast to
 // regclass would need USAGE on the schema.

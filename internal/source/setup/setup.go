@@ -34,6 +34,8 @@ type Options struct {
 	// CreateTables makes the tables that are missing.
 	CreateTables bool
 	Payload      string // type of the payload column; default jsonb
+	// CheckByTrigger gives new tables a trigger instead of check constraints.
+	CheckByTrigger bool
 	// Marks is for Poll: the column with the time when a row was published. The table stays as it is then.
 	Marks    string
 	Shares   int  // with Marks: into how many the aggregates are divided
@@ -402,7 +404,7 @@ func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step,
 				}
 			}
 			s.State = Created
-			statements, err := tableStatements(t, opt.Payload)
+			statements, err := tableStatements(t, opt)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -58,6 +58,9 @@ func initOnBehalf(role string, opt Options) string {
 		if opt.Payload != Payloads[0] {
 			command += " --payload " + shell.Quote(opt.Payload)
 		}
+		if opt.CheckByTrigger {
+			command += " --checks trigger"
+		}
 		writers = including(writers, role) // role would have owned the new tables
 	}
 	command += " " + shell.Flags("--grant-relay", including(opt.Relays, role))

@@ -27,8 +27,8 @@ select exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespa
 var Payloads = [...]string{"jsonb", "json", "text", "bytea"}
 
 // tableStatements make an outbox table, by the text that applications have too, and close it to anonymous roles.
-func tableStatements(t slot.Table, payload string) ([]string, error) {
-	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Table, Table: pg.QuoteQualified(t.Schema, t.Name), Payload: payload})
+func tableStatements(t slot.Table, opt Options) ([]string, error) {
+	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Table, Table: pg.QuoteQualified(t.Schema, t.Name), Payload: opt.Payload, CheckByTrigger: opt.CheckByTrigger})
 	if err != nil {
 		return nil, err
 	}
