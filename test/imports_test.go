@@ -103,8 +103,8 @@ var mayImport = map[string][]string{
 		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/relay/health", "internal/source",
-		"internal/wire",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/mapping",
+		"internal/relay/health", "internal/source", "internal/wire", "slot",
 	},
 
 	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},

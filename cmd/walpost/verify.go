@@ -233,7 +233,7 @@ func verified(r *verify.Report, gap bool) string {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a record were deleted or updated during the comparison; ", thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Why == verify.WhyUntimed {
-			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a timestamp have no record, and their topics have removed old records; ", thousands(f.Deleted))
+			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a timestamp have no record, and may have expired in Kafka or been excluded by a snapshot_condition; ", thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Kind == verify.Unproven {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: the rows of %s are deleted, from %s to %s, and %s; ", thousands(f.Deleted),
@@ -287,6 +287,7 @@ func verified(r *verify.Report, gap bool) string {
 			"compacted": "are not in a compacted topic, which has a newer event of their key", "kafka_only": `are in Kafka but lost from the database ("walpost kafka-only")`,
 			"outdated":  "are only in another topic, and their own is compacted and has a newer event of their key",
 			"decided":   "were published from quarantine, possibly modified,",
+			"excluded":  "predate the relay and are excluded by snapshot_condition",
 			"unordered": "cannot be checked for order, because their table's sequence was restarted",
 		}[s.What]
 		if s.What == "repeated" {

@@ -43,8 +43,8 @@ func TestReplacingAHandWrittenRelay(t *testing.T) {
 	o.wantRecords("order", "a 2", "a 4", "a 5", "a 6", "a 7", "a 8", "a 9")
 	r.awaitSaid("show updates")
 	o.must("status", "--config", file, "--admin-listen", r.Admin())
-	if stdout, stderr, _ := o.run("verify", "--config", file, "--settle", "0s"); !strings.Contains(stderr, "snapshot_condition") {
-		t.Errorf("verify does not warn of the excluded rows:\n%s%s", stdout, stderr)
+	if v := o.verify(3, "--config", file); len(v.Counts) != 1 || v.Counts["changed"] != 1 {
+		t.Errorf("verify must report the updated row, and no excluded one: %+v", v)
 	}
 	r.stop()
 	if n := strings.Count(r.logText(), "ce_a_b"); n != 1 {

@@ -2,6 +2,7 @@ package verifycmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,8 +17,10 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
 )
 
 // olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
@@ -147,6 +150,7 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 		return nil, s.RequireReadableStore(err)
 	}
 	opt.PublishedBefore, opt.Behind, opt.Confirmed = published.Before, published.Behind, published.Recheck
+	opt.SnapshotCondition = func(ctx context.Context, def *slot.Definition) (string, error) { return snapshotCondition(ctx, s, def) }
 	r := &Result{Source: s.Source}
 	if r.Report, err = Compare(ctx, s, opt); err != nil {
 		return nil, err
@@ -161,24 +165,21 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 	if err != nil {
 		return nil, s.RequireReadableStore(err)
 	}
-	if r.Counts[verify.Missing] > 0 {
-		warnOfSnapshotCondition(s)
-	}
 	if r.Counts[verify.Pending] > 0 {
 		r.PendingHint = s.Source.PendingHint(ctx, func() (*pgx.Conn, error) { return s.ConnectAgain(ctx) })
 	}
 	return r, nil
 }
 
-// warnOfSnapshotCondition warns that missing events may have been left out on purpose.
-func warnOfSnapshotCondition(s *command.Session) {
-	for _, t := range s.Outbox.Adopted() {
-		if condition, _ := s.Config.SnapshotCondition(t.Schema, t.Name); condition != nil {
-			s.Warn("rows that snapshot_condition excluded count as missing: a replay would send events that the old relay has published or cancelled",
-				`before you replay, verify again with --from and a time after "walpost init"`)
-			return
-		}
+// snapshotCondition returns a table's snapshot_condition. An invalid one is only a warning, because its columns may
+// have been dropped since the snapshot.
+func snapshotCondition(ctx context.Context, s *command.Session, def *slot.Definition) (string, error) {
+	condition, err := mapping.SnapshotCondition(ctx, s.Conn, s.Config, def)
+	if _, invalid := errors.AsType[*slot.Error](err); invalid {
+		s.Warn(err.Error()+", so the rows that it excluded count as missing", `before you replay, verify again with --from and a time after "walpost init"`)
+		return "", nil
 	}
+	return condition, err
 }
 
 // Compare reads the tables and the topics. It needs the session's connection for itself.

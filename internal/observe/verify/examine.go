@@ -86,6 +86,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		Finding
 		behind, odd bool
 		formed      bool
+		unmet       bool
 		topic, key  string // of the row
 		source      uint32
 		last        bool
@@ -111,7 +112,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		if err := r.read(ctx, t, " where tableoid = "+h.oid+" and ctid = any ('{"+strings.Join(at, ",")+"}'::tid[])", func(f *found) error {
 			d := doubts[f.spot(n)]
 			seen[d.at] = true
-			of := again{source: h.source, last: d.last, Finding: Finding{Kind: d.kind, ID: string(f.id), Partition: -1, Offset: -1, Time: f.written, at: d.rec, row: rowAge{h.table, f.order, f.spot(n)}}, behind: f.behind, odd: f.odd, formed: d.formed}
+			of := again{source: h.source, last: d.last, Finding: Finding{Kind: d.kind, ID: string(f.id), Partition: -1, Offset: -1, Time: f.written, at: d.rec, row: rowAge{h.table, f.order, f.spot(n)}}, behind: f.behind, odd: f.odd, formed: d.formed, unmet: f.unmet}
 			if !f.odd {
 				of.topic, of.key, of.stamp, of.valueless = f.Topic, string(f.Key), f.Record.Time, f.Value == nil
 				if name := (checkpoint.EventName{Table: sources[h.source], ID: of.ID}); decisions.Knows(name) {
@@ -172,6 +173,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 				f.Topic, f.Key, f.Partition = d.topic, string(d.key), d.partition
 			}
 		}
+		dated := r.firstRun != nil && !f.Time.IsZero()
 		switch {
 		case f.Kind == "", !f.formed && d.state == string(checkpoint.StatePublished) && d.by != "": // the quarantine has not stored the form that was published
 			r.report.settle("replaced", d.by, d.reason)
@@ -179,6 +181,8 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			r.report.settle("discarded", d.by, d.reason)
 		case missing && d.state != "" && d.state != string(checkpoint.StatePublished):
 			r.report.settle("quarantined", "", "")
+		case f.unmet && dated && f.Time.Before(*r.firstRun):
+			r.report.settle("excluded", "", "")
 		case missing && f.behind:
 			f.Kind = Pending
 			r.report.add(f.Finding, r.Limit)
@@ -186,6 +190,8 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			r.untold = hidden(f.topic)
 		case len(r.beyond) > 0 && !f.odd:
 			r.sought.add(retention.Hash([]byte(f.ID)), r.topic(f.topic))
+		case missing && f.unmet && !dated:
+			r.report.unproven(Finding{Kind: Unproven, Why: WhyUntimed, Partition: -1, Offset: -1, Time: r.From, Until: r.To, Deleted: 1})
 		case missing && f.last:
 			f.Last = true
 			if err := r.addReplay(ctx, f.Finding); err != nil {

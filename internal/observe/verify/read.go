@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -63,6 +64,7 @@ type found struct {
 	heap    []byte // its OID
 	place   []byte // ctid
 	behind  bool   // it is not known to be published
+	unmet   bool   // it does not meet the table's snapshot_condition
 }
 
 const settings = `set statement_timeout = 0; set row_security = off; set idle_in_transaction_session_timeout = 0; set default_transaction_read_only = on`
@@ -104,7 +106,8 @@ func (r *comparison) open(ctx context.Context, i int) (*table, error) {
 	if r.PublishedBefore != "" {
 		behind = pg.WrittenAfter(r.PublishedBefore)
 	}
-	t.columns = append(t.columns, "(date_part('epoch', "+slot.Finite(written)+") * 1000000)::bigint", order, "tableoid", "ctid", behind)
+	unmet := "(" + cmp.Or(r.conditions[def.OID], "true") + ") is not true"
+	t.columns = append(t.columns, "(date_part('epoch', "+slot.Finite(written)+") * 1000000)::bigint", order, "tableoid", "ctid", behind, unmet)
 	return t, nil
 }
 
@@ -116,7 +119,7 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		if len(row) < len(t.columns) || len(row[n+4]) == 0 {
 			return pg.WrongAnswer()
 		}
-		f = found{Record: &t.record, heap: row[n+2], place: row[n+3], behind: row[n+4][0] == 't'}
+		f = found{Record: &t.record, heap: row[n+2], place: row[n+3], behind: row[n+4][0] == 't', unmet: string(row[n+5]) == "t"}
 		if micros, err := parseInt(row[n]); err == nil {
 			f.written = time.UnixMicro(micros)
 		}
@@ -197,6 +200,9 @@ func (r *comparison) readRows(ctx context.Context) error {
 		return err
 	}
 	if err := r.readDeletions(ctx); err != nil {
+		return err
+	}
+	if err := r.readSnapshotConditions(ctx); err != nil {
 		return err
 	}
 	err := r.readTables(ctx)

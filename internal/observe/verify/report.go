@@ -93,7 +93,7 @@ const (
 
 // Settled are events that are not in their topics exactly once, and for which there is a reason.
 type Settled struct {
-	What   string // quarantined, discarded, replaced, decided, expired, compacted, kafka_only, repeated, unordered
+	What   string // quarantined, discarded, replaced, decided, expired, compacted, kafka_only, repeated, unordered, excluded
 	By     string // the operator who has decided it; empty: none
 	Reason string
 	Events int64

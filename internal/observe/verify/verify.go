@@ -79,6 +79,8 @@ type Options struct {
 	Known func(ctx context.Context, ids []string) (map[string]bool, error)
 	// InTables says which of them have a row.
 	InTables func(ctx context.Context, ids []string) (map[string]bool, error)
+	// SnapshotCondition returns a table's snapshot_condition as SQL, or "". It may be nil.
+	SnapshotCondition func(context.Context, *slot.Definition) (string, error)
 	// Show tells how far it is; may be nil.
 	Show func(what string, done, of int64)
 }
@@ -103,6 +105,9 @@ type comparison struct {
 	slices     map[uint32]*balance
 	oldest     time.Time // of the rows that Since names; zero: none has a time
 	deleted    time.Time // the oldest of the deleted rows whose ids do not tell the time, where none is from the window
+
+	conditions map[uint32]string // the results of SnapshotCondition, by OID
+	firstRun   *time.Time        // when the slot's first relay started, if that is known
 
 	ofRows     int       // so many of the first names are topics of rows
 	foreign    []Finding // the first records without an id that are findings
