@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
@@ -112,6 +113,9 @@ func (s *Session) WithRelay(ctx context.Context, wait func(context.Context) (str
 	cfg.Admin.Listen = "" // the next relay's
 	if cfg.Origin("log.level") == "default" {
 		cfg.Log.Level = "warn"
+	}
+	if cfg.Origin("log.format") == "default" {
+		cfg.Log.Format = logging.Notes
 	}
 	s.Note("no relay is running: this command uses the slot and publishes events until it is done")
 	var failed error

@@ -73,6 +73,8 @@ func newEncoder(format string, terminal bool) (zapcore.Encoder, error) {
 		EncodeDuration: zapcore.SecondsDurationEncoder,
 	}
 	switch {
+	case format == Notes:
+		return noteEncoder{zapcore.NewJSONEncoder(keys)}, nil
 	case format == JSON, (format == Auto || format == "") && !terminal:
 		return zapcore.NewJSONEncoder(keys), nil
 	case format == Console, format == Auto, format == "":
