@@ -18,14 +18,21 @@ func (g Gap) HasRange() bool {
 	return !g.Polled && !kind.OtherServer && !kind.FromDump && (g.To == 0 || g.From < g.To)
 }
 
-// String describes what may be missing.
+// String describes what may be missing, and why the last backfill left the gap open.
 func (g Gap) String() string {
 	if g.Unproven() {
 		text, _ := g.explainUnproven()
 		return text
 	}
+	g.Detail = stored.Reword(g.Detail)
+	if g.Reason == SlotMissing && g.To > 0 { // the slot has been recreated
+		g.Detail = strings.Replace(g.Detail, `" does not exist`, `" did not exist`, 1)
+	}
 	if unseen := g.Unseen(); unseen != "" {
 		g.Detail += "; " + unseen
+	}
+	if cause, _ := g.ProblemParts(); cause != "" {
+		g.Detail += "; " + cause
 	}
 	if !g.HasRange() {
 		return "events may be missing in Kafka: " + g.Detail
@@ -52,17 +59,17 @@ func (g Gap) Hint() string {
 		_, hint := g.explainUnproven()
 		return hint
 	case g.Reason == OldPrimary:
-		return "if the old primary is still the correct one, as after a test promotion, " +
-			"just remove the newer server from --dsn and restart the relay. After a failover, keep applications off the old primary, " +
-			"and save the business rows and events that exist only there before you rewind it. Write those that you want to keep to this server: walpost publishes these events" + g.asNewRows() + `. Then close the gap: ` + giveUp
+		return "after a failover, keep applications off the old primary, and save the business rows and events that exist only there before you rewind it. " +
+			"Write those that you want to keep to this server: walpost publishes these events" + g.asNewRows() + ". Then close the gap: " + giveUp +
+			". But if the old primary is still the correct one, as after a test promotion, just remove the newer server from --dsn and restart the relay"
 	case g.Unconfigured() && len(g.Dropped) > 0:
 		return "if the dropped table was not an outbox (a backup table, for example), nothing is missing; otherwise have the application write its events again. Then close the gap: " + giveUp
 	case g.Unconfigured():
 		return "if the table is an outbox, add it to the configuration (" + shell.Flags("--table", g.tableNames()) + ") and restart walpost; " +
 			"for the alternative (--give-up" + g.gapFlag() + "), see docs/operator-commands.md#when-a-gap-closes"
 	case g.Messages:
-		again := "logical messages are not stored in a table, so walpost cannot backfill them: " +
-			"compare Kafka with the application's data, have the application write the missing events again, and then close the gap: " + giveUp
+		again := "compare Kafka with the application's data, have the application write the missing events again, and then close the gap: " + giveUp +
+			". Logical messages are not stored in a table, so walpost cannot backfill them"
 		if g.Reason == Upgraded {
 			return `nothing is missing if you stopped the application, "walpost drain" then exited with code 0, and writes resumed only after the new cluster had the slot. In that case, close the gap: ` + giveUp + ". Otherwise, " + again
 		}
@@ -70,7 +77,8 @@ func (g Gap) Hint() string {
 	case g.Polled:
 		return g.polledHint()
 	case g.Problem != "":
-		return "the last backfill left the gap open: " + string(g.failure())
+		_, hint := g.ProblemParts()
+		return cmp.Or(hint, "fix the cause, then run "+fill+g.waitHint())
 	case g.Reason == AnotherKafka:
 		return "if this is the wrong cluster, correct kafka.brokers and restart the relay. Otherwise " + fill +
 			" backfills the events that this cluster lacks (preview it with --plan); to continue without them, see docs/high-availability.md#another-kafka-cluster" + g.waitHint()
@@ -88,20 +96,26 @@ func (g Gap) Hint() string {
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
 // name the gap.
 func (g Gap) ProblemParts() (cause, hint string) {
-	if g.Unproven() {
+	shown := stored.Explanation(stored.Reword(string(g.failure())))
+	switch {
+	case g.Unproven():
 		cause, hint = g.explainUnproven()
-		return stored.Explanation(g.Problem).Cause() + ", so " + cause, hint
+		return shown.Cause() + ", so " + cause, hint
+	case stored.GapProblem(g.Problem).Published() && shown.Hint() != "":
+		doubt := stored.Explanation(shown.Hint())
+		return shown.Cause() + ", but " + doubt.Cause(), doubt.Hint()
+	case shown.Hint() == "":
+		return shown.Cause(), ""
 	}
-	return stored.Explanation(g.Problem).Cause(), g.failure().Hint()
+	return shown.Cause(), shown.Hint() + g.waitHint()
 }
 
-// failure returns Problem as an operator sees it: its commands name the gap, and it says whether topics wait.
+// failure returns Problem with commands that name the gap.
 func (g Gap) failure() stored.Explanation {
-	text := stored.Explanation(g.Problem)
-	if g.ID != 0 {
-		text = stored.GapProblem(g.Problem).ForGap(g.ID, g.Apart)
+	if g.ID == 0 {
+		return stored.Explanation(g.Problem)
 	}
-	return text + stored.Explanation(g.waitHint())
+	return stored.GapProblem(g.Problem).ForGap(g.ID, g.Apart)
 }
 
 // gapFlag returns the flag that limits a command to this gap, or "" if the gap is not stored yet.

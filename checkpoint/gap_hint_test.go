@@ -16,6 +16,14 @@ func TestProblemParts(t *testing.T) {
 	}
 }
 
+func TestDoubtIsPartOfTheDescription(t *testing.T) {
+	t.Parallel()
+	g := checkpoint.Gap{Problem: "2 events are published from the table, of 9 that it has; DOUBT; STEP"}
+	if !strings.HasSuffix(g.String(), "2 events, but DOUBT") || g.Hint() != "STEP" {
+		t.Errorf("got %q and the hint %q", g, g.Hint())
+	}
+}
+
 func TestHintNamesTableWithoutOID(t *testing.T) {
 	for _, table := range []string{"16961 public.outbox_v2", "public.outbox_v2"} {
 		g := checkpoint.Gap{Reason: checkpoint.TableUnknown, Tables: []string{table}}

@@ -24,8 +24,8 @@ func (g Gap) Unproven() bool {
 // explainUnproven returns what is known about an unproven gap and what is not, and the operator's next step.
 func (g Gap) explainUnproven() (text, hint string) {
 	u, hint, _ := stored.GapProblem(g.failure()).Unproven()
-	return fmt.Sprintf("every event of gap %d whose row was still in the outbox is backfilled. "+
-		"walpost cannot tell whether any rows were deleted before that, because %s", g.ID, u.Because), hint
+	return fmt.Sprintf("no event of gap %d is missing unless its row was deleted before the backfill. "+
+		"walpost cannot rule that out, because %s", g.ID, u.Because), hint
 }
 
 // ConfirmGap closes an unproven gap on an operator's word that none of its rows was deleted. It returns false for any

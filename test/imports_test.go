@@ -103,8 +103,8 @@ var mayImport = map[string][]string{
 		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/mapping",
-		"internal/relay/health", "internal/source", "internal/wire", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/record/mapping", "internal/relay/health",
+		"internal/source", "internal/wire", "slot",
 	},
 
 	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},
@@ -218,9 +218,9 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/rowchange",
-		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
-		"internal/relay/poll", "internal/source/setup", "slot",
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/pg/stored",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/poll", "internal/source/setup", "slot",
 	},
 	"internal/source/cleanup": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
@@ -241,8 +241,8 @@ var mayImport = map[string][]string{
 		"internal/source/topology", "sink", "slot",
 	},
 	"internal/source/topology": {
-		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health",
-		"internal/relay/job", "internal/source", "sink", "slot",
+		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay",
+		"internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot",
 	},
 	"internal/source/watch": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/relay/guard",

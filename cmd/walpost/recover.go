@@ -100,10 +100,8 @@ func costText(cost *recovercmd.Cost, unknown string) string {
 func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []string) {
 	for _, g := range gaps {
 		_, _ = fmt.Fprintf(w, "gap %d, recorded %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
-		if g.Unproven() {
+		if g.Problem != "" {
 			_, _ = fmt.Fprintf(w, "  %s\n", cli.OneLine(g.Hint()))
-		} else if g.Problem != "" {
-			_, _ = fmt.Fprintf(w, "  the backfill failed: %s\n", cli.OneLine(g.Problem))
 		}
 	}
 	if lacking != "" {

@@ -198,7 +198,7 @@ func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result bac
 		if job.WasPublished() && result.Rows > 0 { // ends the wait of the topics that lost records
 			text = stored.BackfillSummary(result.Published, result.Rows) + "; " + text
 		}
-		t.log.Error("gap backfill failed", zap.String("error", text), zap.String("hint", f.Why.HintText))
+		t.log.Error("gap backfill failed", zap.String("error", stored.Reword(f.Why.Text)), zap.String("hint", stored.Reword(f.Why.HintText)))
 		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.HintText)); err != nil {
 			return err
 		}

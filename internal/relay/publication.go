@@ -241,7 +241,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	if err != nil { // nothing is confirmed until it can be written
 		p.gaps.Note(gap)
 	} else if slices.ContainsFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return g.From == at }) {
-		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", gap.Detail), zap.String("hint", gap.Hint()))
+		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", stored.Reword(gap.Detail)), zap.String("hint", gap.Hint()))
 	}
 }
 

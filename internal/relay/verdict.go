@@ -89,14 +89,14 @@ func (p *parts) storeVerdicts(ctx context.Context, verdicts []backfill.Verdict, 
 		var text string
 		switch {
 		case v.Doubt == nil:
-			log.Info("gap backfilled", zap.String("complete", v.Proof))
+			log.Info("gap backfilled", zap.String("complete", stored.Reword(v.Proof)))
 			store = p.opt.Store.Refilled
-			text = v.Summary + ": those that were missing, and later ones of their aggregates; " + v.Proof
+			text = v.Summary + stored.Proven + v.Proof
 		case v.Unproven:
 			log.Warn("gap backfilled but unproven", zap.String("because", v.Doubt.Text), zap.String("hint", v.Doubt.HintText))
 			text = stored.Unproven{Summary: v.Summary, UpTo: uint64(upTo), Because: v.Doubt.Text}.Problem(v.Doubt.HintText)
 		default:
-			log.Warn("gap partially backfilled", zap.String("missing", v.Doubt.Text))
+			log.Warn("gap partially backfilled", zap.String("missing", stored.Reword(v.Doubt.Text)), zap.String("hint", stored.Reword(v.Doubt.HintText)))
 			text = string(stored.Explain(v.Summary+"; "+v.Doubt.Text, v.Doubt.HintText))
 		}
 		if err := callStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, text) }); err != nil {

@@ -127,7 +127,7 @@ func TestI9TruncatedAndReloaded(t *testing.T) {
 	o.dropSlot()
 	o.statements(`alter table outbox_events disable trigger user; truncate outbox_events; insert into outbox_events overriding system value select * from kept`)
 	o.insertMany("order", 16, 2, 3)
-	o.says(3, "what was deleted from it may be missing", "recover", "--offline")
+	o.says(3, "may have been truncated", "recover", "--offline")
 }
 
 // TestI9DeletedWhileAway: no relay runs, the server's counter is reset, and the slot is lost. The gap stays open,

@@ -109,7 +109,7 @@ func (o *outbox) recoversWith(doubt string, r *relay, n int) {
 	if plan := o.must("recover", "--plan"); !strings.Contains(plan, "rows written since transaction") && !strings.Contains(plan, "all rows") {
 		o.t.Errorf("plan:\n%s", plan)
 	}
-	if out := o.recover(doubt, "--wait", "1m"); !strings.Contains(out, "are published from the table") {
+	if out := o.recover(doubt, "--wait", "1m"); !strings.Contains(out, "the backfill published") {
 		o.t.Errorf("recover: %s", out)
 	}
 	r.awaitReady()

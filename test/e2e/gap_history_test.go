@@ -81,7 +81,7 @@ func TestI9HistoryThatNothingTells(t *testing.T) {
 		if plan := o.must("recover", "--plan"); !strings.Contains(plan, "Kafka lacks 15 of 20 events") { // the topic keeps records for ever, so they may have been lost as well
 			t.Errorf("plan:\n%s", plan)
 		}
-		if out := o.recover(o.usualDoubt(), "--from", from, "--wait", "1m"); !strings.Contains(out, "are published from the table") {
+		if out := o.recover(o.usualDoubt(), "--from", from, "--wait", "1m"); !strings.Contains(out, "the backfill published") {
 			t.Errorf("recover: %s", out)
 		}
 		r.awaitReady()

@@ -3,7 +3,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -109,7 +108,8 @@ func TestTableMovesToAnotherSlot(t *testing.T) {
 	o.statements(`alter publication PUB add table outbox_v2`)
 	r = o.start("--table", moving.table)
 	r.awaitReason("gap")
-	if out := o.must("recover", "--table", moving.table, "--wait", "1m"); !strings.Contains(out, "0 events are published from the table, of 10") {
+	if out := o.must("recover", "--table", moving.table, "--wait", "1m"); !query[bool](o,
+		`select exists (select from walpost.gap where closed_because like '%0 events are published from the table, of 10%')`) {
 		t.Errorf("recover: %s", out)
 	}
 	if n := len(o.read("invoice")); n != 10 {

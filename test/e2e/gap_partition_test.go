@@ -17,7 +17,7 @@ func TestI9PartitionGone(t *testing.T) {
 	for name, tt := range map[string]struct{ sql, says, back string }{
 		"dropped":                  {`drop table outbox_old`, "were dropped, and rows may be missing with them: public.outbox_old", ""},
 		"dropped, counted anew":    {`drop table outbox_old; select pg_stat_reset()`, "were dropped, and rows may be missing with them: public.outbox_old", ""},
-		"truncated":                {`truncate outbox_old`, "truncated, or written anew, and rows may be missing: public.outbox_old", ""},
+		"truncated":                {`truncate outbox_old`, "truncated, or rewritten, and rows may be missing: public.outbox_old", ""},
 		"detached":                 {`alter table outbox_events detach partition outbox_old`, "alter table public.outbox_events attach partition public.outbox_old", "attach"},
 		"written anew by a vacuum": {`vacuum full outbox_old`, "", ""},
 	} {

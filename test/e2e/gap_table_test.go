@@ -106,7 +106,7 @@ func TestI9RotatedTwiceThenLost(t *testing.T) {
 		rotate("o2")
 		o.exec(`drop table o2`)
 		o.dropSlot()
-		if _, stderr, code := o.run("recover", "--offline"); code != 3 || !strings.Contains(stderr, "is younger than the gap") {
+		if _, stderr, code := o.run("recover", "--offline"); code != 3 || !strings.Contains(stderr, "was created after the gap began") {
 			t.Errorf("recover: exit %d\n%s", code, stderr)
 		}
 		r := o.start()
@@ -137,7 +137,7 @@ func TestI9SwappedTwiceThenLost(t *testing.T) {
 	if code != 3 || !found || !strings.Contains(stderr, "public.o2 may have had its name") {
 		t.Fatalf("recover: exit %d\n%s", code, stderr)
 	}
-	if v := o.verify(3); !strings.Contains(v.Text, "it cannot be proven") || len(v.Gaps) != 1 {
+	if v := o.verify(3); !strings.Contains(v.Text, "a gap is open") || len(v.Gaps) != 1 {
 		t.Errorf("%+v", v)
 	}
 	o.exec(hint)

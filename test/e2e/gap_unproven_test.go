@@ -45,7 +45,7 @@ func TestI9UnprovenAfterACrash(t *testing.T) {
 			_, metrics, err := r.get("/metrics")
 			return err == nil && strings.Contains(string(metrics), `walpost_gaps_unproven{slot="`+o.slot+`"} 1`)
 		})
-		o.says(3, " 5 events backfilled", "status")
+		o.says(3, "(5 events published)", "status")
 		o.says(3, "--confirm REASON --gap 1", "verify", "--settle", "0s")
 		o.must("recover", "--confirm", "nobody deletes")
 		r.awaitReady()

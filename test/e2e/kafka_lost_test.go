@@ -87,7 +87,7 @@ func TestI9FromGivesUpNothingUnsaid(t *testing.T) {
 	r.stop()
 	o.says(1, "give up the rows written before", "recover", "--from", "1h", "--wait", "1ms")
 	o.says(0, "as set by an earlier --from", "recover", "--plan")
-	o.says(0, "older rows are left out", "recover", "--offline")
+	o.says(0, "older rows were skipped", "recover", "--offline")
 }
 
 // TestI9SharedTopicMadeAnewBeforeTheStop: another producer has filled the new topic beyond the old end. The relay sees it when it stops.
@@ -129,7 +129,7 @@ func TestTopicIDTellsOfALoss(t *testing.T) {
 	o.says(4, "a replay would hide it", "replay", "--from", "1h")
 	r = o.start()
 	o.wantGap(r, "kafka_lost")
-	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	o.says(0, "published 10 events", "recover", "--wait", "1m")
 	if awaitID() == first {
 		t.Error("the checkpoint has the old id")
 	}
@@ -156,7 +156,7 @@ func TestI9TopicIDWhileRunning(t *testing.T) {
 	}
 	o.expire("order")
 	o.wantGap(r, "kafka_lost")
-	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	o.says(0, "published 10 events", "recover", "--wait", "1m")
 	r.awaitReady()
 	r.stop()
 	o.must("recover")
@@ -172,7 +172,7 @@ func TestTablesWithoutTopicIDs(t *testing.T) {
 	o.makeAnew("order")
 	r := o.start()
 	o.wantGap(r, "kafka_lost")
-	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	o.says(0, "published 10 events", "recover", "--wait", "1m")
 	r.stop()
 	o.must("init")
 	o.exec(`select topic_id from walpost.checkpoint_offset`)

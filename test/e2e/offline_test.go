@@ -64,7 +64,7 @@ func TestOffline(t *testing.T) {
 	o.insertLarge("doc", "a", 10, 10)
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 	refuses("recover", "--offline")
-	if out := o.must("recover", "--offline"); !strings.Contains(out, "are published from the table") {
+	if out := o.says(0, "the backfill published", "recover", "--offline"); strings.Contains(out, `{"`) {
 		t.Errorf("recover: %s", out)
 	}
 	// Another cluster than before may be a mistake in this one command.

@@ -317,7 +317,7 @@ func TestPollSwitch(t *testing.T) {
 	}
 	r = polled.start()
 	r.awaitReason("gap")
-	if _, stderr, code := polled.runJSON("status"); code == 0 || !strings.Contains(stderr, "made anew") {
+	if _, stderr, code := polled.runJSON("status"); code == 0 || !strings.Contains(stderr, "recreated") {
 		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stderr)
 	}
 	if out := polled.must("recover", "--give-up", "nothing was written"); !strings.Contains(out, "walpost verify") {
@@ -450,7 +450,7 @@ func anotherTable(t *testing.T, major int, stopped bool) {
 	o.awaitCount("order", 15)
 	testkit.Await(t, "a gap", func() bool {
 		stdout, stderr, code := o.run("status")
-		return code != 0 && strings.Contains(stdout+stderr, "another table has taken the place of")
+		return code != 0 && strings.Contains(stdout+stderr, "another table has replaced")
 	})
 	o.awaitPolled()
 	o.must("replay", "--from", "1h")

@@ -96,7 +96,7 @@ func TestHintPastAMissingPublication(t *testing.T) {
 			r.stop()
 		} else if step == "start it again" {
 			r = o.start()
-		} else if _, stderr, code := o.run(strings.Fields(strings.Trim(step, `"`))[1:]...); code != 0 && !strings.Contains(stderr, "5 events are published from the table") {
+		} else if _, stderr, code := o.run(strings.Fields(strings.Trim(step, `"`))[1:]...); code != 0 && !strings.Contains(stderr, "published 5 events") {
 			t.Errorf("%s: exit %d\n%s", step, code, stderr)
 		}
 	}

@@ -38,7 +38,7 @@ func TestI9QuarantineLost(t *testing.T) {
 		o.insertMany("order", 12, 5, 3)
 		o.wantGap(r, "checkpoint_missing")
 		// Nothing tells whether the table still has every row.
-		if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "1 events are published from the table") || !strings.Contains(stderr, "--give-up") {
+		if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "published 1 event") || !strings.Contains(stderr, "--give-up") {
 			t.Errorf("recover: exit %d\n%s", code, stderr)
 		}
 		o.must("recover", "--give-up", "nobody deletes rows here")

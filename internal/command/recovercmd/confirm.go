@@ -28,7 +28,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 	var plan []string
 	for _, g := range r.gaps {
 		if !g.Unproven() {
-			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d lacks more than a proof: %s", g.ID, g), HintText: g.Hint()}
+			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d is not fully backfilled: %s", g.ID, g), HintText: g.Hint()}
 		}
 		plan = append(plan, fmt.Sprintf("close gap %d, which is backfilled, on the confirmation that none of its rows was deleted", g.ID))
 	}

@@ -213,9 +213,9 @@ func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, select
 // whyNoCost words an error of an estimate.
 func whyNoCost(err error) string {
 	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
-		return "nothing is sent until you select rows with --from: " + undecided.Doubt.Text
+		return "nothing is sent until you select rows with --from: " + stored.Reword(undecided.Doubt.Text)
 	}
-	return err.Error()
+	return stored.Reword(err.Error())
 }
 
 // explainTimeout replaces the error of a read of Kafka that has exceeded costTime.

@@ -107,6 +107,9 @@ func publishing(rows []string) (steps []string) {
 }
 
 func (r *recovering) making() string {
+	if errors.Is(r.slotErr, slot.ErrNotFound) {
+		return "recreate slot " + strconv.Quote(r.Config.Postgres.Slot) + ", which does not exist"
+	}
 	return "recreate slot " + strconv.Quote(r.Config.Postgres.Slot) + ": " + r.slotErr.Error()
 }
 
@@ -148,7 +151,10 @@ func (r *recovering) lacking(ctx context.Context) string {
 			expired += s.Events
 		}
 	}
-	text := fmt.Sprintf("Kafka lacks %d of %d events; %d of these are older than its retained records, and may have been published", lacks+expired, report.Events, expired)
+	text := fmt.Sprintf("Kafka lacks %d of %d events", lacks+expired, report.Events)
+	if expired > 0 {
+		text += fmt.Sprintf("; %d of these are older than its retained records, and may have been published", expired)
+	}
 	for i := range report.Findings {
 		if f := &report.Findings[i]; f.Why == verify.WhyUntimed {
 			text += fmt.Sprintf("; it may lack %d more: these rows have no timestamp to determine whether their records expired", f.Deleted)

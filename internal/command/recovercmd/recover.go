@@ -575,6 +575,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if err != nil {
 			return "", false, pg.Describe(err)
 		}
+		how = stored.Reword(how)
 		if len(others) > 0 {
 			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), HintText: others[0].Hint()}
 		}

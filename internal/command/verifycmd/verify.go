@@ -16,7 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
@@ -119,7 +118,7 @@ func (r *Result) GapRemedy(g checkpoint.Gap) string {
 	if g.Unproven() && r.Counts[verify.Missing] > 0 {
 		return "first publish the missing events. Then, " + g.Hint()
 	}
-	if g.Reason == checkpoint.OldPrimary || g.NeedsReplay() || g.Unseen() != "" || stored.GapProblem(g.Problem).Published() {
+	if g.Reason == checkpoint.OldPrimary || g.Unseen() != "" || g.Problem != "" {
 		return g.Hint()
 	}
 	return r.Source.GapRemedy(g)

@@ -24,6 +24,9 @@ func (s *Scheduler) Late(open []checkpoint.Gap) error {
 		case late == nil || !awaitsBackfill(g) || !g.Same(*late):
 		case g.Requested && s.olderOpen.Load():
 			return problem.New(lateText, olderHint)
+		case g.Problem != "":
+			cause, _ := g.ProblemParts()
+			return problem.New(lateText+": "+cause, g.Hint())
 		default:
 			return problem.New(lateText, g.Hint())
 		}

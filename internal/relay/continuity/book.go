@@ -80,7 +80,7 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.mu.Unlock()
 	if !gap.Lengthened {
-		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", gap.Detail),
+		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", stored.Reword(gap.Detail)),
 			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", gap.Hint()))
 	}
 }

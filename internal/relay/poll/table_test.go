@@ -173,7 +173,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 			must.OK(t, again())
 		}
 		gaps, err := checkpoint.OpenGaps(t.Context(), db, "walpost.poll")
-		if err != nil || len(gaps) != i+1 || !strings.Contains(gaps[i].String(), "made anew") || !strings.Contains(gaps[i].String(), "2026-01-02T03:04:05Z") {
+		if err != nil || len(gaps) != i+1 || !strings.Contains(gaps[i].String(), "recreated") || !strings.Contains(gaps[i].String(), "2026-01-02T03:04:05Z") {
 			t.Fatalf("got %+v, %v", gaps, err)
 		}
 		var follows bool

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -79,7 +80,7 @@ func (f *Follower) lookAtStale(ctx context.Context) {
 	for _, old := range f.Hosts.Primaries(ctx) {
 		if gap, err := f.onlyOn(ctx, old, nil, true); err == nil && gap.To > 0 {
 			if gap.Detail != f.staleGaps[old.Timeline].Detail {
-				f.Log.Error("an old primary may have unpublished events", zap.String("detail", gap.Detail))
+				f.Log.Error("an old primary may have unpublished events", zap.String("detail", stored.Reword(gap.Detail)))
 			}
 			f.staleGaps[old.Timeline] = gap
 		}
