@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -98,14 +97,17 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 		}
 		return cli.WriteJSON(a.Stdout, out)
 	}
-	if err := a.Say(text); err != nil || len(r.Findings) == 0 {
+	if err := a.Say(text); err != nil {
 		return err
 	}
-	t := cli.NewTable(cli.Verbatim(a.Stdout))
-	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "FIX")
-	for i := range r.Findings {
-		f := &r.Findings[i]
-		t.Row(string(f.Kind), f.Topic, strconv.Itoa(int(f.Partition)), strconv.FormatInt(f.Offset, 10), cli.Printable([]byte(f.Key)), f.ID, mends[f.Kind])
+	if err := a.printFindings(r.Findings); err != nil {
+		return err
 	}
-	return t.Flush()
+	var fixes []fix
+	for _, c := range consumerFindings {
+		if r.Counts[c.kind] > 0 {
+			fixes = append(fixes, fix{string(c.kind), c.mend})
+		}
+	}
+	return a.printFixes(fixes, true)
 }

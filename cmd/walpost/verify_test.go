@@ -27,6 +27,20 @@ func TestVerifyBesideAGap(t *testing.T) {
 	}
 }
 
+func TestVerifyPrintsTheNextStepOnce(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	a := &app{}
+	a.Stdout = &out
+	err := a.printVerified(&verifycmd.Result{
+		Report: &verify.Report{Findings: []verify.Finding{{Kind: verify.Missing}, {Kind: verify.Pending}, {Kind: verify.Pending}}},
+		Gaps:   []checkpoint.Gap{{ID: 7}}, Source: source.Of(&config.Config{Source: config.SourceSlot}), PendingHint: "walpost recover",
+	})
+	if got := out.String(); err != nil || strings.Count(got, "walpost") != 1 || !strings.HasSuffix(got, "\nNext: walpost recover\n") {
+		t.Errorf("%v\n%s", err, got)
+	}
+}
+
 // TestSentenceSaysWhatWasNotCompared: "in order" does not stand alone where some order was not looked at.
 func TestSentenceSaysWhatWasNotCompared(t *testing.T) {
 	t.Parallel()

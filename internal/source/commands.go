@@ -159,7 +159,11 @@ func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, 
 	if err != nil {
 		return drainHint(nil)
 	}
-	return drainHint(slot.CheckSlot(info, conn.Config().Database))
+	broken := slot.CheckSlot(info, conn.Config().Database)
+	if p, err := slot.FindPublication(ctx, conn, s.cfg.Postgres.Publication); broken == nil && err == nil && p == nil {
+		return `run "walpost init" to recreate the publication, which does not exist`
+	}
+	return drainHint(broken)
 }
 
 // drainHint names drain, unless broken says why no relay can stream from the slot.

@@ -59,6 +59,6 @@ func (slotSource) GapRemedy(g checkpoint.Gap) string {
 }
 
 func (cursorSource) GapRemedy(g checkpoint.Gap) string {
-	return fmt.Sprintf("verify cannot determine whether rows older than their topics' retention were published: publish the gap's rows with walpost replay --from TIME; "+
-		"once nothing is missing, including events whose rows were deleted, close the gap: walpost recover --source poll --give-up REASON --gap %d", g.ID)
+	return fmt.Sprintf(`publish the gap's rows with "walpost replay --from TIME". verify cannot check deleted rows or those older than their topics' retention; `+
+		`once nothing is missing, close the gap: "walpost recover --source poll --give-up REASON --gap %d"`, g.ID)
 }

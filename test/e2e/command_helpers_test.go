@@ -413,7 +413,7 @@ func (o *outbox) verify(code int, flags ...string) (v verified) {
 func (o *outbox) replayFound() {
 	o.t.Helper()
 	stdout, _, code := o.run("verify", "--settle", "0s")
-	_, command, found := strings.Cut(stdout, "This publishes the missing or wrong events, after the topics' existing records:\nwalpost ")
+	_, command, found := strings.Cut(stdout, "publish the missing or wrong events, after the topics' existing records:\nwalpost ")
 	if code != 3 || !found {
 		o.t.Fatalf("exit %d:\n%s", code, stdout)
 	}

@@ -102,7 +102,7 @@ func finding(code Code, text, hint string) Finding {
 	k := code.Kind()
 	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
 	if f.advise(hint); hint == "" || code == MappingMismatch { // its hint ends with a last resort that can lose events
-		f.Next = firstStep(strings.ReplaceAll(k.Next, "`", `"`))
+		f.Next = FirstStep(strings.ReplaceAll(k.Next, "`", `"`))
 	}
 	if code == PostgresRefuses {
 		f.Cause = cmp.Or(refusalCause(text), f.Cause)
@@ -133,7 +133,7 @@ func (f *Finding) rate(impact Impact) {
 }
 
 // advise sets the hint, and makes its first step the next step.
-func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, firstStep(hint), false }
+func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, FirstStep(hint), false }
 
 // run makes a command the next step.
 func (f *Finding) run(command string) { f.Next, f.NextIsCommand = command, true }

@@ -24,9 +24,9 @@ var (
 	continuesStep = lazyregexp.New(`^; (then|alter|begin|commit|create|delete|drop|grant|insert|revoke|select|set|update)\b`)
 )
 
-// firstStep returns the beginning of a hint's first sentence, without its alternatives. It works on text because hints
+// FirstStep returns the beginning of a hint's first sentence, without its alternatives. It works on text because hints
 // also come from stored gaps and from relays of other releases.
-func firstStep(hint string) string {
+func FirstStep(hint string) string {
 	masked := quoted.ReplaceAllStringFunc(hint, func(s string) string { return strings.Repeat("x", len(s)) })
 	step, limit := followHint, longStep
 	for _, at := range clauseEnd.FindAllStringIndex(masked, -1) {
@@ -48,7 +48,7 @@ func firstStep(hint string) string {
 
 // HintAfter returns what a hint adds to a next step that has already been shown.
 func HintAfter(next, hint string) string {
-	step := firstStep(hint)
+	step := FirstStep(hint)
 	rest, found := strings.CutPrefix(hint, step)
 	if found && (step == next || strings.HasSuffix(step, `"`+next+`"`)) {
 		return strings.TrimLeft(rest, ".; ")
