@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-const changedHint = `rows inserted in between may be missing from the stream: "walpost recover" publishes them from the table`
+const changedHint = `rows inserted in between may be missing from the stream: run "walpost recover" unless the relay backfills them automatically`
 
 // Changed says what became different since p in a way that lost rows or may
 // have: PostgreSQL skips the rows of that time without a word. A new partition

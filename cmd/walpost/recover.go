@@ -101,7 +101,7 @@ func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []s
 	for _, g := range gaps {
 		_, _ = fmt.Fprintf(w, "gap %d, recorded %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
 		if g.Problem != "" {
-			_, _ = fmt.Fprintf(w, "  %s\n", cli.OneLine(g.Hint()))
+			_, _ = fmt.Fprintf(w, "  hint: %s\n", cli.OneLine(g.Hint()))
 		}
 	}
 	if lacking != "" {

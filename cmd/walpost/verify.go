@@ -480,7 +480,7 @@ func (a *app) printReplay(r *verify.Report, replay string) error {
 	condition := ""
 	if wrong > 0 {
 		a.Note("after a restore or a failover, do not replay an event whose record has the header " + sink.ReplacedHeader + ": an operator has replaced it")
-		condition = "if the current mapping of keys, topics and payloads is the intended one, "
+		condition = "if a key or topic was changed by mistake, revert that and verify again; otherwise "
 	}
 	_, err := fmt.Fprintf(cli.Verbatim(a.Stdout), "Next: %spublish %s:\n%s\n", condition, what, replay)
 	return err

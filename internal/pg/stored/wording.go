@@ -77,6 +77,7 @@ var shownPhrases = sync.OnceValue(func() *strings.Replacer {
 		"it could not be found out whether somebody has advanced the slot", "walpost could not determine whether the slot was advanced",
 		"made anew", "recreated",
 		"does not bring what waited for the old one", "skips the events that were pending for the old one",
+		"a relay was at work last at", "a relay last ran at",
 		"deleted and made again", "deleted and recreated",
 		"written anew", "rewritten",
 		"slot was made after", "slot was created after",

@@ -80,8 +80,12 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.mu.Unlock()
 	if !gap.Lengthened {
+		hint := gap.Hint()
+		if gap.Refillable() && !gap.Polled && !gap.Messages {
+			hint = `run "walpost recover" unless the relay backfills the gap automatically`
+		}
 		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", stored.Reword(gap.Detail)),
-			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", gap.Hint()))
+			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", hint))
 	}
 }
 

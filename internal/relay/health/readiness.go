@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -205,7 +206,7 @@ func (r *Readiness) tell(reason Code, detail, hint string) {
 
 func (p *Process) explain(reason Code, err error) {
 	if p.Reason = reason; err != nil {
-		p.Detail, p.Hint = err.Error(), p.HintOf(err)
+		p.Detail, p.Hint = stored.Reword(err.Error()), p.HintOf(err) // a publication's error is also a gap's detail
 	}
 }
 

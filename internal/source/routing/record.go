@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -73,6 +75,9 @@ func (w *Watcher) logRouting(ctx context.Context, recorded, current routing, cha
 	}
 	if err := w.Store.LogRouting(ctx, health.InstanceID(w.Application), current, changes); err != nil {
 		return err
+	}
+	if len(changes) > 0 {
+		w.Log.Info("the routing has changed", zap.Strings("changes", changes), zap.String("hint", `"walpost status" shows whether the change needs attention`))
 	}
 	w.Changed() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)
