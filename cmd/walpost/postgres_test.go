@@ -95,7 +95,7 @@ func TestPostgresUnreachable(t *testing.T) {
 var columns = regexp.MustCompile(`(?m)([^\n ])? {2,}(\S)`)
 
 // variable is what differs from run to run.
-var variable = regexp.MustCompile(`\b0/[0-9A-F]+|PID \d+|127\.0\.0\.1:\d+|(lag|retained) [0-9.]+ [KM]?B|version \d+| since \S+Z \(.*?\)`)
+var variable = regexp.MustCompile(`\b0/[0-9A-F]+|PID \d+|127\.0\.0\.1:\d+|(lag|retained|WAL) [0-9.]+ [KM]?B|version \d+| since \S+Z \(.*?\)`)
 
 func TestInitAndStatus(t *testing.T) {
 	t.Parallel()
