@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -172,6 +171,6 @@ func (e *elsewhereError) Error() string { return e.text }
 
 // Hint says what to do.
 func (e *elsewhereError) Hint() string {
-	return fmt.Sprintf("if this database is the clone, run %s and give it its own topics. If it is the original, stop the other relay and run %s",
-		`"walpost init --copy" (add --reason WHY if it has an open gap or quarantined events, which it will never publish)`, `"walpost init --original"`)
+	return `run "walpost init --copy" if this database is the clone, or stop the other relay and run "walpost init --original" if it is the original. ` +
+		"A clone needs its own topics, and --reason WHY if it has an open gap or quarantined events, which it will never publish"
 }
