@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/walpost/walpost/internal/base/overwrite"
+	"github.com/walpost/walpost/internal/base/socket"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -100,6 +101,9 @@ func (s *Stream) copyData(data []byte) (m Message, skip bool, err error) {
 	m, reply, err := s.frames.message(data)
 	if err != nil {
 		return m, false, err
+	}
+	if s.backlog.observe(&m) {
+		socket.ReadInBulk(s.conn.Conn(), s.backlog.lagging)
 	}
 	if m.Keepalive {
 		return m, s.noteReceived(m.ServerWALEnd, reply), nil

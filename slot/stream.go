@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/socket"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/streaming"
 )
@@ -119,6 +120,7 @@ type Stream struct {
 	writing sync.Mutex // one message at a time
 	silence silenceReader
 	frames  *frames
+	backlog backlog
 
 	streamed streamed
 }
@@ -194,6 +196,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 	if err = s.connect(ctx, conf, side); err != nil {
 		return nil, err
 	}
+	socket.LimitWindow(s.conn.Conn())
 	err = s.begin(ctx, side, info)
 	if err == nil {
 		err = s.recheckSlot(ctx, side)

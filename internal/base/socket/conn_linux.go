@@ -52,6 +52,8 @@ type conn struct {
 	net.Conn
 	in, out direction
 	poller  *poller // of in; nil where there is nothing to gain
+	ahead   []byte  // the unread part of buffer; in.mu guards both
+	buffer  []byte
 }
 
 // direction is the reading or the writing half. The buffer of a call is in it because a closure for
@@ -108,6 +110,27 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	c.in.mu.Lock()
 	defer c.in.mu.Unlock()
+	if len(c.ahead) == 0 {
+		if c.poller == nil || !c.poller.bulk.Load() || len(b) >= windowBytes {
+			return c.readSocket(b)
+		}
+		// crypto/tls offers room for little more than one record, which would cost a system call for each.
+		if c.buffer == nil {
+			c.buffer = make([]byte, 2*windowBytes)
+		}
+		n, err := c.readSocket(c.buffer)
+		if err != nil {
+			return 0, err
+		}
+		c.ahead = c.buffer[:n]
+	}
+	n := copy(b, c.ahead)
+	c.ahead = c.ahead[n:]
+	return n, nil
+}
+
+// readSocket polls or waits until the socket has data. The caller holds in.mu.
+func (c *conn) readSocket(b []byte) (int, error) {
 	done, err := c.poller.read(b)
 	if !done && err == nil {
 		err = c.in.do(b)

@@ -12,3 +12,6 @@ func WrapWhile(c net.Conn, may func() bool) net.Conn { return &whileConn{c, may}
 
 // ReadInBulk does nothing here.
 func ReadInBulk(net.Conn, bool) {}
+
+// LimitWindow does nothing here.
+func LimitWindow(net.Conn) {}

@@ -11,9 +11,11 @@
 //
 // Data that arrives in small pieces also wakes the process for each piece.
 // PostgreSQL sends begin, row and commit one by one, and Kafka's answers come in
-// between. ReadTogether reduces that, and so does ReadInBulk for one long answer.
+// between. ReadTogether reduces that, and so does ReadInBulk for a long answer or a
+// backlog. With LimitWindow, ReadInBulk also saves the server a TCP segment for each piece.
 //
 // Guarantee: a wrapped connection behaves as before: deadlines, Close, incomplete
-// writes, the errors and what they wrap. On systems other than Linux, and for
+// writes, the errors and what they wrap. But data that ReadInBulk has read ahead is
+// returned before any error. On systems other than Linux, and for
 // connections that have no socket of their own, Wrap returns what it was given.
 package socket

@@ -18,7 +18,7 @@ const (
 	maxPolls  = 3                 // without data; then Read waits
 	wakeBytes = 32 << 10          // so much data wakes the process while it polls
 
-	bulkInterval = 10 * time.Millisecond // between two polls of ReadInBulk
+	bulkInterval = 10 * time.Millisecond // the pause of ReadInBulk, unless a pacer chooses it
 	bulkBytes    = 1 << 20               // its wakeBytes
 )
 
@@ -48,7 +48,8 @@ type poller struct {
 	polls bool          // pieces come often enough
 	more  bool          // data is probably there already
 
-	bulk atomic.Bool // see ReadInBulk
+	bulk  atomic.Bool // see ReadInBulk
+	pacer *pacer      // nil unless LimitWindow took effect
 }
 
 func newPoller(in *direction, fd syscall.RawConn) *poller {
@@ -74,25 +75,43 @@ func (p *poller) read(b []byte) (done bool, err error) {
 		return false, nil
 	}
 	if p.bulk.Load() && !p.off {
+		return p.readInBulk(b)
+	}
+	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
+		return false, p.setLowWater(1)
+	}
+	return p.pollFor(b, wakeBytes, 0)
+}
+
+// readInBulk is read for ReadInBulk. It pauses when it has caught up with the server.
+func (p *poller) readInBulk(b []byte) (done bool, err error) {
+	if p.pacer == nil {
 		if err := p.in.with(b, p.poll); err != nil || p.found {
 			return true, err
 		}
 		return p.pollFor(b, bulkBytes, bulkInterval)
 	}
-	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
-		return false, p.setLowWater(1)
+	if p.pacer.sinceShrink >= windowBytes {
+		p.pacer.sinceShrink = 0
+		if err := p.fd.Control(shrinkBuffer); err != nil {
+			return false, err
+		}
 	}
-	return p.pollFor(b, wakeBytes, pollInterval)
+	if pause := p.pacer.nextPause(clock()); pause > 0 {
+		return p.pollFor(b, windowBytes, pause) // a higher low-water mark would enlarge the buffer
+	}
+	return false, p.setLowWater(1)
 }
 
-// pollFor polls a few times, and lets less than so many bytes wake nothing meanwhile.
-func (p *poller) pollFor(b []byte, bytes int, interval time.Duration) (done bool, err error) {
+// pollFor polls a few times after a pause, and lets less than so many bytes wake nothing meanwhile.
+func (p *poller) pollFor(b []byte, bytes int, pause time.Duration) (done bool, err error) {
 	if err := p.setLowWater(bytes); err != nil {
 		p.off = true // the socket may also be closed: the caller will see that
 		return false, nil
 	}
 	for range maxPolls {
-		time.Sleep(interval - clock()%interval)
+		time.Sleep(max(pause, pollInterval-clock()%pollInterval))
+		pause = 0
 		if err := p.in.with(b, p.poll); err != nil || p.found {
 			return true, err
 		}
@@ -104,6 +123,9 @@ func (p *poller) pollFor(b []byte, bytes int, interval time.Duration) (done bool
 func (p *poller) received(n, room int) {
 	if p == nil || n == 0 {
 		return
+	}
+	if p.pacer != nil {
+		p.pacer.received(n)
 	}
 	p.more = n >= wakeBytes || n == room
 	now := clock()
@@ -136,13 +158,21 @@ func (p *poller) setLowWater(size int) error {
 	return p.err
 }
 
-// ReadInBulk says whether a long answer comes on a connection, which may be inside TLS. PostgreSQL sends such an answer in
-// pieces of 8 kB, and to wake the process for each costs more than to read it. Meanwhile a Read may come some milliseconds late.
+// ReadInBulk sets whether a long answer or a backlog is arriving on a connection, which may be inside TLS. To wake
+// the process for each of its pieces costs more than to read the piece. Meanwhile a Read may be up to 25 ms late.
 func ReadInBulk(c net.Conn, on bool) {
+	if p := pollerOf(c); p != nil {
+		p.bulk.Store(on)
+	}
+}
+
+// pollerOf returns the poller of a connection, which may be inside TLS, or nil if it has none.
+func pollerOf(c net.Conn) *poller {
 	if tls, ok := c.(interface{ NetConn() net.Conn }); ok {
 		c = tls.NetConn()
 	}
-	if c, ok := c.(*conn); ok && c.poller != nil {
-		c.poller.bulk.Store(on)
+	if c, ok := c.(*conn); ok {
+		return c.poller
 	}
+	return nil
 }

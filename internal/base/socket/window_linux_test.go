@@ -1,0 +1,117 @@
+package socket
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+func TestPacer(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	var p pacer
+	var now time.Duration
+	for _, step := range []struct {
+		name  string
+		after time.Duration
+		reads []int
+		want  time.Duration
+	}{
+		{"full segments", ms, []int{1448, 1448, windowBytes}, 0},
+		{"one small read ends a window", ms, []int{windowBytes, 100}, 0},
+		{"single messages", ms, []int{100, 100}, maxPause},
+		{"a fast server", 32 * ms, []int{8*pauseBytes - 200, 100, 100}, 4 * ms},
+		{"a slower server", 5 * ms, []int{pauseBytes/4 - 200, 100, 100}, 20 * ms},
+		{"after a long silence", 1000 * time.Hour, []int{1, 1}, maxPause},
+		{"the pause collected only a window", maxPause, []int{2 * windowBytes, 100, 100}, 0},
+		{"during the rest", restAfterMiss - ms, []int{100, 100}, 0},
+		{"after the rest", ms, []int{100}, maxPause},
+	} {
+		now += step.after
+		for _, n := range step.reads {
+			p.received(n)
+		}
+		if got := p.nextPause(now); got != step.want {
+			t.Fatalf("%s: pause of %v, want %v", step.name, got, step.want)
+		}
+	}
+}
+
+// TestBulkReadsKeepTheData switches ReadInBulk on and off while data has been read ahead.
+func TestBulkReadsKeepTheData(t *testing.T) {
+	t.Parallel()
+	for _, limited := range []bool{false, true} {
+		a, peer := pair(t, "tcp")
+		c := Wrap(a)
+		if limited {
+			LimitWindow(c)
+		}
+		source := rand.NewChaCha8([32]byte{1})
+		want := make([]byte, 2<<20)
+		_, _ = source.Read(want)
+		wrote := make(chan error, 1)
+		go func() {
+			_, err := io.CopyBuffer(struct{ io.Writer }{peer}, io.LimitReader(bytes.NewReader(want), int64(len(want))), make([]byte, 200))
+			wrote <- err
+		}()
+		must.OK(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
+		got, random := make([]byte, len(want)), rand.New(source)
+		for rest := got; len(rest) > 0; {
+			ReadInBulk(c, random.IntN(4) > 0)
+			n, err := c.Read(rest[:min(len(rest), 1<<random.IntN(18))])
+			must.OK(t, err)
+			rest = rest[n:]
+		}
+		must.OK(t, <-wrote)
+		if !bytes.Equal(got, want) {
+			t.Errorf("limited window %t: the data has changed", limited)
+		}
+	}
+}
+
+func TestWindowIsLimitedOnlyInBulk(t *testing.T) {
+	t.Parallel()
+	a, peer := pair(t, "tcp")
+	c := Wrap(a)
+	p := pollerOf(c)
+	option := func(name int) (value int) {
+		var err error
+		must.OK(t, p.fd.Control(func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, name) }))
+		if err != nil {
+			t.Skipf("this kernel lacks socket option %d: %v", name, err)
+		}
+		return value
+	}
+	exchange := func(size int) { // the request lets the kernel measure a round trip
+		for _, way := range [][2]io.ReadWriter{{c, peer}, {peer, c}} {
+			_, err := way[0].Write(make([]byte, size))
+			must.OK(t, err)
+			_, err = io.ReadFull(way[1], make([]byte, size))
+			must.OK(t, err)
+		}
+	}
+	option(unix.SO_BUF_LOCK)
+	for range 10 {
+		exchange(1)
+	}
+	LimitWindow(c)
+	must.OK(t, p.setLowWater(bulkBytes)) // enlarges the buffer
+	for range 20 {
+		exchange(windowBytes / 8)
+	}
+	if size := option(unix.SO_RCVBUF); size <= 2*windowBytes {
+		t.Fatalf("the buffer has %d bytes before ReadInBulk, want more than %d", size, 2*windowBytes)
+	}
+	ReadInBulk(c, true)
+	_, err := p.read(byte1) // returns before the system call, in which the kernel may grow the buffer again
+	must.OK(t, err)
+	if size, locks := option(unix.SO_RCVBUF), option(unix.SO_BUF_LOCK); size != 2*windowBytes || locks != 0 {
+		t.Errorf("the buffer has %d bytes and the locks %d, want %d and none", size, locks, 2*windowBytes)
+	}
+}
