@@ -41,6 +41,11 @@ func (b *broker) open() bool {
 	return b.underWay == 0 || b.lastLarge && b.underWay < 2 || b.overdue && b.underWay < maxConnections
 }
 
+// lacksConnection reports whether healthy lanes are overdue while all connections are in use. The mutex is held.
+func (b *broker) lacksConnection() bool {
+	return len(b.healthy) > 0 && b.overdue && b.underWay == maxConnections
+}
+
 // wakeSender starts a sender for the healthy lanes if one is needed. The mutex is held.
 func (b *broker) wakeSender() {
 	if len(b.healthy) > 0 && b.open() && b.resting == 0 {

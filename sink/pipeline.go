@@ -104,6 +104,8 @@ func (k *Kafka) mayPipeline(l *lane, b *broker) bool {
 
 // takeMore returns a request to send behind those in flight, or nil. The sender's own lanes come first, because
 // no other connection can take them. One that never fits leaves the connection when its last batch is settled.
+// But they yield to lanes that cannot get a connection: a waiting lane with a full batch would never fit beside
+// them, and its records would take up the memory of all lanes.
 func (s *sender) takeMore(ctx context.Context) *request {
 	k, b := s.kafka, s.broker
 	k.mu.Lock()
@@ -113,6 +115,22 @@ func (s *sender) takeMore(ctx context.Context) *request {
 	}
 	k.refreshExpiry(ctx, b)
 	r := requests.Get().(*request)
+	if !b.lacksConnection() {
+		s.takeOwn(r)
+	}
+	if s.takeWaiting(r); len(b.healthy) == 0 {
+		b.postponeConnection()
+	}
+	if len(r.parts) == 0 {
+		r.recycle()
+		return nil
+	}
+	return r
+}
+
+// takeOwn adds the next batches of the lanes that this sender has in flight to r. The mutex is held.
+func (s *sender) takeOwn(r *request) {
+	k, b := s.kafka, s.broker
 	for _, earlier := range slices.Backward(s.inFlight) {
 		for i := range earlier.parts {
 			p := &earlier.parts[i]
@@ -126,14 +144,6 @@ func (s *sender) takeMore(ctx context.Context) *request {
 			}
 		}
 	}
-	if s.takeWaiting(r); len(b.healthy) == 0 {
-		b.postponeConnection()
-	}
-	if len(r.parts) == 0 {
-		r.recycle()
-		return nil
-	}
-	return r
 }
 
 // needsOwnRequest reports whether a lane's next batch is likely to fail, and may take the connection with it:

@@ -100,6 +100,38 @@ func TestWaitForAcknowledgements(t *testing.T) {
 	}
 }
 
+// TestNoPartitionStarves keeps all connections to a distant broker busy. A partition whose next
+// batch does not fit beside those of the others must still get its turn.
+func TestNoPartitionStarves(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	p := &plan{Brokers: 1, Topics: []string{"a", "b", "c", "d", "e", "f", "g"}, Partitions: 1, RoundTrip: 100 * ms}
+	for at := 5 * time.Second; at < 15*time.Second; at += 20 * ms {
+		tx := transaction{At: at}
+		for i, topic := range p.Topics {
+			size := 1
+			if at == time.Duration(6+i)*time.Second {
+				size = 600_000 // moves the partition to a connection of its own
+			}
+			tx.Events = append(tx.Events, row{ID: fmt.Sprint(topic, len(p.Transactions)), Topic: topic, Aggregate: topic, Payload: size})
+		}
+		p.Transactions = append(p.Transactions, tx)
+	}
+	w := bubble(t, p)
+	if events := len(p.Transactions) * len(p.Topics); len(w.failures) > 0 || countCopies(w) != events {
+		t.Fatalf("%d of %d events are in Kafka; %v", countCopies(w), events, w.failures)
+	}
+	var longest time.Duration
+	for _, partition := range w.cluster.all() {
+		for i := 1; i < len(partition.log); i++ {
+			longest = max(longest, time.Duration(partition.log[i].at-partition.log[i-1].at)*ms)
+		}
+	}
+	if longest > 7*p.RoundTrip {
+		t.Errorf("a partition sent nothing for %v, want at most 7 round trips", longest)
+	}
+}
+
 func countCopies(w *world) (n int) {
 	for _, list := range w.cluster.copies {
 		n += len(list)
