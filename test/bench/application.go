@@ -79,7 +79,7 @@ var compared = map[string]string{
 
 // benchApplication starts a PostgreSQL and measures. The name is the server's.
 func benchApplication(ctx context.Context, opt options, say func(string, ...any)) (a *Application, name string, err error) {
-	server, err := pgserver.Start(ctx, pgserver.Options{Log: say, Settings: map[string]string{
+	server, err := pgserver.Start(ctx, pgserver.Options{Major: pgserver.Default, Log: say, Settings: map[string]string{
 		// fsync stays on: durable commits are what is measured.
 		"max_wal_size": "20GB", "checkpoint_timeout": "1h", "shared_buffers": "512MB", "autovacuum": "off",
 	}})

@@ -83,6 +83,11 @@ func (r *rig) startConnector(ctx context.Context, j job, topicName string, more 
 
 // formatFloors are the goals for a connector file or CloudEvents; none if that was not measured.
 func formatFloors(r *Report) (floors []Floor) {
+	if row := r.row(phaseSingle, byText); row.Runs > 0 {
+		floors = append(floors,
+			Floor{Name: "single rows: rate against fastest reader", Least: true, Limit: 0.9, Value: median(r.row(phaseSingle, byKafka).Ratio)},
+			Floor{Name: "single rows, " + byText + ": rate against fastest reader", Least: true, Limit: 0.8, Value: median(row.Ratio)})
+	}
 	if row := r.row(phaseBacklog, byCloudEvents); row.Runs > 0 {
 		floors = append(floors, Floor{Name: byCloudEvents + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)})
 	}

@@ -8,9 +8,12 @@
 //
 //   - pg_recvlogical to /dev/null
 //   - a bulk reader that only counts rows (./discard -reader)
-//   - the same program on a Unix socket
+//   - the same program on a Unix socket, with -tls=false
 //   - the relay into a sink that throws away (./discard)
 //   - "walpost run" into Kafka with acks=all, one broker, 12 partitions
+//
+// Connections to PostgreSQL use TLS unless -tls=false is given. The phase single, with one row in
+// each transaction, is the headline; the phase backlog has 100.
 //
 // The fastest of the first four in a round is the limit. pg_recvlogical alone would be too low: it keeps up
 // with every message, so each travels in its own TCP segment, which costs the walsender CPU time.
@@ -23,7 +26,8 @@
 // rotating order, and minimum, median and maximum are printed.
 //
 // With -against debezium a real Debezium drains the same backlogs, with its
-// defaults and tuned. -growth measures, with the product alone, what an event costs as
+// defaults and tuned; -against tuned runs only the latter.
+// -growth measures, with the product alone, what an event costs as
 // rows, transaction size, aggregates, payload, partitions or topics grow.
 // -profile writes a CPU profile of each run into Kafka.
 //
@@ -66,7 +70,8 @@
 //
 // -far puts a proxy that adds a round-trip time (-rtt) before each broker. -only selects
 // its parts: backlog, hot (one partition, 100 ms), secure (three brokers, TLS, SCRAM and
-// zstd, 20 ms), latency and start. The backlog is written once, and each drain gets a copy
+// zstd, 20 ms), postgres (single rows, with the proxy before PostgreSQL, 2 and 20 ms), latency
+// and start. -other adds the other build to all but the last. The backlog is written once, and each drain gets a copy
 // of its slot. Rates run from the first record, because a start takes many round trips.
 // walpost is restarted for each measurement, because it measures the delay when it
 // connects. With -against debezium, one Connect worker runs a new connector for each
@@ -103,4 +108,6 @@
 //     with 4, 64 and 256 MB. It costs a third only when it fits, in 1.1 GB of memory.
 //   - Pausing between reads, with a Go timer or a timerfd: the kernel still wakes the
 //     poller for each packet. Raising SO_RCVLOWAT (internal/base/socket) avoids that.
+//   - A receive buffer that stays fixed during a backlog: the kernel drops small segments,
+//     and the walsender then waits 200 ms.
 package main

@@ -61,7 +61,7 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 				"--cloudevents", "--topic", "<aggregate_type|last|snake>."+j.slot, "--topics-allow", name)
 		})
 	case byOther:
-		err = r.drainOther(ctx, j, &d)
+		err = r.drainKafka(ctx, j, &d, func(name string) (*walpost, error) { return r.otherBuild().startWalpost(ctx, j.slot, name) })
 	case byDefault:
 		err = r.drainDebezium(ctx, j, &d, nil)
 	case byTuned:

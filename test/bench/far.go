@@ -12,19 +12,21 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // The parts that only -far has.
 const (
-	partHot    = "hot"
-	partSecure = "secure"
-	partStart  = "start"
+	partHot      = "hot"
+	partSecure   = "secure"
+	partPostgres = "postgres"
+	partStart    = "start"
 )
 
-var farParts = []string{phaseBacklog, partHot, partSecure, phaseLatency, partStart}
+var farParts = []string{phaseBacklog, partHot, partSecure, partPostgres, phaseLatency, partStart}
 
-// link is one way to Kafka.
+// link is one way to Kafka, or in partPostgres to PostgreSQL.
 type link struct {
 	part       string
 	rtt        int // milliseconds
@@ -38,7 +40,7 @@ var (
 )
 
 func (l link) String() string {
-	return fmt.Sprintf("%d ms", l.rtt) + map[string]string{partHot: ", one partition", partSecure: ", 3 brokers, TLS, SCRAM, zstd"}[l.part]
+	return fmt.Sprintf("%d ms", l.rtt) + map[string]string{partHot: ", one partition", partSecure: ", 3 brokers, TLS, SCRAM, zstd", partPostgres: " to PostgreSQL"}[l.part]
 }
 
 func (l link) oneWay() time.Duration { return time.Duration(l.rtt) * time.Millisecond / 2 }
@@ -49,8 +51,9 @@ type farBench struct {
 	opt    options
 	relays []string
 	// worker runs all of Debezium's connectors, one at a time, so that its JVM stays warm.
-	worker *debezium.Process
-	trials int
+	worker   *debezium.Process
+	postgres *proxy.Proxy // of partPostgres
+	trials   int
 
 	drains, latencies, starts *Sheet
 }
@@ -59,9 +62,12 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 	f := &farBench{
 		rig: r, opt: opt, relays: []string{byKafka},
 		drains: newSheet(fmt.Sprintf("backlog by round trip to Kafka, from the first record to the last or for %v, at least %d round trips", drainWindow, drainTrips),
-			colRate, colOfLimit, colOfLoopback, colOfDebezium, colOfAllowed, colMemory),
+			colRate, colOfLimit, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory),
 		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory),
 		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory),
+	}
+	if opt.other != "" {
+		f.relays = append(f.relays, byOther)
 	}
 	if opt.debezium {
 		f.relays = append(f.relays, byTuned)
@@ -71,7 +77,7 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 			err = errors.Join(err, f.worker.Close())
 		}
 	}()
-	for _, measure := range []func(context.Context) error{f.measureBacklogs, f.measureLatencies, f.measureStarts} {
+	for _, measure := range []func(context.Context) error{f.measureBacklogs, f.measureDistantPostgres, f.measureLatencies, f.measureStarts} {
 		if err := measure(ctx); err != nil {
 			return nil, err
 		}
@@ -119,7 +125,12 @@ func (f *farBench) trial(ctx context.Context, l link, createSlot func(context.Co
 	if err := errors.Join(createSlot(ctx, name), f.offsets.create(ctx, timedTopic(name, l.partitions))); err != nil {
 		return err
 	}
-	f.setDelay(l.oneWay())
+	if l.part == partPostgres {
+		f.setDelay(0)
+		f.postgres.Delay(l.oneWay())
+	} else {
+		f.setDelay(l.oneWay())
+	}
 	if err := run(name); err != nil {
 		return fmt.Errorf("%s at %v: %w", l.part, l, err)
 	}
@@ -151,7 +162,11 @@ func (f *farBench) withRelay(ctx context.Context, l link, relay, name string, me
 			"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", password,
 		}
 	}
-	w, err := f.startWalpostAt(ctx, f.pg.DSN(database), brokers, name, name, flags...)
+	build := f.rig
+	if relay == byOther {
+		build = f.otherBuild()
+	}
+	w, err := build.startWalpostAt(ctx, f.dsnOver(l), brokers, name, name, flags...)
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +193,8 @@ func (f *farBench) startConnector(ctx context.Context, l link, name string) erro
 	config["topic.prefix"] = name
 	config[producer+"bootstrap.servers"] = strings.Join(f.cluster.Addr(), ",")
 	switch l.part {
+	case partPostgres:
+		_, config["database.port"], _ = strings.Cut(f.postgres.Addr(), ":")
 	case phaseLatency:
 		config[producer+"linger.ms"] = "0"
 	case partSecure:

@@ -35,6 +35,7 @@ var (
 	colOfLimit    = column{"against_limit", "× fastest reader", 2}
 	colOfLoopback = column{"against_loopback", "× own rate at 0 ms", 2}
 	colOfDebezium = column{"against_debezium", "× Debezium", 1}
+	colOfOther    = column{"against_other_build", "× other build", 2}
 	colOfAllowed  = column{"against_in_flight_limit", "× in-flight limit", 2}
 	colNamesLimit = column{key: "status_names_limit"}
 )
@@ -45,6 +46,14 @@ func (r *rig) copyBacklogSlot(ctx context.Context, name string) error {
 	return err
 }
 
+// writeBacklog replaces the backlog of backlogSlot, and returns the WAL position after it.
+func (f *farBench) writeBacklog(ctx context.Context, perTx int) (end string, err error) {
+	if err := errors.Join(f.dropSlots(ctx, backlogSlot), f.createSlot(ctx, backlogSlot)); err != nil {
+		return "", err
+	}
+	return f.fill(ctx, f.opt.events, perTx)
+}
+
 func (f *farBench) measureBacklogs(ctx context.Context) error {
 	links := f.links(phaseBacklog)
 	if f.opt.wants(partHot) {
@@ -53,10 +62,7 @@ func (f *farBench) measureBacklogs(ctx context.Context) error {
 	if len(links) == 0 && !f.opt.wants(partSecure) {
 		return nil
 	}
-	if err := f.createSlot(ctx, backlogSlot); err != nil {
-		return err
-	}
-	end, err := f.fill(ctx, f.opt.events, rowsPerTx)
+	end, err := f.writeBacklog(ctx, rowsPerTx)
 	if err != nil {
 		return err
 	}
@@ -89,13 +95,13 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 		}
 	}
 	for range f.opt.runs {
-		limit, receiver, err := f.measureReaders(ctx, end)
+		limit, receiver, err := f.measureReaders(ctx, end, links[0].part)
 		if err != nil {
 			return err
 		}
 		own := map[link]float64{}
 		for _, l := range links {
-			rates := map[string]float64{byTuned: nan()}
+			rates := map[string]float64{byTuned: nan(), byOther: nan()}
 			for _, relay := range f.relays {
 				v, err := f.drainOver(ctx, l, relay, max(drainWindow, drainTrips*2*l.oneWay()))
 				if err != nil {
@@ -107,7 +113,7 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 				f.drains.add(l.String(), relay, v)
 			}
 			own[l] = rates[byKafka]
-			f.drains.add(l.String(), byKafka, values{colOfDebezium: rates[byKafka] / rates[byTuned]})
+			f.drains.add(l.String(), byKafka, values{colOfDebezium: rates[byKafka] / rates[byTuned], colOfOther: rates[byKafka] / rates[byOther]})
 		}
 		if loopback, measured := own[link{phaseBacklog, 0, partitions}]; measured {
 			for l, rate := range own {
@@ -119,8 +125,12 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 }
 
 // measureReaders returns the rates of the fastest reader and of pg_recvlogical. Like the relays, they are timed from their first row.
-func (f *farBench) measureReaders(ctx context.Context, end string) (limit, receiver float64, err error) {
+func (f *farBench) measureReaders(ctx context.Context, end, part string) (limit, receiver float64, err error) {
 	const name = "far_limit"
+	label := "no Kafka"
+	if part == partPostgres {
+		label += ", single rows"
+	}
 	for _, reader := range f.readers() {
 		if err := f.copyBacklogSlot(ctx, name); err != nil {
 			return 0, 0, err
@@ -130,7 +140,7 @@ func (f *farBench) measureReaders(ctx context.Context, end string) (limit, recei
 			return 0, 0, err
 		}
 		f.say("backlog: %s: %s rows/s", reader, number(d.rate(), 0))
-		f.drains.add("no Kafka", reader, values{colRate: d.rate(), colMemory: d.rssMB()})
+		f.drains.add(label, reader, values{colRate: d.rate(), colMemory: d.rssMB()})
 		limit = max(limit, d.rate())
 		if reader == byReceiver {
 			receiver = d.rate()
@@ -180,6 +190,9 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 		elapsed = time.Since(first)
 	}
 	v := values{colRate: float64(records-skipped) / elapsed.Seconds()}
+	if l.part == partPostgres { // the in-flight limit concerns the way to Kafka
+		return v, nil
+	}
 	if limit.records > 0 && l.rtt > 0 {
 		v[colOfAllowed] = v[colRate] * 2 * l.oneWay().Seconds() / limit.records
 	}

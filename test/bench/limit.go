@@ -10,9 +10,11 @@ import (
 // allReaders drain a slot without publishing. The fastest of them in a round is that round's limit.
 var allReaders = []string{byReceiver, byReader, byUnix, byDiscard}
 
-// readers returns those of allReaders that this machine has.
+// readers returns those of allReaders that can take part. A Unix socket has no TLS.
 func (r *rig) readers() []string {
-	return slices.DeleteFunc(slices.Clone(allReaders), func(name string) bool { return name == byReceiver && r.receiver == "" })
+	return slices.DeleteFunc(slices.Clone(allReaders), func(name string) bool {
+		return name == byReceiver && r.receiver == "" || name == byUnix && r.tls
+	})
 }
 
 // tcpSegments returns how many TCP segments the whole machine has received, or NaN if that is unknown.

@@ -46,6 +46,8 @@ type options struct {
 	json, profile, profiles           string
 	baseline, chart, from, other      string
 	debezium, converters, cloudEvents bool // of -against
+	tuned                             bool // of -against
+	tls                               bool // to PostgreSQL
 	ownReader, quick, growth          bool
 	away                              time.Duration
 	application, far, busy, size      bool
@@ -145,8 +147,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&only, "only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", "))
 	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
-	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic")
+	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic")
 	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; use -repeat 20 or more")
+	flags.BoolVar(&opt.tls, "tls", true, "readers and relays connect to PostgreSQL over TLS")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
@@ -202,16 +205,21 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		case "":
 		case againstDebezium:
 			opt.debezium = true
+		case againstTuned:
+			opt.tuned = true
 		case againstConverters:
 			opt.converters = true
 		case againstCloudEvents:
 			opt.cloudEvents = true
 		default:
-			return opt, fmt.Errorf("-against %q: there are %s, %s and %s", name, againstDebezium, againstConverters, againstCloudEvents)
+			return opt, fmt.Errorf("-against %q: there are %s, %s, %s and %s", name, againstDebezium, againstTuned, againstConverters, againstCloudEvents)
 		}
 	}
-	if opt.cloudEvents && (against != againstCloudEvents || opt.far || opt.busy) {
-		return opt, errors.New("-against cloudevents cannot be combined with another comparison, -far or -busy")
+	if opt.far || opt.busy { // these have only the tuned Debezium
+		opt.debezium = opt.debezium || opt.tuned
+		if opt.cloudEvents {
+			return opt, errors.New("-against cloudevents cannot be combined with -far or -busy")
+		}
 	}
 	if opt.from != "" && opt.chart == "" {
 		return opt, errors.New("-from needs -chart")
@@ -246,7 +254,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	known := phases
 	if opt.far {
 		known, opt.only = farParts, farParts
-		if err := opt.restrict(flags, "far", 3*time.Second, "rtt", "against", "events", "warm-up"); err != nil {
+		if err := opt.restrict(flags, "far", 3*time.Second, "rtt", "against", "events", "warm-up", "other"); err != nil {
 			return opt, err
 		}
 	}
@@ -289,7 +297,7 @@ func (o *options) restrict(flags *flag.FlagSet, mode string, latency time.Durati
 	if o.converters {
 		return fmt.Errorf("-against %s cannot be used with -%s", againstConverters, mode)
 	}
-	allowed := append(own, mode, "only", "repeat", "runs", "json", "profile")
+	allowed := append(own, mode, "only", "repeat", "runs", "json", "profile", "tls")
 	flags.Visit(func(f *flag.Flag) {
 		if f.Name == "latency" {
 			latency = o.latency
@@ -304,6 +312,7 @@ func (o *options) restrict(flags *flag.FlagSet, mode string, latency time.Durati
 const (
 	rowsPerTx          = 100
 	againstDebezium    = "debezium"
+	againstTuned       = "tuned"
 	againstConverters  = "converters"
 	againstCloudEvents = "cloudevents"
 )
@@ -311,13 +320,16 @@ const (
 // drainers returns the readers, followed by the relays that are compared with them.
 func (o *options) drainers(readers []string) []string {
 	names := append(slices.Clone(readers), byKafka)
-	switch {
-	case o.cloudEvents:
-		return append(names, byCloudEvents)
-	case o.converters:
-		return append(names, formatDrainers(o.debezium)...)
-	case o.debezium:
+	if o.cloudEvents {
+		names = append(names, byCloudEvents)
+	}
+	if o.converters {
+		names = append(names, formatDrainers(o.debezium)...)
+	} else if o.debezium {
 		return append(names, byTuned, byDefault)
+	}
+	if o.tuned {
+		names = append(names, byTuned)
 	}
 	return names
 }
@@ -339,7 +351,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		report = &Report{At: time.Now().UTC(), Machine: machine, Application: application, Floors: applicationFloors(application)}
 		return report, report.writeTo(opt.json)
 	}
-	if opt.debezium { // a download must not count as its start
+	if opt.debezium || opt.tuned { // a download must not count as its start
 		if _, err := debezium.Jars(ctx, "", say); err != nil {
 			return nil, err
 		}
@@ -350,6 +362,9 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		return nil, err
 	}
 	machine.Postgres = r.pg.String()
+	if opt.tls {
+		machine.Postgres += " over TLS"
+	}
 	machine.Kafka = r.cluster.String()
 	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
 	if opt.far || opt.busy || opt.size {

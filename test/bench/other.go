@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"math"
@@ -10,12 +9,12 @@ import (
 // byOther is the binary of -other.
 const byOther = "other build, Kafka"
 
-// drainOther is the drain into Kafka with the binary of -other, which has no profiler.
-func (r *rig) drainOther(ctx context.Context, j job, d *Drain) error {
+// otherBuild returns the rig with the binary of -other, which has no profiler, for one start.
+func (r *rig) otherBuild() *rig {
 	other := *r
 	other.walpost, other.profiles = r.other, ""
 	r.runs++
-	return other.drainKafka(ctx, j, d, func(name string) (*walpost, error) { return other.startWalpost(ctx, j.slot, name) })
+	return &other
 }
 
 // Paired is this build against the other one in one phase, compared round by round.

@@ -41,6 +41,7 @@ type rig struct {
 	profile  string // file for a CPU profile of discard; empty: none
 	profiles string // folder for those of the product; empty: none
 	writer   string // SQL for the transaction that wrote a row, where rows are changed later; empty: xmin
+	tls      bool   // PostgreSQL offers it, and every client prefers it
 	say      func(format string, args ...any)
 	runs     int // names logs and results apart
 	closers  []func() error
@@ -48,7 +49,7 @@ type rig struct {
 
 // newRig builds and starts everything. Close it also after an error.
 func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, error) {
-	r := &rig{say: say, profile: opt.profile, profiles: opt.profiles, other: opt.other}
+	r := &rig{say: say, profile: opt.profile, profiles: opt.profiles, other: opt.other, tls: opt.tls}
 	var err error
 	if r.dir, err = proc.NewDir(ctx, "bench"); err != nil {
 		return r, err
@@ -75,7 +76,7 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 	if opt.busy {
 		settings["shared_preload_libraries"] = "pg_stat_statements"
 	}
-	r.pg, err = pgserver.Start(ctx, pgserver.Options{Log: say, Settings: settings, FsyncOff: opt.size})
+	r.pg, err = pgserver.Start(ctx, pgserver.Options{Major: pgserver.Default, TLS: opt.tls, Log: say, Settings: settings, FsyncOff: opt.size})
 	if err != nil {
 		return r, err
 	}
@@ -127,7 +128,7 @@ func goList(ctx context.Context, pkg string) (string, error) {
 // findReceiver returns the path of pg_recvlogical, "" where there is none.
 func findReceiver(ctx context.Context, say func(string, ...any)) (string, error) {
 	const name = "pg_recvlogical"
-	binaries, err := pgserver.Find(ctx, 0, say)
+	binaries, err := pgserver.Find(ctx, pgserver.Default, say)
 	if err != nil {
 		return "", err
 	}

@@ -107,11 +107,11 @@ func (r *rig) watchSender(ctx context.Context, slotName string) *sender {
 				_ = r.sql.QueryRow(context.WithoutCancel(ctx), walsenderSQL, slotName).Scan(&pid) // not there yet
 			}
 			if pid != 0 {
-				cpu, err := cpuOf(pid)
-				if err != nil {
-					return // it has ended
+				if cpu, err := cpuOf(pid); err == nil {
+					s.cpu = cpu
+				} else {
+					pid = 0 // with a connector's file, a second walsender follows the one that found the topics
 				}
-				s.cpu = cpu
 			}
 			select {
 			case <-ctx.Done():

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -88,7 +89,7 @@ func (r *Report) print(w io.Writer) error {
 	}
 	if len(r.Rows) > 0 {
 		layout := drainTable
-		if r.row(phaseBacklog, byText).Runs+r.row(phaseBacklog, byCloudEvents).Runs > 0 {
+		if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Consumer == byText || row.Consumer == byCloudEvents }) {
 			layout = formatTable
 		}
 		if err := layout(r.Rows).print(w); err != nil {

@@ -58,8 +58,16 @@ func dialBulk(ctx context.Context, network, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return &bulkConn{Conn: conn, raw: raw}, nil
+	return &bufferedConn{conn, bufio.NewReaderSize(&bulkConn{Conn: conn, raw: raw}, 1<<20)}, nil
 }
+
+// bufferedConn reads ahead below TLS, which would otherwise make a system call for each record.
+type bufferedConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+func (c *bufferedConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 
 func newBulkFrontend(r io.Reader, w io.Writer) *pgproto3.Frontend {
 	return pgproto3.NewFrontend(bufio.NewReaderSize(r, 1<<20), w)
