@@ -24,6 +24,7 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 		}
 		var optErr error
 		err := c.Control(func(fd uintptr) {
+			socket.LimitSegment(fd)
 			optErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout.Milliseconds()))
 		})
 		if err != nil {

@@ -19,6 +19,11 @@ import (
 // pair returns both ends of a connection; the first is what Dial gave.
 func pair(t *testing.T, network string) (dialled, accepted net.Conn) {
 	t.Helper()
+	return pairFrom(t, network, net.Dialer{})
+}
+
+func pairFrom(t *testing.T, network string, dialer net.Dialer) (dialled, accepted net.Conn) {
+	t.Helper()
 	address := "127.0.0.1:0"
 	if network == "unix" {
 		address = filepath.Join(t.TempDir(), "s")
@@ -26,7 +31,7 @@ func pair(t *testing.T, network string) (dialled, accepted net.Conn) {
 	l, err := net.Listen(network, address)
 	must.OK(t, err)
 	defer l.Close()
-	if dialled, err = net.Dial(network, l.Addr().String()); err != nil {
+	if dialled, err = dialer.Dial(network, l.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
 	if accepted, err = l.Accept(); err != nil {

@@ -18,7 +18,7 @@ const (
 	maxPolls  = 3                 // without data; then Read waits
 	wakeBytes = 32 << 10          // so much data wakes the process while it polls
 
-	bulkInterval = 10 * time.Millisecond // the pause of ReadInBulk, unless a pacer chooses it
+	bulkInterval = 10 * time.Millisecond // between two polls of ReadInBulk
 	bulkBytes    = 1 << 20               // its wakeBytes
 )
 
@@ -75,43 +75,28 @@ func (p *poller) read(b []byte) (done bool, err error) {
 		return false, nil
 	}
 	if p.bulk.Load() && !p.off {
-		return p.readInBulk(b)
-	}
-	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
-		return false, p.setLowWater(1)
-	}
-	return p.pollFor(b, wakeBytes, 0)
-}
-
-// readInBulk is read for ReadInBulk. It pauses when it has caught up with the server.
-func (p *poller) readInBulk(b []byte) (done bool, err error) {
-	if p.pacer == nil {
+		if p.pacer != nil {
+			return true, p.readPaced(b)
+		}
 		if err := p.in.with(b, p.poll); err != nil || p.found {
 			return true, err
 		}
 		return p.pollFor(b, bulkBytes, bulkInterval)
 	}
-	if p.pacer.sinceShrink >= windowBytes {
-		p.pacer.sinceShrink = 0
-		if err := p.fd.Control(shrinkBuffer); err != nil {
-			return false, err
-		}
+	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
+		return false, p.setLowWater(1)
 	}
-	if pause := p.pacer.nextPause(clock()); pause > 0 {
-		return p.pollFor(b, windowBytes, pause) // a higher low-water mark would enlarge the buffer
-	}
-	return false, p.setLowWater(1)
+	return p.pollFor(b, wakeBytes, pollInterval)
 }
 
-// pollFor polls a few times after a pause, and lets less than so many bytes wake nothing meanwhile.
-func (p *poller) pollFor(b []byte, bytes int, pause time.Duration) (done bool, err error) {
+// pollFor polls a few times, and lets less than so many bytes wake nothing meanwhile.
+func (p *poller) pollFor(b []byte, bytes int, interval time.Duration) (done bool, err error) {
 	if err := p.setLowWater(bytes); err != nil {
 		p.off = true // the socket may also be closed: the caller will see that
 		return false, nil
 	}
 	for range maxPolls {
-		time.Sleep(max(pause, pollInterval-clock()%pollInterval))
-		pause = 0
+		time.Sleep(interval - clock()%interval)
 		if err := p.in.with(b, p.poll); err != nil || p.found {
 			return true, err
 		}

@@ -11,6 +11,9 @@ const (
 	// windowBytes is the receive window that LimitWindow keeps. The kernel doubles it for its
 	// own overhead, which gives Linux's initial buffer size.
 	windowBytes = 64 << 10
+	// maxSegment lets the window hold many segments. With loopback's 64 kB, the sender would
+	// often wait 200 ms for room for a whole one.
+	maxSegment = 9000
 	// nearRoundTrip is the longest round trip at which that window carries over 200 MB/s.
 	nearRoundTrip = 300 * time.Microsecond
 
@@ -23,11 +26,17 @@ const (
 	restAfterMiss = 250 * time.Millisecond
 )
 
+// LimitSegment prepares a TCP socket for LimitWindow, before it connects. It changes nothing on Ethernet.
+func LimitSegment(fd uintptr) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment) // LimitWindow checks the result
+}
+
 // LimitWindow makes ReadInBulk keep the receive window small, for a server that sends many small
 // messages. The window then closes during each pause, so the server's kernel merges the messages into
 // full segments instead of sending each one at the server's expense.
 //
-// It does nothing for a distant server, which a small window would throttle, or before Linux 5.14.
+// It does nothing for a distant server, which a small window would throttle, without LimitSegment on
+// loopback, or before Linux 5.14.
 func LimitWindow(c net.Conn) {
 	p := pollerOf(c)
 	if p == nil {
@@ -36,47 +45,65 @@ func LimitWindow(c net.Conn) {
 	p.in.mu.Lock()
 	defer p.in.mu.Unlock()
 	_ = p.fd.Control(func(fd uintptr) { // the next Read reports a closed socket
-		if isNear(fd) && unlockBuffers(fd) == nil {
+		if suitsSmallWindow(fd) {
 			p.pacer = &pacer{}
 		}
 	})
 }
 
-// isNear reports whether the kernel has measured a round trip of at most nearRoundTrip.
-func isNear(fd uintptr) bool {
+// suitsSmallWindow reports whether the round trip is short, segments are small, and the kernel can unlock a buffer.
+func suitsSmallWindow(fd uintptr) bool {
+	if _, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK); err != nil {
+		return false
+	}
 	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-	return err == nil && info.Min_rtt > 0 && time.Duration(info.Min_rtt)*time.Microsecond <= nearRoundTrip
+	if err != nil {
+		return false
+	}
+	roundTrip := time.Duration(info.Min_rtt) * time.Microsecond
+	return roundTrip > 0 && roundTrip <= nearRoundTrip && info.Advmss <= maxSegment
 }
 
-// shrinkBuffer sets the receive buffer back to windowBytes, but does not fix it there. Small segments need
-// more memory than the advertised window allows for. A fixed buffer would drop them, which can stop the
-// sender for 200 ms; an unlocked one grows just enough. A failure only costs speed.
-func shrinkBuffer(fd uintptr) {
+// readPaced is a bulk read with a limited window. The buffer is locked only during the read, in which the
+// kernel would enlarge it. Between reads, small segments need more memory than the advertised window allows
+// for: a locked buffer would drop them, whereas an unlocked one grows just enough.
+func (p *poller) readPaced(b []byte) error {
+	if pause := p.pacer.nextPause(clock()); pause > 0 {
+		_ = p.setLowWater(windowBytes) // only saves wake-ups; a higher mark would enlarge the buffer
+		time.Sleep(pause)
+	}
+	if err := p.setLowWater(1); err != nil {
+		return err
+	}
+	// The read reports a closed socket, and any other failure only costs speed.
+	_ = p.fd.Control(lockBuffer)
+	err := p.in.do(b)
+	_ = p.fd.Control(unlockBuffer)
+	return err
+}
+
+func lockBuffer(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, windowBytes)
-	_ = unlockBuffers(fd)
 }
 
-// unlockBuffers lets the kernel resize the socket's buffers, which SO_RCVBUF forbids.
-func unlockBuffers(fd uintptr) error {
-	return unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
+func unlockBuffer(fd uintptr) {
+	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
 }
 
 // pacer decides when a bulk read with a limited window pauses, and for how long. An empty socket
 // is no reason to pause, since the server may have queued data that waits for the window to open.
 // Small reads are one: a server with a queue sends full segments.
 type pacer struct {
-	smallReads  int           // in a row
-	pause       time.Duration // the last pause; zero after a rest
-	pausedAt    time.Duration // by clock
-	collected   int           // bytes since that pause
-	sinceShrink int           // bytes since the last shrinkBuffer
-	restUntil   time.Duration // by clock
+	smallReads int           // in a row
+	pause      time.Duration // the last pause; zero after a rest
+	pausedAt   time.Duration // by clock
+	collected  int           // bytes since that pause
+	restUntil  time.Duration // by clock
 }
 
 // received counts the bytes of one read.
 func (p *pacer) received(n int) {
 	p.collected += n
-	p.sinceShrink += n
 	if n < smallRead {
 		p.smallReads++
 	} else {

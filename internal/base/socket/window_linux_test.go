@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"math/rand/v2"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,6 +13,20 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
+
+func pairWithSmallSegments(t *testing.T) (dialled, accepted net.Conn) {
+	t.Helper()
+	return pairFrom(t, "tcp", net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error { return raw.Control(LimitSegment) }})
+}
+
+func TestLargeSegmentsKeepTheirWindow(t *testing.T) {
+	t.Parallel()
+	a, _ := pair(t, "tcp")
+	c := Wrap(a)
+	if LimitWindow(c); pollerOf(c).pacer != nil {
+		t.Error("the window is limited on loopback without LimitSegment")
+	}
+}
 
 func TestPacer(t *testing.T) {
 	t.Parallel()
@@ -47,7 +63,7 @@ func TestPacer(t *testing.T) {
 func TestBulkReadsKeepTheData(t *testing.T) {
 	t.Parallel()
 	for _, limited := range []bool{false, true} {
-		a, peer := pair(t, "tcp")
+		a, peer := pairWithSmallSegments(t)
 		c := Wrap(a)
 		if limited {
 			LimitWindow(c)
@@ -77,7 +93,7 @@ func TestBulkReadsKeepTheData(t *testing.T) {
 
 func TestWindowIsLimitedOnlyInBulk(t *testing.T) {
 	t.Parallel()
-	a, peer := pair(t, "tcp")
+	a, peer := pairWithSmallSegments(t)
 	c := Wrap(a)
 	p := pollerOf(c)
 	option := func(name int) (value int) {
@@ -109,8 +125,7 @@ func TestWindowIsLimitedOnlyInBulk(t *testing.T) {
 		t.Fatalf("the buffer has %d bytes before ReadInBulk, want more than %d", size, 2*windowBytes)
 	}
 	ReadInBulk(c, true)
-	_, err := p.read(byte1) // returns before the system call, in which the kernel may grow the buffer again
-	must.OK(t, err)
+	exchange(1)
 	if size, locks := option(unix.SO_RCVBUF), option(unix.SO_BUF_LOCK); size != 2*windowBytes || locks != 0 {
 		t.Errorf("the buffer has %d bytes and the locks %d, want %d and none", size, locks, 2*windowBytes)
 	}
