@@ -57,9 +57,10 @@ func suitsSmallWindow(fd uintptr) bool {
 		return false
 	}
 	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-	if err != nil {
-		return false
-	}
+	return err == nil && isNearWithSmallSegments(info)
+}
+
+func isNearWithSmallSegments(info *unix.TCPInfo) bool {
 	roundTrip := time.Duration(info.Min_rtt) * time.Microsecond
 	return roundTrip > 0 && roundTrip <= nearRoundTrip && info.Advmss <= maxSegment
 }

@@ -3,6 +3,7 @@ package socket
 import (
 	"bytes"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"syscall"
@@ -25,6 +26,33 @@ func TestLargeSegmentsKeepTheirWindow(t *testing.T) {
 	c := Wrap(a)
 	if LimitWindow(c); pollerOf(c).pacer != nil {
 		t.Error("the window is limited on loopback without LimitSegment")
+	}
+}
+
+func TestDistantServersKeepTheirWindow(t *testing.T) {
+	t.Parallel()
+	for micros, want := range map[uint32]bool{0: false, 5: true, 300: true, 301: false, 2000: false, math.MaxUint32: false} {
+		if got := isNearWithSmallSegments(&unix.TCPInfo{Min_rtt: micros, Advmss: 1448}); got != want {
+			t.Errorf("round trip of %d µs: near is %t, want %t", micros, got, want)
+		}
+	}
+}
+
+func TestBulkReadPausesAfterSmallReads(t *testing.T) {
+	t.Parallel()
+	a, peer := pairWithSmallSegments(t)
+	c := Wrap(a)
+	pollerOf(c).pacer = &pacer{}
+	ReadInBulk(c, true)
+	began := time.Now()
+	for range 3 {
+		_, err := peer.Write([]byte("x"))
+		must.OK(t, err)
+		_, err = c.Read(make([]byte, 1))
+		must.OK(t, err)
+	}
+	if took := time.Since(began); took < maxPause { // a slow machine cannot fail this
+		t.Errorf("three small reads took %v, want a pause of %v", took, maxPause)
 	}
 }
 
