@@ -88,6 +88,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			fmt.Fprintln(stderr, "error:", err)
 			return 2
 		}
+		if tls := strings.HasSuffix(baseline.Machine.Postgres, overTLS); tls != opt.tls {
+			_, _ = fmt.Fprintf(stderr, "error: the baseline needs -tls=%t\n", tls)
+			return 2
+		}
 	}
 	report, err := bench(ctx, opt, stderr)
 	if err != nil {
@@ -310,6 +314,7 @@ func (o *options) restrict(flags *flag.FlagSet, mode string, latency time.Durati
 }
 
 const (
+	overTLS            = " over TLS" // ends Machine.Postgres
 	rowsPerTx          = 100
 	againstDebezium    = "debezium"
 	againstTuned       = "tuned"
@@ -363,7 +368,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	}
 	machine.Postgres = r.pg.String()
 	if opt.tls {
-		machine.Postgres += " over TLS"
+		machine.Postgres += overTLS
 	}
 	machine.Kafka = r.cluster.String()
 	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
