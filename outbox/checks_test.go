@@ -138,7 +138,7 @@ const shadowSQL = `
 create schema shadow;
 do $$ declare r record; fail text := 'language plpgsql as ''begin raise division_by_zero; end'''; begin
   for r in select proname, oidvectortypes(proargtypes) args, prorettype::regtype result from pg_proc
-            where proname in (select (regexp_matches(prosrc, '(\w+)\(', 'g'))[1] from pg_proc where proname = 'box_checks') loop
+            where proname in (select (regexp_matches(prosrc, '(\w+)\(', 'g'))[1] from pg_proc where proname = 'box_walpost') loop
     execute format('create function shadow.%I(%s) returns %s %s', r.proname, replace(r.args, '"any"', 'anyelement'), r.result, fail);
   end loop;
   for r in select oid, oprname, oprleft::regtype a, oprright::regtype b, oprresult::regtype result from pg_operator
@@ -162,7 +162,7 @@ func TestCheckFormsAgree(t *testing.T) {
 			create table by_constraints.part partition of by_constraints.box default;
 			alter table by_trigger.box rename to old;
 			create table by_trigger.box (like by_trigger.old including all excluding indexes) partition by range (seq);
-			create trigger walpost_checks before insert or update on by_trigger.box for each row execute function by_trigger.box_checks();
+			create trigger walpost_checks before insert or update on by_trigger.box for each row execute function by_trigger.box_walpost();
 			create table by_trigger.part partition of by_trigger.box default`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -228,7 +228,8 @@ func TestMigrateKeepsTheFormOfChecks(t *testing.T) {
 	trigger := MigrateOptions{SchemaOptions: SchemaOptions{CheckByTrigger: true}}
 	must(Migrate(b.ctx, b.pool, trigger))
 	b.expect("10 0", form)
-	for range 2 { // the second table finds the function of the first
+	b.exec("create function outbox_events_checks() returns int language sql as 'select 1'") // the application's own
+	for range 2 {                                                                           // the second table finds the function of the first
 		b.exec("drop table outbox_events")
 		must(Migrate(b.ctx, b.pool, trigger))
 		must(Migrate(b.ctx, b.pool, MigrateOptions{}))

@@ -108,7 +108,7 @@ func (o SchemaOptions) objects() ([]object, error) {
 		processed = pgx.Identifier{o.Schema, "processed_events"}
 	}
 	name := table[len(table)-1]
-	function := append(slices.Clone(table[:len(table)-1]), derivedName(name, "_checks"))
+	function := append(slices.Clone(table[:len(table)-1]), derivedName(name, "_walpost"))
 	checks := rules(name, o.Payload)
 	constraints := constraintsSQL(checks)
 	if o.CheckByTrigger {
