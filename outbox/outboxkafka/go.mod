@@ -6,7 +6,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/walpost/walpost/outbox v0.0.0-20270101081156-b3145a21988b
+	github.com/walpost/walpost/outbox v0.0.0-20270101085538-cd2db7b6c72e
 )
 
 require (
