@@ -71,7 +71,7 @@ func (g Gap) Hint() string {
 		again := "compare Kafka with the application's data, have the application write the missing events again, and then close the gap: " + giveUp +
 			". Logical messages are not stored in a table, so walpost cannot backfill them"
 		if g.Reason == Upgraded {
-			return `nothing is missing if you stopped the application, "walpost drain" then exited with code 0, and writes resumed only after the new cluster had the slot. In that case, close the gap: ` + giveUp + ". Otherwise, " + again
+			return `nothing is missing if you stopped the application, "walpost drain" then exited with code 0, and writes resumed only after the new cluster had the slot; then close the gap: ` + giveUp + ". Otherwise, " + again
 		}
 		return again
 	case g.Polled:

@@ -60,9 +60,9 @@ func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Defi
 	}
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
-		e.setHint(e.HintText + ". To publish them before newer events, first run: grant select on " + def.quoted() + " to " + role)
+		e.setHint(e.HintText + "; to publish them before newer events, first run: grant select on " + def.quoted() + " to " + role)
 	} else { // an administrator may be asking
-		e.setHint(e.HintText + ". If the relay uses another role, grant it SELECT on the table first, so that those rows are published before newer events")
+		e.setHint(e.HintText + "; grant the relay SELECT on the table first, to publish them before newer events")
 	}
 	return e
 }

@@ -64,11 +64,11 @@ func TestCheckPublication(t *testing.T) {
 			},
 			"not in it": {
 				"Pub-1", Table{"public", "other"}, ErrPublication, `table public.other is not in publication "Pub-1"`,
-				`alter publication "Pub-1" add table "public"."other"; rows written meanwhile are shown as a gap. If the relay uses another role, grant it SELECT on the table first, so that those rows are published before newer events`,
+				`alter publication "Pub-1" add table "public"."other"; rows written meanwhile are shown as a gap; grant the relay SELECT on the table first, to publish them before newer events`,
 			},
 			"only a partition": {
 				"leaf", Table{"public", "parts"}, ErrPublication, `table public.parts is not in publication "leaf"`,
-				`alter publication "leaf" add table "public"."parts"; rows written meanwhile are shown as a gap. If the relay uses another role, grant it SELECT on the table first, so that those rows are published before newer events`,
+				`alter publication "leaf" add table "public"."parts"; rows written meanwhile are shown as a gap; grant the relay SELECT on the table first, to publish them before newer events`,
 			},
 			"no table": {
 				"Pub-1", Table{"public", "Events"}, ErrTable, `table public."Events" does not exist`,

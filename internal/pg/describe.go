@@ -122,7 +122,7 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 		}
 	case pgerrcode.SequenceGeneratorLimitExceeded:
 		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {
-			hint = "the sequence was set to its maximum. Reset it as the owner of schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
+			hint = "the sequence was set to its maximum, so reset it as the owner of schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
 		}
 	case pgerrcode.LockNotAvailable:
 		hint = cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'")

@@ -16,12 +16,14 @@ const (
 const followHint = "follow the steps in the hint"
 
 var (
-	quoted    = lazyregexp.New(`"[^"]*"|\B'[^']*'`)
+	quoted    = lazyregexp.New(`"[^"]*"|\B'[^']*'|\$\$.*?\$\$`)
 	clauseEnd = lazyregexp.New(`[.;] |\.?$`)
 	// endsStep matches the end of a sentence, or the beginning of an alternative.
 	endsStep = lazyregexp.New(`^(\.|; (or|if)\b)`)
 	// continuesStep matches a clause without which the step would be incomplete, such as the next statement of a script.
-	continuesStep = lazyregexp.New(`^; (then|alter|begin|commit|create|delete|drop|grant|insert|revoke|select|set|update)\b`)
+	continuesStep = lazyregexp.New(`^; (then|otherwise|alter|begin|commit|create|delete|drop|grant|insert|revoke|select|set|update)\b`)
+	// prerequisite matches something that must be done before the step that the hint begins with.
+	prerequisite = lazyregexp.New(`\bfirst( run:|[.,]|$)`)
 )
 
 // FirstStep returns the beginning of a hint's first sentence, without its alternatives. It works on text because hints
@@ -32,7 +34,7 @@ func FirstStep(hint string) string {
 	for _, at := range clauseEnd.FindAllStringIndex(masked, -1) {
 		before, after := masked[:at[0]], masked[at[0]:]
 		inParentheses := strings.Count(before, "(") > strings.Count(before, ")")
-		if inParentheses || strings.HasSuffix(before, "..") || continuesStep.MatchString(after) {
+		if inParentheses || strings.HasSuffix(before, "..") || continuesStep.MatchString(after) || prerequisite.MatchString(after) {
 			continue
 		}
 		if len(strings.Fields(before)) > limit {

@@ -17,6 +17,9 @@ func TestHintSplitsIntoStepAndRest(t *testing.T) {
 		{"check the relay's log", "; ", "if it is empty, check the brokers' logs"},
 		{"replay is paused; on the standby, resume it", "; ", long},
 		{`alter table "a. b; or c" set x = 'd; if e'`, ". ", "Rows are missing"},
+		{"run do $$ begin lock table t; perform f(); if a then null; end if; end $$", ". ", "Or wait"},
+		{"add the table; " + strings.Repeat("word ", shortStep) + "so grant SELECT first", "", ""},
+		{"if it was a backup, nothing is missing; otherwise " + strings.Repeat("word ", shortStep) + "again", ". ", "Then close the gap"},
 		{"raise it (see above; or below) with alter role ... set", "; ", "or wait"},
 	} {
 		f := finding(Unexpected, "", c.step+c.separator+c.rest)
@@ -24,7 +27,12 @@ func TestHintSplitsIntoStepAndRest(t *testing.T) {
 			t.Errorf("%q: got %q and %q", f.Hint, f.Next, rest)
 		}
 	}
-	for _, hint := range []string{long, "begin; drop publication p; create " + long + "; commit"} {
+	for _, hint := range []string{
+		long,
+		"begin; drop publication p; create " + long + "; commit",
+		"the table has no identity. Give it one, or first run: " + long,
+		"add the column; " + long + ", so drain the table first. Then index it",
+	} {
 		if f := finding(Unexpected, "", hint); f.Next != followHint || HintAfter(f.Next, hint) != hint {
 			t.Errorf("%q was cut to %q", hint, f.Next)
 		}

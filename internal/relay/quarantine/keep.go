@@ -28,7 +28,7 @@ func fullError(events, bytes int64, publishingTable bool) error {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
 	hint := `fix the causes that "walpost quarantine list" shows and run "walpost quarantine retry"; or ` + raise
 	if publishingTable {
-		hint = raise + ". Fixing the causes does not free space yet, because the relay publishes the table's older rows first"
+		hint = raise + ". Fixing the causes does not free space yet, because the relay is still publishing the table's older rows"
 	}
 	return problem.WithHint(fmt.Errorf("%w: %d events with %d bytes", ErrFull, events, bytes), hint)
 }

@@ -68,7 +68,7 @@ func TestRunRefuses(t *testing.T) {
 			"other_publication": {
 				prepare: []string{outboxTable, "create publication other_publication with (publish = 'insert')"}, kind: slot.ErrPublication,
 				want: "error: table public.outbox_events is not in publication \"other_publication\"\n" +
-					`hint: alter publication "other_publication" add table "public"."outbox_events"; rows written meanwhile are shown as a gap. If the relay uses another role, grant it SELECT on the table first, so that those rows are published before newer events`,
+					`hint: alter publication "other_publication" add table "public"."outbox_events"; rows written meanwhile are shown as a gap; grant the relay SELECT on the table first, to publish them before newer events`,
 			},
 			"publication_of_no_table": {
 				prepare: []string{"create publication publication_of_no_table with (publish = 'insert')"}, create: true, kind: slot.ErrPublication,
