@@ -181,7 +181,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			r.report.settle("discarded", d.by, d.reason)
 		case missing && d.state != "" && d.state != string(checkpoint.StatePublished):
 			r.report.settle("quarantined", "", "")
-		case f.unmet && dated && f.Time.Before(*r.firstRun):
+		case f.unmet && dated && f.Time.Before(*r.firstRun) && f.Kind != WrongTopic:
 			r.report.settle("excluded", "", "")
 		case missing && f.behind:
 			f.Kind = Pending

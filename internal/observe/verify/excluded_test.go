@@ -6,9 +6,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -31,5 +34,18 @@ func TestI9SnapshotConditionExcusesOnlyOlderRows(t *testing.T) {
 	if !maps.Equal(got.Counts, map[verify.Kind]int64{verify.Missing: 2, verify.Unproven: 1}) ||
 		!slices.Equal(got.Settled, []verify.Settled{{What: "excluded", Events: 1}}) || !slices.Equal(got.Replay, []string{id + "2", id + "3"}) {
 		t.Errorf("after the first start: %+v", got)
+	}
+}
+
+// The relay sends a row written after init even if it fails the condition, so a wrong topic template misroutes it.
+func TestSnapshotConditionDoesNotExcuseWrongTopic(t *testing.T) {
+	t.Parallel()
+	opt, record := oneEvent(t)
+	must.OK(t, (&checkpoint.Operation{Slot: opt.Slot, Command: "walpost run"}).Log(t.Context(), opt.Conn, ""))
+	record.Topic = "wrong"
+	opt.Kafka = holding{records: []sink.Record{record}}
+	opt.SnapshotCondition = func(context.Context, *slot.Definition) (string, error) { return "event_type = 'NEW'", nil }
+	if got := compare(t, opt); got.Counts[verify.WrongTopic] != 1 || len(got.Replay) != 1 {
+		t.Errorf("got %+v, want a replay of the misrouted event", got)
 	}
 }
