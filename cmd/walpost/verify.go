@@ -147,7 +147,7 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 		case verify.WhyGone:
 			return "walpost verify again; only walpost's own cleanup pauses while verify runs"
 		case verify.WhyUntimed:
-			return "fill in the rows' timestamps, or set retention.time_column to another column"
+			return "start the relay if it has never run; otherwise fill in the rows' timestamps, or set retention.time_column to another column"
 		case verify.WhyIDs:
 			return "walpost verify --from " + f.Time.UTC().Format("2006-01-02T15:04:05")
 		case verify.WhyRemoved:
@@ -233,7 +233,7 @@ func verified(r *verify.Report, gap bool) string {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a record were deleted or updated during the comparison; ", thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Why == verify.WhyUntimed {
-			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a timestamp have no record, and may have expired in Kafka or been excluded by a snapshot_condition; ", thousands(f.Deleted))
+			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows cannot be dated, have no record, and may have expired in Kafka or been excluded by a snapshot_condition; ", thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Kind == verify.Unproven {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: the rows of %s are deleted, from %s to %s, and %s; ", thousands(f.Deleted),
