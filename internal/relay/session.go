@@ -51,7 +51,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 	r.opt.Metrics.StreamConnect("ok")
 	if left != nil && len(left.Gaps) > 0 { // known before anything reports that all is well
 		r.gaps.StreamBegan(stream.History().LSN)
-		if err := r.gaps.Sync(intake); err != nil {
+		if err := r.gaps.Sync(intake); err != nil && intake.Err() == nil {
 			r.log.Warn("cannot read gap records", zap.Error(err))
 		}
 	}

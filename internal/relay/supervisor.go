@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -237,6 +238,9 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	switch kind.action {
 	case giveUp:
 		r.noteSlotGone(ctx, cause)
+		if kind.reason == health.SlotMissing && len(r.gaps.Open()) > 0 { // this is not a first setup
+			cause = problem.WithHint(cause, health.HintAfter("walpost init", health.Hint(cause)))
+		}
 		return 0, cause
 	case yield:
 		return 0, cause

@@ -22,6 +22,8 @@ var (
 	endsStep = lazyregexp.New(`^(\.|; (or|if)\b)`)
 	// continuesStep matches a clause without which the step would be incomplete, such as the next statement of a script.
 	continuesStep = lazyregexp.New(`^; (then|otherwise|alter|begin|commit|create|delete|drop|grant|insert|revoke|select|set|update)\b`)
+	// describesRecover matches a step that only says what recover does.
+	describesRecover = lazyregexp.New(`^(if [^,"]*, )?"walpost recover" [^;"]*backfills[^;"]*(; preview it with --plan)?$`)
 	// prerequisite matches something that must be done before the step that the hint begins with.
 	prerequisite = lazyregexp.New(`\bfirst( run:|[.,]|$)`)
 )
@@ -52,7 +54,8 @@ func FirstStep(hint string) string {
 func HintAfter(next, hint string) string {
 	step := FirstStep(hint)
 	rest, found := strings.CutPrefix(hint, step)
-	if found && (step == next || strings.HasSuffix(step, `"`+next+`"`)) {
+	describesNext := strings.HasPrefix(next, "walpost recover") && describesRecover.MatchString(step)
+	if found && (step == next || describesNext || strings.HasSuffix(step, `"`+next+`"`)) {
 		return strings.TrimLeft(rest, ".; ")
 	}
 	return hint

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/slot"
 )
 
 func TestHintSplitsIntoStepAndRest(t *testing.T) {
@@ -35,6 +36,18 @@ func TestHintSplitsIntoStepAndRest(t *testing.T) {
 	} {
 		if f := finding(Unexpected, "", hint); f.Next != followHint || HintAfter(f.Next, hint) != hint {
 			t.Errorf("%q was cut to %q", hint, f.Next)
+		}
+	}
+}
+
+func TestRecoverIsNotRepeatedAsAHint(t *testing.T) {
+	t.Parallel()
+	for _, hint := range []string{
+		checkpoint.Gap{Reason: checkpoint.SlotMissing}.Hint(),
+		HintAfter("walpost init", Hint(slot.CheckSlot(&slot.Info{Name: "s"}, ""))),
+	} {
+		if rest := HintAfter("walpost recover --offline", hint); rest != "" || HintAfter("walpost run", hint) == "" {
+			t.Errorf("%q must be omitted after recover, and only then; got %q", hint, rest)
 		}
 	}
 }
