@@ -21,7 +21,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/sink"
 )
 
 func newVerifyCommand(a *app) *cobra.Command {
@@ -371,119 +370,6 @@ type reportFinding struct {
 	Deleted   int64      `json:"deleted_rows"`
 	Why       *string    `json:"why"` // it cannot be proven: ids, shared, removed, gone, untimed
 	Mend      string     `json:"mend"`
-}
-
-func (a *app) printVerified(result *verifycmd.Result) error {
-	r, gaps, pending := result.Report, result.Gaps, result.PendingHint
-	gap, refill := len(gaps) > 0, result.RecoverFirst()
-	text := verified(r, gap)
-	if a.JSON() {
-		out := verifiedJSON(r, refill, pending, text)
-		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, verifycmd.Fingerprint(r)
-		for i := range out.Findings {
-			out.Findings[i].Mend = a.WithFlags(out.Findings[i].Mend)
-		}
-		if out.Replay != nil {
-			*out.Replay = a.WithFlags(*out.Replay)
-		}
-		return cli.WriteJSON(a.Stdout, out)
-	}
-	if err := a.Say(text); err != nil {
-		return err
-	}
-	var fixes []fix
-	for _, g := range gaps {
-		name := strings.TrimSuffix(fmt.Sprintf("gap %d", g.ID), " 0") // 0 is not recorded yet
-		if err := a.Say(name + ": " + cli.OneLine(g.String())); err != nil {
-			return err
-		}
-		fixes = append(fixes, fix{name, result.GapRemedy(g)})
-	}
-	if err := a.printFindings(r.Findings); err != nil {
-		return err
-	}
-	for i := range r.Findings {
-		// The replay below or the gap's remedy covers the other kinds.
-		if f := &r.Findings[i]; !f.Kind.Replays() {
-			fixes = append(fixes, fix{string(f.Kind), mendFinding(f, refill, pending)})
-		}
-	}
-	replay := a.WithFlags(replayFound(r, refill))
-	if err := a.printFixes(fixes, replay == ""); err != nil || replay == "" {
-		return err
-	}
-	return a.printReplay(r, replay)
-}
-
-// printFindings prints the table of findings, if there are any.
-func (a *app) printFindings(findings []verify.Finding) error {
-	if len(findings) == 0 {
-		return nil
-	}
-	t := cli.NewTable(cli.Verbatim(a.Stdout))
-	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT")
-	for i := range findings {
-		f := &findings[i]
-		partition, offset, id := "", "", cli.Printable([]byte(f.ID))
-		if f.Partition >= 0 {
-			partition = strconv.Itoa(int(f.Partition))
-		}
-		if f.Offset >= 0 {
-			offset = strconv.FormatInt(f.Offset, 10)
-		}
-		switch {
-		case f.Why == verify.WhyGone || f.Why == verify.WhyUntimed:
-			id = thousands(f.Deleted) + " rows"
-		case f.Why != "":
-			id = fmt.Sprintf("%s deleted rows, from %s to %s", thousands(f.Deleted), f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
-		case f.Kind == verify.Unbalanced:
-			id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
-		}
-		t.Row(string(f.Kind), f.Topic, partition, offset, cli.Printable([]byte(f.Key)), id)
-	}
-	return t.Flush()
-}
-
-// fix is the remedy for a gap or a kind of finding.
-type fix struct{ subject, text string }
-
-// printFixes prints each distinct remedy once. With firstIsNext, the first one is the next step.
-func (a *app) printFixes(fixes []fix, firstIsNext bool) error {
-	var b strings.Builder
-	printed := make(map[string]bool)
-	for i, f := range fixes {
-		if printed[f.text] {
-			continue
-		}
-		printed[f.text] = true
-		text := cli.Cut(cli.OneLine(a.WithFlags(f.text)))
-		if i == 0 && firstIsNext {
-			next := health.FirstStep(text)
-			b.WriteString("Next: " + next + "\n")
-			text = health.HintAfter(next, text)
-		}
-		if text != "" {
-			b.WriteString("hint (" + f.subject + "): " + text + "\n")
-		}
-	}
-	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), b.String())
-	return err
-}
-
-// printReplay prints the command that republishes the missing or wrong events as the next step.
-func (a *app) printReplay(r *verify.Report, replay string) error {
-	wrong := r.Counts[verify.Changed] + r.Counts[verify.WrongKey] + r.Counts[verify.WrongTopic]
-	what := "the missing or wrong events, after the topics' existing records"
-	if n := wrong + r.Counts[verify.Missing]; n > verify.MostReplayed {
-		what = thousands(verify.MostReplayed) + " of the " + thousands(n) + " events that are missing or wrong, after the topics' existing records; then run verify again"
-	}
-	condition := ""
-	if wrong > 0 {
-		a.Note("after a restore or a failover, do not replay an event whose record has the header " + sink.ReplacedHeader + ": an operator has replaced it")
-		condition = "if a key or topic was changed by mistake, revert that and verify again; otherwise "
-	}
-	_, err := fmt.Fprintf(cli.Verbatim(a.Stdout), "Next: %spublish %s:\n%s\n", condition, what, replay)
-	return err
 }
 
 func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVerified {
