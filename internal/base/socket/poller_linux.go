@@ -48,8 +48,9 @@ type poller struct {
 	polls bool          // pieces come often enough
 	more  bool          // data is probably there already
 
-	bulk  atomic.Bool // see ReadInBulk
-	pacer *pacer      // nil unless LimitWindow took effect
+	bulk    atomic.Bool // see ReadInBulk
+	limited atomic.Bool // LimitWindow has taken effect
+	pacer   pacer
 }
 
 func newPoller(in *direction, fd syscall.RawConn) *poller {
@@ -75,7 +76,7 @@ func (p *poller) read(b []byte) (done bool, err error) {
 		return false, nil
 	}
 	if p.bulk.Load() && !p.off {
-		if p.pacer != nil {
+		if p.limited.Load() {
 			return true, p.readPaced(b)
 		}
 		if err := p.in.with(b, p.poll); err != nil || p.found {
@@ -109,7 +110,7 @@ func (p *poller) received(n, room int) {
 	if p == nil || n == 0 {
 		return
 	}
-	if p.pacer != nil {
+	if p.limited.Load() {
 		p.pacer.received(n)
 	}
 	p.more = n >= wakeBytes || n == room

@@ -42,13 +42,7 @@ func LimitWindow(c net.Conn) {
 	if p == nil {
 		return
 	}
-	p.in.mu.Lock()
-	defer p.in.mu.Unlock()
-	_ = p.fd.Control(func(fd uintptr) { // the next Read reports a closed socket
-		if suitsSmallWindow(fd) {
-			p.pacer = &pacer{}
-		}
-	})
+	_ = p.fd.Control(func(fd uintptr) { p.limited.Store(suitsSmallWindow(fd)) }) // the next Read reports a closed socket
 }
 
 // suitsSmallWindow reports whether the round trip is short, segments are small, and the kernel can unlock a buffer.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestLargeSegmentsKeepTheirWindow(t *testing.T) {
 	t.Parallel()
 	a, _ := pair(t, "tcp")
 	c := Wrap(a)
-	if LimitWindow(c); pollerOf(c).pacer != nil {
+	if LimitWindow(c); pollerOf(c).limited.Load() {
 		t.Error("the window is limited on loopback without LimitSegment")
 	}
 }
@@ -42,7 +43,7 @@ func TestBulkReadPausesAfterSmallReads(t *testing.T) {
 	t.Parallel()
 	a, peer := pairWithSmallSegments(t)
 	c := Wrap(a)
-	pollerOf(c).pacer = &pacer{}
+	pollerOf(c).limited.Store(true)
 	ReadInBulk(c, true)
 	began := time.Now()
 	for range 3 {
@@ -54,6 +55,27 @@ func TestBulkReadPausesAfterSmallReads(t *testing.T) {
 	if took := time.Since(began); took < maxPause { // a slow machine cannot fail this
 		t.Errorf("three small reads took %v, want a pause of %v", took, maxPause)
 	}
+}
+
+// After a slow write, pgconn leaves a Read waiting in the background.
+func TestLimitWindowDoesNotWaitForARead(t *testing.T) {
+	t.Parallel()
+	a, peer := pairWithSmallSegments(t)
+	c := Wrap(a)
+	must.OK(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
+	read := make(chan error, 1)
+	go func() {
+		_, err := c.Read(make([]byte, 1))
+		read <- err
+	}()
+	for in := &c.(*conn).in.mu; in.TryLock(); runtime.Gosched() { // until Read has it
+		in.Unlock()
+	}
+	LimitWindow(c)
+	ReadInBulk(c, true)
+	_, err := peer.Write([]byte("x"))
+	must.OK(t, err)
+	must.OK(t, <-read)
 }
 
 func TestPacer(t *testing.T) {
