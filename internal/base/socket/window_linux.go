@@ -20,6 +20,8 @@ const (
 	// pauseBytes is what a pause should collect: many windows, but no more than fits the server's send buffer.
 	pauseBytes = 512 << 10
 	maxPause   = 25 * time.Millisecond
+	// pacedBytes is how much is read at the server's own rate after a pause, before the reader catches up.
+	pacedBytes = 4 * pauseBytes
 	// smallRead is less than a full TCP segment.
 	smallRead = 1 << 10
 	// restAfterMiss is the time without pauses after one that collected too little.
@@ -85,9 +87,10 @@ func unlockBuffer(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
 }
 
-// pacer decides when a bulk read with a limited window pauses, and for how long. An empty socket
-// is no reason to pause, since the server may have queued data that waits for the window to open.
-// Small reads are one: a server with a queue sends full segments.
+// pacer decides when a bulk read with a limited window waits. In each cycle it pauses so that a queue builds
+// up at the server, keeps that queue by reading at the server's rate, and then catches up, which measures the
+// rate again. Only small reads show that it has caught up: a server with a queue sends full segments, and
+// the socket is also empty while that queue waits for the window to open.
 type pacer struct {
 	smallReads int           // in a row
 	pause      time.Duration // the last pause; zero after a rest
@@ -109,12 +112,16 @@ func (p *pacer) received(n int) {
 // nextPause returns how long to pause before the next read, or zero.
 func (p *pacer) nextPause(now time.Duration) time.Duration {
 	if p.smallReads < 2 || now < p.restUntil { // one small read can be the end of a full window
-		return 0
+		return p.keepQueue(now)
+	}
+	queued := p.collected
+	if queued > pacedBytes {
+		queued -= pacedBytes
 	}
 	switch {
 	case p.pause == 0:
 		p.pause = maxPause
-	case p.pause == maxPause && p.collected < pauseBytes/2:
+	case p.pause == maxPause && queued < pauseBytes/2:
 		// Either the server has little to send, or the pause filled its send buffer and stopped it.
 		p.pause, p.restUntil = 0, now+restAfterMiss
 	default:
@@ -123,4 +130,16 @@ func (p *pacer) nextPause(now time.Duration) time.Duration {
 	}
 	p.smallReads, p.collected, p.pausedAt = 0, 0, now
 	return p.pause
+}
+
+// keepQueue returns how long to wait so as to read no more than pauseBytes in the time of one pause.
+func (p *pacer) keepQueue(now time.Duration) time.Duration {
+	if p.collected > pacedBytes {
+		return 0
+	}
+	due := p.pausedAt + p.pause + p.pause*time.Duration(p.collected)/pauseBytes
+	if due-now < p.pause/4 { // not worth a wake-up
+		return 0
+	}
+	return due - now
 }

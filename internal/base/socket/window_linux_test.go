@@ -92,12 +92,16 @@ func TestPacer(t *testing.T) {
 		{"full segments", ms, []int{1448, 1448, windowBytes}, 0},
 		{"one small read ends a window", ms, []int{windowBytes, 100}, 0},
 		{"single messages", ms, []int{100, 100}, maxPause},
-		{"a fast server", 32 * ms, []int{8*pauseBytes - 200, 100, 100}, 4 * ms},
+		{"slightly ahead of the server's rate", maxPause, []int{pauseBytes / 8}, 0},
+		{"far ahead of it", 0, []int{pauseBytes * 3 / 8}, maxPause / 2},
+		{"catching up", 0, []int{pacedBytes}, 0},
+		{"a fast server", 32*ms - maxPause, []int{pauseBytes*15/2 - pacedBytes - 200, 100, 100}, 4 * ms},
 		{"a slower server", 5 * ms, []int{pauseBytes/4 - 200, 100, 100}, 20 * ms},
 		{"after a long silence", 1000 * time.Hour, []int{1, 1}, maxPause},
 		{"the pause collected only a window", maxPause, []int{2 * windowBytes, 100, 100}, 0},
 		{"during the rest", restAfterMiss - ms, []int{100, 100}, 0},
 		{"after the rest", ms, []int{100}, maxPause},
+		{"the server could queue only a window", 5 * maxPause, []int{pacedBytes, 2 * windowBytes, 100, 100}, 0},
 	} {
 		now += step.after
 		for _, n := range step.reads {
