@@ -285,7 +285,7 @@ func unblockEmpty(results []*Result) {
 }
 
 func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at moment) (*Result, error) {
-	r := &Result{Table: t.Def.Table.String(), Kept: make(map[Kept]*Count)}
+	r := &Result{Table: t.Def.String(), Kept: make(map[Kept]*Count)}
 	if t.Refused != nil {
 		r.Blocked, r.HintText = t.Refused.Text, t.Refused.HintText
 		return r, nil
