@@ -2,6 +2,7 @@ package socket
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math"
 	"math/rand/v2"
@@ -153,9 +154,10 @@ func TestWindowIsLimitedOnlyInBulk(t *testing.T) {
 	option := func(name int) (value int) {
 		var err error
 		must.OK(t, p.fd.Control(func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, name) }))
-		if err != nil {
-			t.Skipf("this kernel lacks socket option %d: %v", name, err)
+		if errors.Is(err, unix.ENOPROTOOPT) {
+			t.Skipf("this kernel lacks socket option %d", name)
 		}
+		must.OK(t, err)
 		return value
 	}
 	exchange := func(size int) { // the request lets the kernel measure a round trip
