@@ -297,7 +297,7 @@ func (f *Facts) noRelay() Finding {
 	case code == NoRelay:
 		found.Cause = "a relay is running, but not streaming"
 		if f.Relay == nil {
-			found.Next = "read the relay's log"
+			found.advise("read the relay's log")
 		}
 	}
 	return found
