@@ -84,6 +84,9 @@ func TestRightCause(t *testing.T) {
 		{"standby relay with another template", RoutingDiffers, "routes events differently", "Not publishing", func(f *Facts) {
 			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Attention, time.Time{})}
 		}},
+		{"overtaken gap that has just been closed", OK, "Next: none", "order", func(f *Facts) {
+			f.Announced = []Finding{*Stall("abc", BackfillLate, "", "", "", Attention, time.Time{})}
+		}},
 		{"standby relay without Kafka", KafkaUnreachable, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
 		{"standby relay with another publication", Publication, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.PublicationErr = noPub }},
 		{"compaction, from a machine without Kafka", TopicCompacted, "compaction", "Not publishing", func(f *Facts) {

@@ -112,6 +112,9 @@ func (f *Facts) reported() []Finding {
 		found[i].Cause = "the relay would route events differently"
 		found[i].rate(Stops)
 	}
+	if len(f.Gaps) == 0 && f.Unreachable == nil && f.GapsDenied == nil && !f.Unknown(OfGaps) { // a relay learns of a closed gap later
+		found = slices.DeleteFunc(found, func(x Finding) bool { return x.Code == BackfillLate })
+	}
 	return found
 }
 
