@@ -132,7 +132,7 @@ func TestI9SwappedTwiceThenLost(t *testing.T) {
 	r := o.start()
 	r.awaitReason("gap")
 	_, stderr, code := o.run("recover", "--wait", "1m")
-	_, hint, _ := strings.Cut(stderr, "do it: ")
+	_, hint, _ := strings.Cut(stderr, "insert into ")
 	hint, _, found := strings.Cut(hint, "; then")
 	if code != 3 || !found || !strings.Contains(stderr, "public.o2 may have had its name") {
 		t.Fatalf("recover: exit %d\n%s", code, stderr)
@@ -140,7 +140,7 @@ func TestI9SwappedTwiceThenLost(t *testing.T) {
 	if v := o.verify(3); !strings.Contains(v.Text, "a gap is open") || len(v.Gaps) != 1 {
 		t.Errorf("%+v", v)
 	}
-	o.exec(hint)
+	o.exec("insert into " + hint)
 	o.awaitCount("order", 25)
 	o.must("recover", "--give-up", "its rows are copied")
 	r.awaitReady()

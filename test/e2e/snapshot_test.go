@@ -110,8 +110,8 @@ func (o *outbox) wantUndecided(r *relay, commands ...string) {
 		o.t.Fatalf("status: exit %d\n%s%s%s", code, text, stderr, report)
 	}
 	for _, command := range commands {
-		if !strings.Contains(stderr, command) {
-			o.t.Errorf("status does not name %s:\n%s", command, stderr)
+		if !strings.Contains(text+stderr, command) {
+			o.t.Errorf("status does not name %s:\n%s%s", command, text, stderr)
 		}
 	}
 	if _, stderr, code := o.run("cleanup", "--retention-published", "1h"); code != 3 || !strings.Contains(stderr, "an operator must decide") || !strings.Contains(stderr, "--snapshot none") {

@@ -142,7 +142,8 @@ func TestI2TenantLacksAColumn(t *testing.T) {
 		o.awaitQuarantined("strpos(detail, 'tombstone') > 0", 1)
 
 		o.exec(fmt.Sprintf(`update tenant_b.outbox set payload = '{"n": %d}' where type = 'Unfilled'`, unfilled))
-		o.command(0, flags, "quarantine", "retry", "--code", "table_unfit")
+		// This finds nothing to retry if the first retry, which ends by trying each key alone, has seen the update.
+		o.runPlain(append([]string{"quarantine", "retry", "--code", "table_unfit"}, flags...)...)
 		o.arrived(r)
 		r.stop()
 	})
