@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"os"
+	"path/filepath"
 )
 
 // byOther is the binary of -other.
@@ -15,6 +17,25 @@ func (r *rig) otherBuild() *rig {
 	other.walpost, other.profiles = r.other, ""
 	r.runs++
 	return &other
+}
+
+// installBuilds makes the rig run fresh copies of the binaries. Resident memory includes a binary's mapped pages, and for
+// the same bytes those differ by 5 MB between a file that was just linked, copied, or read from disk.
+func (r *rig) installBuilds() error {
+	for name, path := range map[string]*string{"walpost-this": &r.walpost, "walpost-other": &r.other} {
+		if *path == "" {
+			continue
+		}
+		binary, err := os.ReadFile(*path)
+		if err != nil {
+			return err
+		}
+		*path = filepath.Join(r.dir.Path, name)
+		if err := os.WriteFile(*path, binary, 0o700); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Paired is this build against the other one in one phase, compared round by round.

@@ -60,6 +60,9 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 	} else if err := r.build(ctx); err != nil {
 		return r, err
 	}
+	if err := r.installBuilds(); err != nil {
+		return r, err
+	}
 	if !opt.ownReader {
 		if r.receiver, err = findReceiver(ctx, say); err != nil {
 			return r, err
