@@ -258,6 +258,8 @@ func verified(r *verify.Report, gap bool) string {
 		fmt.Fprintf(&b, "%s %sevents are known", thousands(events), other)
 	case events == 0:
 		b.WriteString("no " + other + "event was committed")
+	case events == 1:
+		b.WriteString("1 " + other + "event was committed")
 	default:
 		fmt.Fprintf(&b, "%s %sevents were committed", thousands(events), other)
 	}
@@ -271,6 +273,8 @@ func verified(r *verify.Report, gap bool) string {
 		some := "every one"
 		if len(r.Settled) > 0 {
 			some = "with the exceptions that follow, each"
+		} else if events == 1 {
+			some = "it"
 		}
 		b.WriteString("; " + some + " is in its topic exactly once, under its key, and in order per aggregate")
 		if late > 0 {

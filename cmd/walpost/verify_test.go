@@ -55,7 +55,11 @@ func TestSentenceSaysWhatWasNotCompared(t *testing.T) {
 // TestSentenceCountsRowsOnce: rows that cannot be proven are not among the other events, of which each is in its topic.
 func TestSentenceCountsRowsOnce(t *testing.T) {
 	t.Parallel()
-	for events, want := range map[int64]string{5: "; no other event was committed.", 7: "; 2 other events were committed; every one is in its topic"} {
+	for events, want := range map[int64]string{
+		5: "; no other event was committed.",
+		6: "; 1 other event was committed; it is in its topic",
+		7: "; 2 other events were committed; every one is in its topic",
+	} {
 		for _, why := range []verify.Why{verify.WhyUntimed, verify.WhyGone} {
 			r := &verify.Report{Events: events, Counts: map[verify.Kind]int64{verify.Unproven: 5}, Findings: []verify.Finding{{Kind: verify.Unproven, Why: why, Deleted: 5}}}
 			if text := verified(r, false); !strings.Contains(text, want) {
