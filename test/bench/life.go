@@ -125,6 +125,10 @@ func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	if err := r.exec(ctx, append([]string{"create role " + name + " login replication", "grant select, delete on outbox_events to " + name}, checkpoint.Grants(name)...)...); err != nil {
 		return nil, err
 	}
+	// Cleanup would keep every row for the relays of earlier phases.
+	if err := r.exec(ctx, "truncate walpost.checkpoint cascade"); err != nil {
+		return nil, err
+	}
 	if err := errors.Join(r.begin(ctx, name), r.exec(ctx, "alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
 		return nil, err
 	}
