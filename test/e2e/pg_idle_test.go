@@ -32,8 +32,9 @@ func TestIdleTimeout(t *testing.T) {
 		})
 		return o, active, standby
 	}
-	frozen, frozenActive, frozenStandby := pair()
 	stalled, stalledActive, stalledStandby := pair()
+	// A pair takes 5 s. As the first, this one would freeze during its login at 10 s, before that session has a timeout.
+	frozen, frozenActive, frozenStandby := pair()
 	snapshot := beforeSlot(t, testkit.Postgres(t, kafkaMajor).NewDB(t), 10)
 	snapshot.insertMany("late", 1, 1, 1) // its topic is missing
 	snapshotting := snapshot.start("--snapshot", "initial")
