@@ -77,7 +77,8 @@ func TestCleanup(t *testing.T) {
 	testkit.Await(t, "its metrics", func() bool { return r.metric("walpost_cleanup_deleted_rows_total") == 100 })
 	o.noRepeats("order", 2600)
 	text := o.must("verify", "--settle", "0s")
-	if !strings.Contains(text, "is in its topic exactly once, under its key, and in order per aggregate; the rows of 2,600 have since been deleted") {
+	const complete = "is in its topic exactly once, under its key, and in order per aggregate; the rows of 2,600 have since been deleted"
+	if !strings.Contains(text, "; every one "+complete) && !strings.Contains(text, "; it "+complete) {
 		t.Error(text)
 	}
 	r.stop()

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -143,7 +144,10 @@ func TestI2TenantLacksAColumn(t *testing.T) {
 
 		o.exec(fmt.Sprintf(`update tenant_b.outbox set payload = '{"n": %d}' where type = 'Unfilled'`, unfilled))
 		// This finds nothing to retry if the first retry, which ends by trying each key alone, has seen the update.
-		o.runPlain(append([]string{"quarantine", "retry", "--code", "table_unfit"}, flags...)...)
+		_, stderr, code := o.runPlain(append([]string{"quarantine", "retry", "--code", "table_unfit"}, flags...)...)
+		if code != 0 && (code != 3 || !strings.Contains(stderr, "no refused event matches")) {
+			o.t.Fatalf("quarantine retry: exit %d\n%s", code, stderr)
+		}
 		o.arrived(r)
 		r.stop()
 	})

@@ -250,7 +250,8 @@ func TestVerifyDeletedRows(t *testing.T) {
 	mend := func(v verified) []string {
 		t.Helper()
 		_, command, found := strings.Cut(v.Findings[0].Mend, "walpost verify ")
-		if v.Counts["unproven"] == 0 || len(v.Findings) != 1 || !found || !strings.Contains(v.Text, "cannot be proven") || strings.Contains(v.Text, "is in its topic") {
+		if v.Counts["unproven"] == 0 || len(v.Findings) != 1 || !found || !strings.Contains(v.Text, "cannot be proven") ||
+			strings.Contains(v.Text, "every one") || strings.Contains(v.Text, "; it is in its topic") {
 			t.Fatalf("%+v", v)
 		}
 		return strings.Fields(command)
