@@ -61,8 +61,8 @@ func (e *Encoder) Reset(size int) {
 	}
 	if cap(e.buf) < size {
 		step := 64 << 10
-		if size > step {
-			step = 1 << 20
+		for step < min(size, 1<<20) {
+			step *= 2
 		}
 		e.buf = Allocate((size + step - 1) / step * step)
 	}
