@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"net/http"
-	"strings"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/observe/metrics"
@@ -112,7 +109,7 @@ func New(opt Options) (*Server, error) {
 		IdleTimeout:       60 * time.Second,
 		MaxHeaderBytes:    4 << 10,
 		ConnState:         (&connections{}).state,
-		ErrorLog:          s.stdlog(),
+		ErrorLog:          newErrorLog(s.log),
 	}
 	return s, nil
 }
@@ -183,25 +180,10 @@ func (s *Server) handler() http.Handler {
 	} {
 		mux.Handle("GET "+path, p)
 	}
-	mux.Handle("GET /metrics", s.opt.Metrics.Handler(s.stdlog()))
+	mux.Handle("GET /metrics", s.opt.Metrics.Handler(newErrorLog(s.log)))
 	if s.opt.Page != nil {
 		mux.HandleFunc("GET /{$}", s.page)
 	}
 	mux.HandleFunc("/", s.nothing)
 	return mux
-}
-
-// stdlog is for the errors of the HTTP libraries. Clients decide how many there are, so it
-// writes one line a minute. The sampler counts by the message, which is always the same.
-func (s *Server) stdlog() *log.Logger {
-	return log.New(errorLog{s.log.Named("admin").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		return zapcore.NewSamplerWithOptions(core, time.Minute, 1, 0)
-	}))}, "", 0)
-}
-
-type errorLog struct{ log *zap.Logger }
-
-func (l errorLog) Write(line []byte) (int, error) {
-	l.log.Warn("the admin listener failed to serve a request; further failures are not logged for a minute", zap.String("error", strings.TrimSpace(string(line))))
-	return len(line), nil
 }
