@@ -41,9 +41,12 @@ func (o *Option) Env() string {
 	return "WALPOST_" + strings.ToUpper(strings.ReplaceAll(o.Flag, "-", "_"))
 }
 
+// fieldTypes is never read or written. Kind takes only the type of a field, thousands of times at startup.
+var fieldTypes Config
+
 // Kind of the value.
 func (o *Option) Kind() Kind {
-	switch o.at(&Config{}).(type) {
+	switch o.at(&fieldTypes).(type) {
 	case *bool:
 		return Bool
 	case *int:
