@@ -237,6 +237,9 @@ func (r *rig) drainKafka(ctx context.Context, j job, d *Drain, start func(topicN
 	if err := r.offsets.create(ctx, topic.Spec{Name: name, Partitions: partitions}); err != nil {
 		return err
 	}
+	if err := r.installBuilds(); err != nil {
+		return err
+	}
 	w, err := start(name)
 	if err != nil {
 		return err

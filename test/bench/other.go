@@ -20,7 +20,8 @@ func (r *rig) otherBuild() *rig {
 }
 
 // installBuilds makes the rig run fresh copies of the binaries. Resident memory includes a binary's mapped pages, and for
-// the same bytes those differ by 5 MB between a file that was just linked, copied, or read from disk.
+// the same bytes those differ by 5 MB between a file that was just linked, copied, or read from disk. The kernel
+// evicts the pages of a binary that waits for its turn, so each drain needs new copies.
 func (r *rig) installBuilds() error {
 	for name, path := range map[string]*string{"walpost-this": &r.walpost, "walpost-other": &r.other} {
 		if *path == "" {
@@ -31,6 +32,9 @@ func (r *rig) installBuilds() error {
 			return err
 		}
 		*path = filepath.Join(r.dir.Path, name)
+		if err := os.RemoveAll(*path); err != nil {
+			return err
+		}
 		if err := os.WriteFile(*path, binary, 0o700); err != nil {
 			return err
 		}
