@@ -162,6 +162,9 @@ func (f *farBench) withRelay(ctx context.Context, l link, relay, name string, me
 			"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", password,
 		}
 	}
+	if err := f.installBuilds(); err != nil {
+		return nil, err
+	}
 	build := f.rig
 	if relay == byOther {
 		build = f.otherBuild()
