@@ -54,10 +54,10 @@ func (sel Selection) filter(def *Definition, written string) (conditions []strin
 		conditions = append(conditions, strings.Join(alternatives, " or "))
 	}
 	if !sel.From.IsZero() {
-		conditions = append(conditions, written+" >= "+quoteTime(sel.From))
+		conditions = append(conditions, pg.NotBefore(written, sel.From))
 	}
 	if !sel.To.IsZero() {
-		conditions = append(conditions, written+" < "+quoteTime(sel.To))
+		conditions = append(conditions, pg.Before(written, sel.To))
 	}
 	return conditions
 }

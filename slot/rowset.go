@@ -107,8 +107,3 @@ func (r rowSet) span(ctx context.Context, written string) (s Span, allTimed bool
 	}
 	return s, allTimed, err
 }
-
-// quoteTime returns a timestamp literal.
-func quoteTime(t time.Time) string {
-	return pg.QuoteLiteral(t.UTC().Format("2006-01-02 15:04:05.999999+00"))
-}

@@ -79,7 +79,7 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 	case !by.From.IsZero():
 		written, err := WrittenIn(ctx, s.conn, def, by.TimeColumn)
 		if err == nil {
-			s.stateOf(def).narrowed = []string{written + " >= " + quoteTime(by.From)}
+			s.stateOf(def).narrowed = []string{pg.NotBefore(written, by.From)}
 		}
 		return ByWord, err
 	}

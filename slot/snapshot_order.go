@@ -97,6 +97,7 @@ type keys struct {
 	growing string // increases with every insert
 	started string // the start of the transaction
 	written string // the moment of the insert
+	rowTime string // the column that dates a row
 	tracked bool   // the server keeps commit times
 }
 
@@ -118,7 +119,7 @@ func (k keys) fallbackOrder() namedOrder {
 }
 
 func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err error) {
-	err = conn.QueryRow(ctx, orderSQL, int64(def.OID)).Scan(&k.growing, &k.started, &k.written, &k.tracked)
+	err = conn.QueryRow(ctx, orderSQL, int64(def.OID)).Scan(&k.growing, &k.started, &k.written, &k.rowTime, &k.tracked)
 	if err == nil && k.tracked {
 		k.tracked, err = pg.Answers(ctx, conn, "select pg_xact_commit_timestamp('2'::xid)") // the id of frozen rows
 	}
@@ -137,6 +138,7 @@ var byTransaction = pg.RowAge("xmin") + " desc, cmin::text::bigint"
 const filledSQL = `
 with filled as (
   select a.attnum, a.attname, coalesce(pg_get_expr(d.adbin, d.adrelid), '') as by,
+         a.atttypid in ('timestamp'::regtype, 'timestamptz'::regtype) as is_timestamp,
          (select min(q.seqcache) = 1 and min(q.seqincrement) = 1 from pg_sequence q
            where q.seqrelid in (select refobjid from pg_depend
                                  where classid = 'pg_attrdef'::regclass and objid = d.oid and refclassid = 'pg_class'::regclass)
@@ -146,15 +148,33 @@ with filled as (
     from pg_attribute a left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum and a.attgenerated = ''
    where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped)`
 
-// orderSQL gives what is in keys.
-const orderSQL = filledSQL + `
-select coalesce((select attname::text from filled
-                  where one_by_one and (by = '' or by like 'nextval(%')
-                     or by like 'clock_timestamp()%'
-                  order by one_by_one is true desc, attnum limit 1), ''),
-       coalesce((select attname::text from filled
-                  where by ~ '^(now\(\)|CURRENT_TIMESTAMP|LOCALTIMESTAMP|transaction_timestamp\(\))' order by attnum limit 1), ''),
-       coalesce((select attname::text from filled where by like 'clock_timestamp()%' order by attnum limit 1), ''),
+// Patterns for column names in lower case and without separators.
+const (
+	// insertTimeName matches created_at and its spellings.
+	insertTimeName = `creat|insert|^added`
+	// movingTimeName matches times that are set ahead of the insert, or are changed after it.
+	movingTimeName = `next|attempt|retry|availab|schedul|visib|^due|delay|defer|notbefore|after|until|expir|deadline|^lock|lease|claim|` +
+		`updat|modif|chang|^last|process|publish|deliver|dispatch|complet|^sen[dt]|^run|execut`
+)
+
+// orderSQL gives what is in keys. It ranks the columns that default to the clock by their names. A created_at that
+// the application fills is the row's time only in place of a moving one.
+const orderSQL = filledSQL + `,
+named as (
+  select attnum, attname, by, regexp_replace(lower(attname::text), '[^a-z]', '', 'g') as word,
+         by ~ '^(now\(\)|CURRENT_TIMESTAMP|LOCALTIMESTAMP|(transaction|clock)_timestamp\(\))' as by_clock, is_timestamp
+    from filled),
+times as (
+  select attnum, attname, by_clock, by like 'clock_timestamp()%' as at_insert,
+         case when not by_clock then 3 when word ~ '` + insertTimeName + `' then 1 when word ~ '` + movingTimeName + `' then 4 else 2 end as rank
+    from named where by_clock or is_timestamp and word ~ '` + insertTimeName + `'),
+clocks as (select * from times where by_clock and (rank < 3 or not exists (select from times where rank < 3))),
+written as (select attname::text from clocks where at_insert order by rank, attnum limit 1)
+select coalesce((select attname::text from filled where one_by_one and (by = '' or by like 'nextval(%') order by attnum limit 1),
+                (table written), ''),
+       coalesce((select attname::text from clocks where not at_insert order by rank, attnum limit 1), ''),
+       coalesce((table written), ''),
+       coalesce((select attname::text from times where exists (table clocks) order by rank, at_insert desc, attnum limit 1), ''),
        current_setting('track_commit_timestamp')::boolean`
 
 // NumberColumns names the column of a table that a sequence fills with numbers one by one, and that with the

@@ -78,6 +78,8 @@ type Definition struct {
 	Select string
 	// Was is the name under which the rows were published; empty: the one of now, or OIDs tell.
 	Was Table
+	// TimeZone is the zone in which a timestamp column without one dates a row. Empty: UTC.
+	TimeZone string
 
 	uncopied []string // conditions, see PassCopies and PassEmptied
 }

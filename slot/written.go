@@ -1,30 +1,30 @@
 package slot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/internal/pg"
 )
 
 // WrittenAt is the SQL that tells when a row of a table was written: the named column, one that
-// the server fills with its clock, or the time of the commit.
+// the server fills with its clock, or the time of the commit. It applies def.TimeZone.
 func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (string, error) {
 	if column != "" {
-		return pg.QuoteIdent(column), nil
+		return def.timeSQL(column), nil
 	}
 	k, err := lookKeys(ctx, conn, def)
 	switch {
 	case err != nil:
 		return "", err
-	case k.written != "":
-		return pg.QuoteIdent(k.written), nil
-	case k.started != "":
-		return pg.QuoteIdent(k.started), nil
+	case k.rowTime != "":
+		return def.timeSQL(k.rowTime), nil
 	case k.tracked:
 		return "pg_xact_commit_timestamp(xmin)", nil
 	}
@@ -34,7 +34,16 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	})
 }
 
-// WrittenIn is that without the time of the commit, which is a new one where the table was written
+// timeSQL returns a column as SQL, in the table's time zone if it has none of its own.
+func (d *Definition) timeSQL(column string) string {
+	lacksZone := func(c Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID }
+	if d.TimeZone != "" && slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), lacksZone) {
+		return pg.InZone(column, d.TimeZone)
+	}
+	return pg.QuoteIdent(column)
+}
+
+// WrittenIn is WrittenAt without the time of the commit, which is a new one where the table was written
 // again.
 func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (string, error) {
 	written, err := WrittenAt(ctx, conn, def, column)
