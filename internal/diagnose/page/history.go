@@ -74,7 +74,7 @@ func (h *history) noteState(s *admin.Status) {
 	if state == h.state {
 		return
 	}
-	if s.StandbyReady || s.State == string(health.WaitingForSlot) {
+	if s.Ready || s.State == string(health.WaitingForSlot) {
 		change.Severity = health.Pass
 	} else if f := s.Live().Unready(); f != nil && f.Code != health.Recovering {
 		change.Severity, change.Detail = f.Severity, f.Cause

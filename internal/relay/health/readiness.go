@@ -94,9 +94,30 @@ func (p Process) Judge() Readiness {
 	} else if p.connected() {
 		p.findReason()
 	}
-	p.StandbyReady = p.Ready || p.State == WaitingForSlot && p.Reason != OnlyPrinted && p.Reason != AnotherProgram &&
-		p.SlotErr == nil && p.Now.Sub(p.SlotAt) < Silence && p.Now.Sub(p.Sink.LastContact) < Silence
+	p.StandbyReady = p.Ready || p.canTakeOver() || p.isReadyExceptForGaps()
 	return p.Readiness
+}
+
+// canTakeOver reports whether this instance waits for another relay, and reaches PostgreSQL and Kafka.
+func (p *Process) canTakeOver() bool {
+	return p.State == WaitingForSlot && p.Reason != OnlyPrinted && p.Reason != AnotherProgram &&
+		p.SlotErr == nil && p.Now.Sub(p.SlotAt) < Silence && p.Now.Sub(p.Sink.LastContact) < Silence
+}
+
+// isReadyExceptForGaps reports whether the relay's only faults are gaps that need not block a rollout or a node's drain.
+func (p *Process) isReadyExceptForGaps() bool {
+	if p.Reason != Gap && p.Reason != GapUnproven || slices.ContainsFunc(p.Gaps, blocksRollout) {
+		return false
+	}
+	without := *p
+	without.Gaps = nil
+	without.findReason()
+	return p.connected() && without.Ready
+}
+
+// blocksRollout reports whether a gap exists only in this process, or may come from a rollout of the wrong brokers.
+func blocksRollout(g checkpoint.Gap) bool {
+	return g.ID == 0 || g.Reason == checkpoint.AnotherKafka
 }
 
 // StandbyFault returns why an instance that waits for another relay could not take over, or nil.

@@ -308,9 +308,11 @@ func (w *Worker) Snapshot() relay.Snapshot {
 func weight(s relay.Snapshot) int {
 	switch {
 	case !s.StandbyReady:
-		return 3
+		return 4
 	case s.Ready:
 		return 2
+	case s.State != relay.WaitingForSlot: // the share publishes, and has a gap
+		return 3
 	}
 	return 1
 }

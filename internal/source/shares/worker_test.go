@@ -40,9 +40,12 @@ func TestShareWithoutALease(t *testing.T) {
 // TestShareThatSpeaks: an instance that publishes one share is ready, though it waits for the lease of another one.
 func TestShareThatSpeaks(t *testing.T) {
 	t.Parallel()
-	waits, publishes, fails := relay.Snapshot{StandbyReady: true}, relay.Snapshot{Ready: true, StandbyReady: true}, relay.Snapshot{}
+	waits, publishes, fails := relay.Snapshot{State: relay.WaitingForSlot, StandbyReady: true}, relay.Snapshot{Ready: true, StandbyReady: true}, relay.Snapshot{}
 	if weight(waits) <= 0 || weight(publishes) <= weight(waits) || weight(fails) <= weight(publishes) {
 		t.Errorf("waits %d, publishes %d, fails %d", weight(waits), weight(publishes), weight(fails))
+	}
+	if gap := weight(relay.Snapshot{State: relay.Streaming, StandbyReady: true}); gap <= weight(publishes) || gap >= weight(fails) {
+		t.Errorf("a share with a gap weighs %d, want between %d and %d", gap, weight(publishes), weight(fails))
 	}
 }
 
