@@ -60,7 +60,11 @@ func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome 
 		return outcome(err)
 	}
 	c.topics.matches = started.Topics
-	return outcome(setup.CheckTables(ctx, c.conn, setup.Options{Tables: started.Adopted(), CheckTable: started.CheckTable}))
+	result := outcome(setup.CheckTables(ctx, c.conn, setup.Options{Tables: started.Adopted(), CheckTable: started.CheckTable}))
+	for _, warning := range tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey) {
+		result.Warnings = append(result.Warnings, warning)
+	}
+	return result
 }
 
 func (ownChecks) planPublication(_ context.Context, o *health.CheckObject, exists, firstStart bool) bool {

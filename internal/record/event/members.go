@@ -32,7 +32,8 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	}
 	const hint = `write a JSON object such as {"name": "value"}, without the names of other headers, or names that begin with walpost-`
 	mapped := p.table.Columns.Headers != ""
-	if v = bytes.Trim(v, space); mapped && (len(v) == 0 || string(v) == "null") {
+	v = bytes.Trim(v, space)
+	if IsEmptyList(v) || mapped && (len(v) == 0 || string(v) == "null") {
 		return nil
 	}
 	if !json.Valid(v) || v[0] != '{' {
@@ -69,6 +70,12 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 		return p.reject(c, ev, p.members, fault, hint)
 	}
 	return nil
+}
+
+// IsEmptyList reports whether trimmed JSON text is [], which is how PHP encodes an empty map of headers.
+func IsEmptyList(text []byte) bool {
+	rest, isList := bytes.CutPrefix(text, []byte("["))
+	return isList && string(bytes.TrimLeft(rest, space)) == "]"
 }
 
 // stringText gives the text of a valid JSON string, with U+FFFD for bytes that are not UTF-8.

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -72,7 +73,8 @@ func (c *Column) kind() kind {
 
 const constraintsSQL = `
 select attname, attnotnull or typnotnull,
-       exists (select from pg_index where indrelid = attrelid and indisunique and indisvalid and indpred is null and indnkeyatts = 1 and indkey[0] = attnum),
+       exists (select from pg_index where indrelid = attrelid and indisunique and indisvalid and indnkeyatts = 1 and indkey[0] = attnum
+                  and (indpred is null or pg_get_expr(indpred, indrelid) = format('(%I IS NOT NULL)', attname))),
        attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)'),
        exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) not like 'NULL::%')
   from pg_attribute join pg_type t on t.oid = atttypid
@@ -125,5 +127,5 @@ func describe(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Colu
 
 func notObject(value string) bool {
 	value = strings.TrimSpace(value)
-	return value != "" && value != "null" && (value[0] != '{' || !json.Valid([]byte(value)))
+	return value != "" && value != "null" && !event.IsEmptyList([]byte(value)) && (value[0] != '{' || !json.Valid([]byte(value)))
 }

@@ -47,11 +47,8 @@ func Guess(t config.Table, columns []Column) (*Proposal, error) {
 	}
 	g.byName("payload", &c.Payload, payloadRole)
 	g.guessHeaders()
-	if key := g.byName("aggregate_id", &c.AggregateID, keyRole); key != nil {
-		g.Why["aggregate_id"] += "; the record's key, which orders events"
-		if c.OptionalKey = !key.NotNull; c.OptionalKey {
-			g.Why["aggregate_id"] += "; rows with NULL get no key, and have no order"
-		}
+	if c.AggregateID == "" {
+		g.guessKey()
 	}
 	g.byName("aggregate_type", &c.AggregateType, aggregateTypeRole)
 	topic := g.best(topicRole)
@@ -73,10 +70,8 @@ func Guess(t config.Table, columns []Column) (*Proposal, error) {
 	if err := g.complete(); err != nil {
 		return nil, err
 	}
-	if c.AggregateID == "" {
-		g.Why["aggregate_id"] = "no column looks like a key, so records have none and events have no order"
-	}
 	g.guessTopic(topic)
+	g.nameAlternatives()
 	g.placeRest()
 	return &g.Proposal, nil
 }
@@ -92,8 +87,11 @@ func mentions(t config.Table, column string) bool {
 }
 
 // best returns the free column that fits a role best, or nil.
-func (g *guesser) best(r role) (best *Column) {
-	for _, c := range g.free {
+func (g *guesser) best(r role) *Column { return r.best(g.free) }
+
+// best returns the column that fits the role best, or nil.
+func (r role) best(columns []*Column) (best *Column) {
+	for _, c := range columns {
 		if rank := r.rank(c); rank >= 0 && (best == nil || rank < r.rank(best)) {
 			best = c
 		}
@@ -110,47 +108,11 @@ func (g *guesser) assign(key string, at *string, c *Column, why string) {
 	g.take(c)
 }
 
-// byName fills a role that is still empty, and returns its column.
-func (g *guesser) byName(key string, at *string, r role) *Column {
+// byName fills a role that is still empty.
+func (g *guesser) byName(key string, at *string, r role) {
 	c := g.best(r)
-	if *at != "" || c == nil {
-		return nil
-	}
-	g.assign(key, at, c, "its name")
-	return c
-}
-
-// guessID prefers what is known to be unique, and then UUIDs, which a restore cannot repeat.
-func (g *guesser) guessID() {
-	var best *Column
-	most, reasons := 0, ""
-	for _, c := range g.free {
-		score := 0
-		var why []string
-		for _, sign := range []struct {
-			is     bool
-			weight int
-			text   string
-		}{{idRole.rank(c) >= 0, 4, "its name"}, {c.Unique, 4, "its unique index"}, {c.Counted, 1, "its default"}} {
-			if sign.is {
-				score, why = score+sign.weight, append(why, sign.text)
-			}
-		}
-		if score == 0 || !c.is(idRole.kinds) {
-			continue
-		}
-		if c.is(kindUUID) {
-			score += 2
-		}
-		if c.NotNull {
-			score += 3
-		}
-		if score > most {
-			best, most, reasons = c, score, strings.Join(why, " and ")
-		}
-	}
-	if best != nil {
-		g.assign("id", &g.Table.Columns.ID, best, reasons+"; it must differ for every event")
+	if *at == "" && c != nil {
+		g.assign(key, at, c, "its name")
 	}
 }
 
@@ -217,6 +179,24 @@ func fixedTopic(t config.Table) string {
 		}
 		return '_'
 	}, t.Name)
+}
+
+// nameAlternatives appends to each explanation the unused columns whose names fit the same role.
+func (g *guesser) nameAlternatives() {
+	for key, r := range map[string]role{
+		"id": idRole, "aggregate_id": keyRole, "aggregate_type": aggregateTypeRole, "type": typeRole,
+		"payload": payloadRole, "headers": headersRole, "topic": topicRole,
+	} {
+		for _, c := range g.free {
+			switch {
+			case g.Why[key] == "" || r.rank(c) < 0:
+			case key == "aggregate_id" && c.Unique:
+				g.Why[key] += "; " + config.YAMLText(c.Name) + " is unique, so it cannot order events"
+			default:
+				g.Why[key] += "; " + config.YAMLText(c.Name) + " also fits"
+			}
+		}
+	}
 }
 
 // placeRest sends the remaining columns that consumers usually need, and lists the others as ignored. Those often

@@ -65,6 +65,12 @@ func TestGuess(t *testing.T) {
 			"outbox.event.<aggregate_type>"},
 		{"a unique id before one that may repeat", "id int8 !us, event_id uuid !, data jsonb", "columns: {id: id, payload: data}, ignore: [event_id]", fixed},
 		{"a UUID before a sequence", "id int8 !us, event_id uuid !u, data jsonb", "columns: {id: event_id, payload: data}, ignore: [id]", fixed},
+		{"a message id before a counter", "id int8 !us, messageid varchar !u, body text", "columns: {id: messageid, payload: body}, ignore: [id]", fixed},
+		{"a message id before an ORM's counter", "id int8 !u, event_id int8 !u, body text", "columns: {id: event_id, payload: body}, ignore: [id]", fixed},
+		{"a counter before an id that may be NULL", "id int8 !us, messageid text u, body text", "columns: {id: id, payload: body}, ignore: [messageid]", fixed},
+		{"a unique column is no key", "id uuid !u, event_key text !u, aggregate_id text !, body text",
+			"columns: {id: id, aggregate_id: aggregate_id, payload: body}, ignore: [event_key]", fixed},
+		{"only a unique key", "id uuid !u, key text !u, body text", "columns: {id: id, payload: body}, ignore: [key]", fixed},
 		{"types alone", "nr int8 !u, event text, inhalt jsonb, last_error jsonb", "columns: {id: nr, type: event, payload: inhalt}, ignore: [last_error]", fixed},
 		{"headers in an array", "id uuid !u, value bytea, headers jsonb x", "columns: {id: id, payload: value}, ignore: [headers]", fixed},
 	} {
@@ -72,6 +78,17 @@ func TestGuess(t *testing.T) {
 		must.OK(t, err)
 		if got, want := p.Table.YAML(), "{name: public.out, "+c.want+"}"; got != want || p.Topic != c.topic {
 			t.Errorf("%s:\n got %s to %s\nwant %s to %s", c.name, got, p.Topic, want, c.topic)
+		}
+	}
+}
+
+func TestGuessNamesAlternatives(t *testing.T) {
+	t.Parallel()
+	p, err := Guess(config.Table{}, columnsOf(t, "outbox_id int8 !us, messageid text !u, event_key text !u, aggregate_id text !, payload json, body text"))
+	must.OK(t, err)
+	for key, other := range map[string]string{"id": "outbox_id", "aggregate_id": "event_key", "payload": "body"} {
+		if !strings.Contains(p.Why[key], other) {
+			t.Errorf("the comment on %s does not name %s: %s", key, other, p.Why[key])
 		}
 	}
 }

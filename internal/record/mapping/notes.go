@@ -92,6 +92,17 @@ func NullableKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, plan
 		"make the column NOT NULL; or, to publish such rows without a key and without order, write under the table's columns: aggregate_id: {column: "+config.YAMLText(c.AggregateID)+", optional: true}")
 }
 
+// UniqueKey warns if the key column is unique, so that no two events share a key. It returns nil otherwise, and if the
+// catalog cannot be read.
+func UniqueKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, key string) *slot.Error {
+	columns, err := constraints(ctx, conn, def)
+	if err != nil || !slices.ContainsFunc(columns, func(c Column) bool { return c.Name == key && c.Unique }) {
+		return nil
+	}
+	return warning(fmt.Sprintf("the key column %s of table %s is unique: every event has its own key, so events have no order", pg.QuoteIfNeeded(key), def.Table),
+		"if consumers need related events in order, make the column that they share the key")
+}
+
 // Generated is the error for a table whose mapping needs a generated column that is not published. The name of the
 // publication may be empty.
 func Generated(t slot.Table, column, publication string) *slot.Error {

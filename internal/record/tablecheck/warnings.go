@@ -96,6 +96,9 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		warn(fmt.Sprintf("the ids in column %s of table %s are not UUIDs: a consumer that uses package outbox or receive_event stops at such an event", id, def.Table),
 			"for these consumers, add a column of type uuid with the default gen_random_uuid(), and map id to it; other consumers accept any id")
 	}
+	if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
+		list = append(list, unique)
+	}
 	if nullable := mapping.NullableKey(ctx, conn, def, plan); nullable != nil {
 		list = append(list, nullable)
 	}
@@ -106,6 +109,20 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		if meant := meantHeader(h.Name); meant != "" {
 			warn(fmt.Sprintf("table %s provides the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
 				"if that is a typo, correct the name in the headers of the table in the configuration")
+		}
+	}
+	return list
+}
+
+// KeyWarnings returns a warning for each table in which a connector's key column is unique.
+func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table, key string) (list []*slot.Error) {
+	for _, table := range tables {
+		def, err := slot.FindTable(ctx, conn, table)
+		if err != nil || def == nil {
+			continue
+		}
+		if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
+			list = append(list, unique)
 		}
 	}
 	return list
