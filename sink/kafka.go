@@ -77,6 +77,8 @@ type TopicPolicy struct {
 	Partitions        int // 0: the broker's default
 	ReplicationFactor int // 0: the broker's default
 	Configs           map[string]string
+	// Groups give some topics other settings. The first group that matches a topic applies.
+	Groups []TopicGroup
 }
 
 // Kafka delivers to a Kafka cluster with acks=all and idempotent batches.

@@ -570,17 +570,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 	policy := &k.opt.Topics
 	configs := make([]kafka.TopicConfig, len(names))
 	for i, name := range names {
-		c := kafka.TopicConfig{Topic: name, NumPartitions: policy.Partitions, ReplicationFactor: policy.ReplicationFactor}
-		if c.NumPartitions == 0 {
-			c.NumPartitions = -1
-		}
-		if c.ReplicationFactor == 0 {
-			c.ReplicationFactor = -1
-		}
-		for key, value := range policy.Configs {
-			c.ConfigEntries = append(c.ConfigEntries, kafka.ConfigEntry{ConfigName: key, ConfigValue: value})
-		}
-		configs[i] = c
+		configs[i] = policy.configOf(name)
 	}
 	resp, callErr := k.client.API.CreateTopics(call, &kafka.CreateTopicsRequest{Topics: configs})
 	moved := errors.Is(callErr, kafka.NotController)

@@ -120,7 +120,7 @@ var mayImport = map[string][]string{
 	"internal/debezium/catalog": {"internal/debezium/column"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
 	"internal/debezium/connectorconfig": {
-		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
+		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "sink",
 	},
 	"internal/debezium/expand":       {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex":    {},

@@ -108,6 +108,7 @@ func (s *Session) NewSink(command string, acked func([]sink.Ack)) (*sink.Kafka, 
 	}
 	opt.ClientID += "-" + command
 	opt.Acked = acked
+	opt.Topics.Groups = s.Outbox.TopicGroups
 	return sink.New(opt)
 }
 

@@ -39,6 +39,7 @@ func NewOutbox(opt Options) *tables.Outbox {
 		Routing:           spec.Routing(),
 		Topics:            c.topics,
 		AskTopics:         true,
+		TopicGroups:       spec.Kafka.TopicGroups,
 		SnapshotMode:      spec.SnapshotMode,
 		SnapshotSelects:   spec.SnapshotSelects,
 		Failover:          spec.SlotFailover,

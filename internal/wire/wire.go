@@ -310,6 +310,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 		return nil, err
 	}
 	opt.Dial, opt.Topics.Ask = w.opt.Dial, w.outbox.AskTopics && !cfg.Topics.Create
+	opt.Topics.Groups = w.outbox.TopicGroups
 	opt.AwaitRecovery, opt.Acked, opt.Observer, opt.Log, opt.LateAfter = true, acked, w.metrics, w.opt.Log, lateAfter
 	s, err := sink.New(opt)
 	if err != nil {

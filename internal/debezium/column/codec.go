@@ -96,6 +96,9 @@ func (b *builder) build(t *TypeInfo) (*codec, error) {
 	if t.Elem != nil {
 		return b.buildArray(c, t)
 	}
+	if b.time == timeStructured && b.buildTime(c, t) {
+		return nil, errStructured
+	}
 	if b.buildText(c, t) || b.buildNumber(c, t) || b.buildTime(c, t) || b.buildOther(c, t) || b.buildExtension(c, t) {
 		return c, nil
 	}

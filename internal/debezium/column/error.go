@@ -75,6 +75,7 @@ var (
 	errAddress        = &problem{classRefused, "a multidimensional array of text", hintAddress}
 	errElement        = &problem{classLost, "null in an array whose elements are required", hintElement}
 	errBits           = &problem{classLost, "an array of bit strings, which Debezium cannot publish", "exclude the column"}
+	errStructured     = &problem{classRefused, "walpost does not write the structs of time.precision.mode=structured", "choose another time.precision.mode"}
 	errDimension      = &problem{classUnexpected, "an array inside an array", hintAddress}
 )
 

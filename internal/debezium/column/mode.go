@@ -21,6 +21,7 @@ const (
 	timeConnect
 	timeMicros
 	timeNanos
+	timeStructured
 )
 
 type binaryMode uint8
@@ -68,7 +69,7 @@ func (m Modes) parse() (modes, error) {
 		known       []string // the first is the default
 	}{
 		{"decimal.handling.mode", m.Decimal, (*uint8)(&p.decimal), []string{"precise", "double", "string"}},
-		{"time.precision.mode", m.Time, (*uint8)(&p.time), []string{"adaptive", "adaptive_time_microseconds", "isostring", "connect", "microseconds", "nanoseconds"}},
+		{"time.precision.mode", m.Time, (*uint8)(&p.time), []string{"adaptive", "adaptive_time_microseconds", "isostring", "connect", "microseconds", "nanoseconds", "structured"}},
 		{"binary.handling.mode", m.Binary, (*uint8)(&p.binary), []string{"bytes", "base64", "base64-url-safe", "hex"}},
 		{"event.converting.failure.handling.mode", m.Failure, (*uint8)(&p.failure), []string{"warn", "fail", "skip"}},
 		{"hstore.handling.mode", m.HStore, &hstore, []string{"json", "map"}},

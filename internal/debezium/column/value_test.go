@@ -332,3 +332,18 @@ func TestComments(t *testing.T) {
 		t.Errorf("doc %q, want %q", c.Schema.Doc, info.Comment)
 	}
 }
+
+func TestStructuredModeRefusesOnlyTimes(t *testing.T) {
+	t.Parallel()
+	modes := column.Modes{Time: "structured"}
+	_, err := column.New(builtin("text", 25, -1), modes)
+	must.OK(t, err)
+	array := builtin("_timestamp", 1115, -1)
+	array.Type.Elem = &timestamp.Type
+	for _, info := range []column.Info{timestamp, timetz, array} {
+		var refusal *column.Error
+		if _, err := column.New(info, modes); !errors.As(err, &refusal) || !refusal.Refused {
+			t.Errorf("%s: got %v", info.Type.Name, err)
+		}
+	}
+}

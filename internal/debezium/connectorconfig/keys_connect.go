@@ -51,14 +51,8 @@ func connectRules() []rule {
 		}},
 		{key: "transaction.boundary", decide: ignore("walpost does not write events in Kafka transactions")},
 		{key: "transaction.boundary.interval.ms", decide: ignore("walpost does not write events in Kafka transactions")},
-		{key: "topic.creation.groups", decide: func(_ *reading, s *setting) verdict {
-			if v := strings.TrimSpace(s.value); v == "" || v == "default" {
-				return moot("all topics are created with the same settings")
-			}
-			return differs(Ignored, "all topics are created with the topic.creation.default.* settings", "Kafka Connect applies each group's own settings",
-				"create the groups' topics manually")
-		}},
-		{key: "topic.creation.*", decide: ignore("applies to topic.creation.groups")},
+		{key: topicGroups, decide: decideTopicGroups},
+		{key: "topic.creation.*", decide: decideGroupSetting},
 	}
 }
 
@@ -114,7 +108,9 @@ func otherRules() []rule {
 		{key: "executor.shutdown.timeout.ms", decide: ignore("walpost's shutdown timeout is relay.drain_timeout")},
 		{key: "openlineage.*", decide: ignore("walpost does not report lineage; records are unaffected")},
 		{key: "guardrail.*", decide: ignore("walpost starts only on outbox tables")},
-		{key: "internal.*", decide: ignore("applies only to Debezium's own tests")},
+		{key: "internal.*", decide: ignoreOnly("internal.", "tunes Debezium's own operation",
+			"advanced.metrics", "custom.retriable", "legacy.snapshot", "log.position", "offset.activity", "signal", "snapshot.scan",
+			"key.converter", "value.converter")},
 		{key: "notification.enabled.channels", decide: func(_ *reading, s *setting) verdict {
 			for _, channel := range splitList(strings.ToLower(s.value)) {
 				if channel == "sink" {
@@ -133,6 +129,7 @@ func otherRules() []rule {
 		{key: "table.ignore.builtin", decide: ignore("system tables are never outbox tables")},
 		{key: "legacy.snapshot.max.threads", decide: ignore("a snapshot of an outbox is read by one connection")},
 		{key: "memory.management.*", decide: ignore("applies to Debezium's memory")},
+		{key: "driver.options", decide: decideUnread},
 		{key: "driver.*", decide: ignore("applies only to the Java driver")},
 	}
 }

@@ -25,7 +25,8 @@ func serverRules() []rule {
 		{key: "debezium.sink.*", decide: ignore("applies to another sink")},
 		{key: "debezium.termination.wait", decide: ignore("walpost's shutdown timeout is relay.drain_timeout")},
 		{key: "debezium.api.*", decide: ignore("walpost does not support signals")},
-		{key: "debezium.engine.*", decide: ignore("applies to Debezium's own engine")},
+		{key: "debezium.engine.factory", decide: ignore("applies to Debezium's own engine")},
+		{key: "debezium.engine.*", decide: decideUnread},
 		{key: "quarkus.http.port", own: true, decide: func(r *reading, s *setting) verdict {
 			n, hint := parseInt(s, 0)
 			if hint != "" || n > 65535 {
@@ -47,7 +48,15 @@ func serverRules() []rule {
 		}},
 		{key: "quarkus.log.console.json", own: true, decide: decideLogJSON},
 		{key: "quarkus.log.console.json.enabled", own: true, decide: decideLogJSON},
-		{key: "quarkus.*", decide: ignore("applies to the runtime of Debezium Server")},
+		{key: quarkusSource + "*", decide: func(_ *reading, s *setting) verdict {
+			return refused("Debezium Server reads it as a connector's key from 3.7 on, and walpost does not",
+				"rename it to "+serverName(strings.TrimPrefix(s.key, quarkusSource)))
+		}},
+		{key: "quarkus.*", decide: ignoreOnly("quarkus.", "applies to the runtime of Debezium Server",
+			"application", "banner", "console", "devservices", "http", "log", "management", "micrometer", "shutdown",
+			"smallrye.health", "thread.pool", "vertx")},
+		{key: "smallrye.config.*", decide: decideUnread},
+		{key: "mp.config.*", decide: decideUnread},
 		{key: "%*", decide: func(_ *reading, s *setting) verdict {
 			profile, _, _ := strings.Cut(s.key[1:], ".")
 			return ignored("the profile " + profile + " is not active; set QUARKUS_PROFILE to select a profile other than prod")

@@ -123,8 +123,12 @@ func (r *reading) avroFields() bool {
 }
 
 func decideTimeMode(r *reading, s *setting) verdict {
-	modes := []string{"adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"}
+	modes := []string{"adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds", "structured"}
 	v := oneOf(modes, "representation of dates and times", func(r *reading, v string) { r.spec.Modes.Time = v })(r, s)
+	if r.spec.Modes.Time == "structured" {
+		return differs(Honoured, "a table is refused if its records use a date, time or interval column; other records are unaffected",
+			"Debezium 3.7.1 publishes such values as structs", `run "walpost check" to find such columns`)
+	}
 	if r.spec.Modes.Time == "connect" && (isString(r.spec.Key) || isString(r.spec.Value)) {
 		v.severity = SeverityNote
 		v.difference = "StringConverter prints dates in the JVM's time zone, which walpost assumes is UTC"

@@ -12,6 +12,7 @@ const (
 	serverPrefix   = "debezium."
 	serverSource   = "debezium.source."
 	serverProducer = "debezium.sink.kafka.producer."
+	quarkusSource  = "quarkus.debezium."
 	serverFormat   = "debezium.format."
 )
 
@@ -85,7 +86,7 @@ func serverEnvironment(environ []string) []pair {
 	var pairs []pair
 	for _, item := range environ {
 		name, value, _ := strings.Cut(item, "=")
-		if serverVariable.MatchString(name) {
+		if serverVariable.MatchString(name) || strings.HasPrefix(name, "QUARKUS_DEBEZIUM_") {
 			pairs = append(pairs, pair{key: strings.ReplaceAll(strings.ToLower(name), "_", "."), value: value})
 		}
 	}

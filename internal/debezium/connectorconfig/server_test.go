@@ -111,6 +111,11 @@ func TestServerKeys(t *testing.T) {
 		{"debezium.source.offset.storage.file.filename", "x", SeverityNote, "slot", nil},
 		{"%dev.debezium.source.topic.prefix", "x", SeverityNote, "dev", nil},
 		{"%staging.debezium.source.topic.prefix", "x", SeverityNote, "QUARKUS_PROFILE", nil},
+		{"quarkus.debezium.transforms.outbox.table.field.event.key", "k", SeverityRefused, "to debezium.transforms.outbox.table.field.event.key", nil},
+		{"quarkus.debezium.slot.name", "s", SeverityRefused, "debezium.source.slot.name", nil},
+		{"quarkus.profile", "staging", SeverityDiffers, "", nil},
+		{"quarkus.config.locations", "more.properties", SeverityDiffers, "", nil},
+		{"smallrye.config.locations", "more.properties", SeverityDiffers, "", nil},
 		{"quarkus.log.level", "TRACE", SeveritySame, "", nil},
 		{"quarkus.http.port", "8081", SeverityNote, "", nil},
 		{"quarkus.log.category.x.level", "DEBUG", SeverityNote, "", nil},
@@ -127,6 +132,14 @@ func TestServerKeys(t *testing.T) {
 		if all := e.Does + "; " + e.HintText; e.Severity != test.severity || !strings.Contains(all, test.text) {
 			t.Errorf("%s=%s: got %+v, want %s, %q", test.key, test.value, e, test.severity, test.text)
 		}
+	}
+}
+
+func TestQuarkusVariableIsRefused(t *testing.T) {
+	t.Parallel()
+	_, report, err := readServer(nil, "QUARKUS_DEBEZIUM_SLOT_NAME=s")
+	if e := entry(t, report, "quarkus.debezium.slot.name"); err == nil || e.Decision != Refused {
+		t.Errorf("got %+v, %v", e, err)
 	}
 }
 

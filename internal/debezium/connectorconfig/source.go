@@ -116,7 +116,7 @@ func isServer(pairs []pair) bool {
 		if strings.HasPrefix(key, "%") {
 			_, key, _ = strings.Cut(key, ".")
 		}
-		for _, prefix := range []string{"debezium.source.", "debezium.sink.", "debezium.transforms", "debezium.format."} {
+		for _, prefix := range []string{"debezium.source.", "debezium.sink.", "debezium.transforms", "debezium.format.", quarkusSource} {
 			if strings.HasPrefix(key, prefix) {
 				return true
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/sink"
 )
 
 // ConverterSpec is a converter by its Java class, with its options, prefix
@@ -36,6 +37,7 @@ type Kafka struct {
 	TopicPartitions int
 	TopicReplicas   int
 	TopicConfigs    map[string]string
+	TopicGroups     []sink.TopicGroup
 }
 
 // Spec is a connector's configuration as walpost understands it.

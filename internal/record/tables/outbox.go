@@ -72,6 +72,8 @@ type Traits struct {
 	Topics func(name string) bool
 	// AskTopics lets a broker create missing topics.
 	AskTopics bool
+	// TopicGroups are a connector's topic.creation.groups.
+	TopicGroups []sink.TopicGroup
 
 	// SnapshotMode is a connector's snapshot.mode. If it is empty, postgres.snapshot alone decides.
 	SnapshotMode string
