@@ -54,26 +54,51 @@ func (c *chores) turn(ctx context.Context) {
 	if c.finished.Load() {
 		return
 	}
-	c.watchKafka(ctx) // before the checkpoint, whose offsets would hide a loss
+	c.askKafka(ctx, c.watchKafka) // before the checkpoint, whose offsets would hide a loss
 	c.checkpointer.turn(ctx)
 	if c.publication.hasPassed(0, c.checkpointer.durable()) {
 		c.restartSession(errPassed)
 	}
 	c.resumeStreaming()
 	defer func() { _ = c.checkpointer.syncWaiting(ctx) }() // it fails only when ctx ends
-	if c.checkpointer.disabled() || c.status.history().SystemID == "" {
+	if !c.usesStore() {
 		return
 	}
 	c.noteInVain(ctx)
 	c.findForgottenTopics(ctx)
-	c.keepTopicIDs(ctx)
-	c.watchTopicIDs(ctx)
+	c.askKafka(ctx, c.keepTopicIDs)
+	c.askKafka(ctx, c.watchTopicIDs)
 	c.maintenance.look(ctx, c.env)
 	c.countDeleted(ctx)
 	c.syncGaps(ctx)
 	c.recheckProofs(ctx)
 	if c.backfills.Poll(ctx) {
 		c.restartSession(backfill.ErrDue)
+	}
+}
+
+// usesStore reports whether the checkpoint is on and the relay has connected to its source.
+func (c *chores) usesStore() bool {
+	return !c.checkpointer.disabled() && c.status.history().SystemID != ""
+}
+
+// askKafka runs a chore that can wait seconds for Kafka, and keeps the gaps current until it returns.
+// Otherwise the relay would stay ready over a gap that another process has recorded (I9).
+func (c *chores) askKafka(ctx context.Context, chore func(context.Context)) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		chore(ctx)
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(checkpointInterval):
+			if c.usesStore() && !c.finished.Load() {
+				c.syncGaps(ctx)
+			}
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -233,6 +234,19 @@ func (w *world) recreateTopic(s step) {
 			c.grow(topic, 1+s.N/4%3)
 		}
 	})
+}
+
+// noteLossElsewhere records a topic's loss as a replaced relay does at its exit, once the active relay has found a loss too.
+func (w *world) noteLossElsewhere(s step) {
+	pg := w.postgres
+	lost := map[checkpoint.Partition]int64{{Topic: w.plan.Topics[s.N%len(w.plan.Topics)]}: 0}
+	for deadline := time.Now().Add(s.For); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if i := w.holder(); i != nil && i.relay.Snapshot().Sink.Lost {
+			pg.operate(func() { pg.noteGap(continuity.KafkaLost(lost, pg.confirmed, nil), nil) })
+			return
+		}
+	}
+	w.fail("schedule", "the relay found no loss: %v", s)
 }
 
 // replaceCluster waits until the checkpoint names the cluster and a topic. With Flag, the records are mirrored.

@@ -142,6 +142,8 @@ func (w *world) play(s step) {
 		during(&rule{keys: []int16{keyProduce}, broker: -1, number: -1, topic: w.plan.Topics[s.N%len(w.plan.Topics)], code: codeTopicDenied})
 	case "retry":
 		pg.with(pg.retry)
+	case "loss-noted":
+		w.noteLossElsewhere(s)
 	case "gap-trap":
 		w.arm(gapTraps[s.N%len(gapTraps)])
 	case "trap":

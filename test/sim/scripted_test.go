@@ -23,6 +23,15 @@ func script(steps []step, large ...time.Duration) *plan {
 	return p
 }
 
+// spreadKeys gives a script three partitions for each topic, and a key for each event.
+func spreadKeys(p *plan) *plan {
+	p.Partitions = 3
+	for _, tx := range p.Transactions {
+		tx.Events[0].Aggregate = tx.Events[0].ID
+	}
+	return p
+}
+
 // TestScripted plays coincidences that the drawn plans of tier 1 do not reach.
 func TestScripted(t *testing.T) {
 	t.Parallel()
@@ -61,6 +70,11 @@ func TestScripted(t *testing.T) {
 			{At: 6*s + 10*ms, For: s, Kind: "pg-crash"},
 			{At: 23 * s, Kind: "topic-lost"},
 		}),
+		"another process notes a gap while the relay checks a topic for losses": spreadKeys(script([]step{
+			{At: 10 * s, Kind: "topic-lost", N: 8},
+			{At: 10 * s, For: 40 * s, Kind: "loss-noted"},
+			{At: 40 * s, Kind: "recover"},
+		})),
 		"topics wait on another cluster": script([]step{
 			{At: 10 * s, Kind: "kafka-moved"},
 			{At: 20 * s, Kind: "recover"},
