@@ -17,8 +17,8 @@ import (
 // them, it measures the limit. Only a batch that the broker certainly did not read is split or refused.
 
 var (
-	tooWide  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise socket.request.max.bytes of the brokers if the service allows that, or make the event smaller at its source"}
-	overMax  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise kafka.max_request_bytes, or make the event smaller at its source"}
+	tooWide  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise socket.request.max.bytes of the brokers if the service allows that, set kafka.compression, or make the event smaller at its source"}
+	overMax  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise kafka.max_request_bytes, set kafka.compression, or make the event smaller at its source"}
 	closedOn = client.Verdict{Class: client.Passing, Reason: "connection_closed", MaybeStored: true, StaleMetadata: true,
 		Hint: "check the broker's log; if it reports oversized requests, raise socket.request.max.bytes"}
 )

@@ -17,7 +17,7 @@ var codes = map[int16]Verdict{
 	7:  Verdict{Class: Passing, Reason: "REQUEST_TIMED_OUT", MaybeStored: true, ReplicaTrouble: true}.aboutFollowers("check %s: replication of the partition is too slow"),
 	8:  {Class: Passing, Reason: "BROKER_NOT_AVAILABLE", StaleMetadata: true, Hint: "start the broker, or wait until another one leads the partition"},
 	9:  Verdict{Class: Passing, Reason: "REPLICA_NOT_AVAILABLE", StaleMetadata: true}.aboutFollowers("start %s"),
-	10: {Class: Poison, Reason: "MESSAGE_TOO_LARGE", TooLarge: true, Hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
+	10: {Class: Poison, Reason: "MESSAGE_TOO_LARGE", TooLarge: true, Hint: "raise max.message.bytes of the topic, set kafka.compression, or make the event smaller at its source"},
 	13: {Class: Passing, Reason: "NETWORK_EXCEPTION", MaybeStored: true, StaleMetadata: true, Hint: "check the broker's log: it cannot reach another broker"},
 	14: {Class: Passing, Reason: "COORDINATOR_LOAD_IN_PROGRESS", Hint: "no action is needed: the coordinator is starting"},
 	15: {Class: Passing, Reason: "COORDINATOR_NOT_AVAILABLE", Hint: "check the partitions of __transaction_state; " +

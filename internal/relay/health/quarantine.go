@@ -189,6 +189,7 @@ const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
 func Remedy(r checkpoint.QuarantineReason) string {
 	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
 	then := `, then run "` + retryCommand(r) + `"`
+	const compress = "; or, if kafka.compression is none, set it and restart before the retry, since the limit counts compressed bytes"
 	const other = `; or change the event with "walpost quarantine replace"`
 	set := func(setting string) string {
 		return "set " + setting + " on topic " + topic + " unless it is higher" + then
@@ -212,11 +213,11 @@ func Remedy(r checkpoint.QuarantineReason) string {
 	case sink.RecordsLost:
 		return `"walpost recover" backfills the lost events, and a running relay then publishes these automatically. For alternatives, see "When Kafka has lost records" in docs/operator-commands.md`
 	case sink.MessageTooLarge:
-		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + other
+		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + compress + other
 	case sink.RecordListTooLarge:
-		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + other // Kafka's default
+		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + compress + other // Kafka's default
 	case sink.RequestTooLarge:
-		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them (raise kafka.max_request_bytes, too, if it is set)", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
+		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them (raise kafka.max_request_bytes, too, if it is set)", max(roomFor(r.Largest), 100<<20)) + then + compress + other // Kafka's default
 	case sink.InvalidTimestamp:
 		side := "before"
 		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
