@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -177,6 +179,7 @@ func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka
 		}
 		bad := make(map[Partition]bool)
 		var retry error
+		var refusing []string
 		for name, partitions := range response.Topics {
 			for _, p := range partitions {
 				switch {
@@ -185,10 +188,16 @@ func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka
 					retry = p.Error
 				case errors.Is(p.Error, kafka.UnknownTopicOrPartition), errors.Is(p.Error, kafka.TopicAuthorizationFailed):
 					bad[Partition{name, int32(p.Partition)}] = true
+				case errors.Is(p.Error, kafka.InvalidTopic):
+					refusing = append(refusing, name)
 				default:
 					retry = p.Error
 				}
 			}
+		}
+		if len(refusing) > 0 {
+			slices.Sort(refusing)
+			return &refusingTopicsError{slices.Compact(refusing)}
 		}
 		if retry != nil {
 			return retry
@@ -223,7 +232,7 @@ func without(topics map[string][]kafka.AddPartitionToTxn, bad map[Partition]bool
 func (f *fence) givesUp(ctx context.Context, err error) bool {
 	exceeded := f.budget.Charge(&f.failed)
 	switch {
-	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), exceeded:
+	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), errors.Is(err, kafka.InvalidTopic), exceeded:
 		return true
 	case errors.Is(err, kafka.GroupCoordinatorNotAvailable), errors.Is(err, kafka.NotCoordinatorForGroup):
 		return f.budget.Spent() > f.session.timing.protectNew && !f.session.coordinator.everExisted(ctx)
@@ -232,7 +241,7 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 }
 
 // try repeats a call to the coordinator until it succeeds. For a fence it gives up when
-// the transactional id is refused, or the budget is exceeded; being fenced is fatal.
+// the transactional id or a topic is refused, or the budget is exceeded; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
@@ -314,6 +323,21 @@ func IsFenced(err error) bool {
 	return ok && e.Class == Fenced
 }
 
+// refusingTopicsError names the topics that cannot be part of a transaction.
+type refusingTopicsError struct{ topics []string }
+
+func (e *refusingTopicsError) Error() string {
+	const mostNamed = 5
+	names := strings.Join(e.topics[:min(len(e.topics), mostNamed)], ", ")
+	if len(e.topics) > mostNamed {
+		names += " and others"
+	}
+	return "Kafka refuses the fencing transaction for " + names + " (INVALID_TOPIC_EXCEPTION), as it does for diskless topics"
+}
+
+// Unwrap returns Kafka's error code.
+func (e *refusingTopicsError) Unwrap() error { return kafka.InvalidTopic }
+
 // noFenceError says that the cluster gives us no fence.
 type noFenceError struct {
 	err  error
@@ -334,6 +358,9 @@ func (e *noFenceError) explain() (cause, hint string) {
 		return "the cluster has no transaction coordinator", e.hint
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
 		return client.ErrorText(e.err), "grant WRITE on the TransactionalId " + e.id + " to walpost's principal"
+	case errors.Is(e.err, kafka.InvalidTopic):
+		return e.err.Error(), "use only topics that support transactions, or let consumers ignore repeated event ids. " +
+			"No topic is fenced while one that walpost has used refuses them"
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's transactional id cannot complete: one of its partitions has no leader or too few replicas",
 			"start the brokers that host the partition, or lower min.insync.replicas of the topic to the number of remaining replicas. " +
