@@ -203,7 +203,7 @@ func Creating(ctx context.Context, conn *pgx.Conn, opt CreateOptions) func() (pg
 func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err error) error {
 	doing := "create slot " + quote(opt.Name)
 	pe, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok {
+	if !ok || pg.IsPluginRefused(err) {
 		return describe(doing, err)
 	}
 	e := &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err}

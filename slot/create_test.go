@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
@@ -32,6 +34,36 @@ func TestCheckServer(t *testing.T) {
 		if _, err := Create(t.Context(), conn, CreateOptions{Name: "orders"}); twoLines(err) != want {
 			t.Errorf("got  %s\nwant %s", twoLines(err), want)
 		}
+	})
+}
+
+// TestOutputPluginLibraries: pg.CheckPlugin reads the list as the server does, and a refusal names the setting.
+func TestOutputPluginLibraries(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := database(t, srv, "app")
+		must.OK(t, pg.CheckPlugin(t.Context(), conn))
+		if value[bool](t, conn, "select current_setting('output_plugin_libraries', true) is null") {
+			t.Skip("this release lacks output_plugin_libraries")
+		}
+		for list, allowed := range map[string]bool{
+			`wal2json , pgoutput`: true, `"pgoutput"`: true,
+			``: false, `wal2json`: false, `"a, pgoutput, b"`: false, `$libdir/pgoutput`: false, `PGOUTPUT`: false,
+		} {
+			exec(t, conn, "select set_config('output_plugin_libraries', '"+list+"', false)")
+			if err := pg.CheckPlugin(t.Context(), conn); (err == nil) != allowed {
+				t.Errorf("check with %s: %v", list, err)
+			}
+			_, err := Create(t.Context(), conn, CreateOptions{Name: "plugins"})
+			if allowed {
+				must.OK(t, err)
+				exec(t, conn, "select pg_drop_replication_slot('plugins')")
+			} else if !errors.Is(err, ErrServer) || !strings.Contains(twoLines(err), "output_plugin_libraries") {
+				t.Errorf("create with %s: %v", list, err)
+			}
+		}
+		exec(t, conn, "set role pg_signal_backend") // any role that cannot read the setting
+		must.OK(t, pg.CheckPlugin(t.Context(), conn))
 	})
 }
 

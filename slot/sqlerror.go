@@ -14,6 +14,9 @@ import (
 // *Error is a definite answer; a *pg.Error says that there is none now.
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
+		if pg.IsPluginRefused(err) {
+			return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, HintText: pg.Describe(err).HintText})
+		}
 		if pe.Code == pgerrcode.InsufficientPrivilege {
 			return withWay(&Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint})
 		}

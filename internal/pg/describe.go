@@ -101,6 +101,8 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 		hint = "name an existing database in --dsn, or create it: create database " + database
 	case pgerrcode.InsufficientPrivilege:
 		switch {
+		case IsPluginRefused(pe):
+			hint = pluginHint
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
 			hintSQL = "alter role " + user + " replication"
 			hint = hintSQL + "; on a managed service grant the provider's replication role instead"

@@ -46,6 +46,9 @@ func (c cursorSource) NewCheckFacts() health.CheckPostgresFacts {
 
 func (s slotSource) CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *health.CheckPostgresFacts) (string, *slot.Info) {
 	_, err := slot.CheckServer(ctx, conn)
+	if err == nil {
+		err = pg.CheckPlugin(ctx, conn)
+	}
 	f.Server = health.CheckOutcome{Ran: true, Err: err}
 	info, err := s.Inspect(ctx, conn)
 	if err != nil {

@@ -33,6 +33,8 @@ func RefusalCode(err error) Code {
 	switch {
 	case pg.SQLState(err) == pgerrcode.DiskFull:
 		return DiskFull
+	case pg.IsPluginRefused(err):
+		return ServerSetting
 	case pg.IsExpired(err):
 		return CertificateExpired
 	case pg.IsTLS(err):
