@@ -228,3 +228,32 @@ func TestChartRuns(t *testing.T) {
 		testkit.Await(t, "the event of "+name, func() bool { return len(testkit.ReadAll(t, brokers, name+"."+kind)) == 1 })
 	}
 }
+
+func TestChartRestrictsSidecars(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	values := tempFile(t, `
+databases:
+  - name: shop
+    secret: relay
+    init: {secret: owner}
+    sidecars:
+      - {name: own, image: a, securityContext: {allowPrivilegeEscalation: true, capabilities: {drop: []}}}
+      - {name: plain, image: a}
+      - {name: partial, image: a, securityContext: {readOnlyRootFilesystem: true}}
+      - {name: privileged, image: a, securityContext: {privileged: true}}
+`)
+	objects := parse(t, newHelm(t).must("template", "r", "helm", "--values", values))
+	want := map[string]string{"own": "true [] false", "plain": "false [ALL] false", "partial": "false [ALL] true", "privileged": "true [] false"}
+	for _, name := range []string{"Deployment r-shop", "Job r-shop-init"} {
+		got := map[string]string{}
+		for _, c := range objects[name].Spec.Template.Spec.InitContainers {
+			s := c.SecurityContext
+			escalates := s.AllowPrivilegeEscalation == nil || *s.AllowPrivilegeEscalation
+			got[c.Name] = fmt.Sprint(escalates, s.Capabilities.Drop, s.ReadOnlyRootFilesystem)
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("%s has the escalation, dropped capabilities and read-only root %q, want %q", name, got, want)
+		}
+	}
+}

@@ -95,6 +95,7 @@ defaults:
   priorityClassName: ""
   # Containers that start before walpost and stop after it, in both pods. They need Kubernetes 1.29.
   # Give a database proxy a startupProbe, so that walpost waits for it.
+  # Unless one is privileged, its securityContext is merged over {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}.
   sidecars: []
   #  - name: proxy
   #    image: registry.example.com/auth-proxy:1.0

@@ -33,7 +33,7 @@ databases:
         image: proxy:1
         args: ["--port=5432", "{{ a }}: b"]
         startupProbe: {tcpSocket: {port: 5432}}
-        securityContext: {runAsUser: 1000650000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        securityContext: {runAsUser: 1000650000}
   - name: legacy
     replicas: 1
     config:

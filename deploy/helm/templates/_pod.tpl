@@ -14,7 +14,12 @@ enableServiceLinks: false
 {{- with $db.sidecars }}
 initContainers:
   {{- range . }}
-  {{- merge (dict "restartPolicy" "Always") . | list | toYaml | nindent 2 }}
+  {{- $defaults := dict }}
+  {{- if not (.securityContext).privileged }}
+  {{- $defaults = dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+  {{- end }}
+  {{- $security := mergeOverwrite $defaults (.securityContext | default dict) }}
+  {{- set (merge (dict "restartPolicy" "Always") .) "securityContext" $security | list | toYaml | nindent 2 }}
   {{- end }}
 {{- end }}
 volumes:
