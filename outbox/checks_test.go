@@ -236,3 +236,16 @@ func TestMigrateKeepsTheFormOfChecks(t *testing.T) {
 		b.expect("0 1", form)
 	}
 }
+
+// TestTriggerAfterChangeOfType follows docs/reference/outbox-checks.md while a writer stays connected.
+func TestTriggerAfterChangeOfType(t *testing.T) {
+	t.Parallel()
+	db := testkit.Postgres(t, 0).NewDB(t)
+	writer := newBothForms(t, testkit.Connect(t, db), "box", "json")
+	const insert = `insert into by_trigger.box (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		values (gen_random_uuid(), 'order', '1', 'Placed', '{}', now())`
+	writer.exec(insert)
+	must(testkit.Connect(t, db).Exec(t.Context(), `alter table by_trigger.box alter payload type jsonb, alter event_type type varchar(200);
+		alter function by_trigger.box_walpost() stable`))
+	writer.exec(insert)
+}
