@@ -21,7 +21,7 @@
 // NextVersions also USAGE on the schema walpost and SELECT, INSERT and UPDATE on
 // walpost.aggregate_versions. A consumer needs SELECT, INSERT, UPDATE and DELETE
 // on processed_events, consumer_positions, parked_events, consumer_floors,
-// consumer_starts and consumer_groups.
+// consumer_starts and consumer_groups. Monitoring needs SELECT on the view consumer_health.
 //
 // # Writing
 //
@@ -77,7 +77,8 @@
 // when there is no error, whatever the outcome; when there is one, wait a little and
 // call again with the same message. Besides, the loop calls Consumer.Join before its
 // first event, and Consumer.Retry every few seconds. ProcessBatch takes many messages
-// in one transaction; ProcessTx works inside of yours.
+// in one transaction; ProcessTx works inside of yours. ParseWith also accepts ids that
+// are not UUIDs. Other languages call the functions of docs/reference/consumer-sql.md.
 //
 // A new group whose topic still has the first event of each aggregate sets
 // ConsumerOptions.FirstVersion to FirstOne. Otherwise an aggregate begins with the version that
@@ -121,7 +122,8 @@
 // ones, and ConsumerOptions.Floor is the promise that goes with it: an event
 // older than the floor is not applied but parked, so nothing that was forgotten
 // is done twice. The age is that in the id (UUID version 7), or else the header
-// occurred_at; an event without either counts as too old. Clocks may differ by
+// occurred_at, or else Record.Time, unless the record has the header walpost-replay. An
+// event without any of them counts as too old. Clocks may differ by
 // less than an hour. An event with a version is known by its aggregate's position, so it is
 // too old only where positions are swept, too.
 //
@@ -137,6 +139,8 @@
 //   - O8 An offset may be committed exactly when the effect, or the parked event,
 //     is durable.
 //   - O10 An event below the floor is not applied, if Sweep may have deleted the row that would show it as a duplicate.
+//     Backfills and snapshots give records a new time. So for an event without a time of its own, this holds
+//     only if the outbox's retention is set, and shorter than the time for which the sweep keeps rows.
 //   - O11 Resuming keeps an aggregate's order and stops at the first failure.
 //
 // They hold in every isolation level. Under REPEATABLE READ and SERIALIZABLE

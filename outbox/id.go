@@ -25,6 +25,21 @@ func DeriveID(at time.Time, key string) uuid.UUID {
 	return id
 }
 
+// hashedID returns the UUID of version 8 that stands for an id that is not a UUID. It includes the aggregate,
+// since two databases both count from 1. Consumers store the result, so it must never change.
+func hashedID(aggregateType, aggregateID, eventID string) uuid.UUID {
+	var parts []byte
+	for _, part := range []string{aggregateType, aggregateID, eventID} {
+		parts = binary.BigEndian.AppendUint32(parts, uint32(len(part)))
+		parts = append(parts, part...)
+	}
+	sum := sha256.Sum256(parts)
+	id := uuid.UUID(sum[:16])
+	id[6] = id[6]&0x0f | 0x80
+	id[8] = id[8]&0x3f | 0x80
+	return id
+}
+
 // idTime is the time in a UUID of version 7. Each program gives version 8 another
 // meaning.
 func idTime(id uuid.UUID) (time.Time, bool) {

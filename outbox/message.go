@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,6 +70,19 @@ var headerNames = map[string][]string{
 // from 1 on is none, and an aggregate's id that is longer than 2048 bytes, or no text, is
 // replaced by its hash. headers may be nil.
 func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
+	return ParseWith(rec, headers, ParseOptions{})
+}
+
+// ParseOptions change how ParseWith reads a record.
+type ParseOptions struct {
+	// AnyID accepts event ids that are not UUIDs, such as those of a bigint column. Message.ID is then
+	// a UUID of version 8, derived from the aggregate's type, the aggregate's id and the event's id, as
+	// with any_id in SQL. A UUID stays itself. An event that reuses an id of its aggregate is a duplicate.
+	AnyID bool
+}
+
+// ParseWith is Parse with options.
+func ParseWith(rec Record, headers iter.Seq2[string, []byte], o ParseOptions) (Message, error) {
 	m := Message{Record: rec, SchemaVersion: 1}
 	first := map[string]string{}
 	if headers != nil {
@@ -87,19 +101,6 @@ func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
 		}
 		return ""
 	}
-	where := fmt.Sprintf("record at %s/%d offset %d", rec.Topic, rec.Partition, rec.Offset)
-	id, err := uuid.Parse(get("id"))
-	if err != nil {
-		return m, withWay(&Error{
-			Text:     fmt.Sprintf("%s: invalid id header %.60q", where, get("id")),
-			HintText: "consume topics written by walpost or Debezium's event router, with UUID event ids; skip other records in the caller, or set Options.NotAnEvent in package outboxkafka",
-			Kind:     ErrNotAnEvent,
-		})
-	}
-	if id == uuid.Nil {
-		id = uuid.Max // in a Message, Nil is none
-	}
-	m.ID = id
 	number := func(field string, bits int) int64 {
 		n, err := strconv.ParseInt(get(field), 10, bits)
 		if err != nil {
@@ -123,11 +124,33 @@ func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
 	m.Type, m.TenantID = clean(get("event_type")), clean(get("tenant_id"))
 	m.Traceparent, m.Tracestate = clean(get("traceparent")), clean(get("tracestate"))
 	m.OccurredAt = parseTime(get("occurred_at"))
-	return m, nil
+	var err error
+	m.ID, err = o.eventID(&m, get("id"))
+	return m, err
+}
+
+// eventID reads the id header of a message whose aggregate is set.
+func (o ParseOptions) eventID(m *Message, header string) (uuid.UUID, error) {
+	id, err := uuid.Parse(header)
+	switch {
+	case err == nil && id == uuid.Nil:
+		return uuid.Max, nil // in a Message, Nil is none
+	case err == nil:
+		return id, nil
+	case o.AnyID && header != "":
+		return hashedID(m.AggregateType, m.AggregateID, header), nil
+	}
+	text := fmt.Sprintf("record at %s/%d offset %d: invalid id header %.60q", m.Topic, m.Partition, m.Offset, header)
+	hint := "consume topics written by walpost or Debezium's event router"
+	if header != "" {
+		hint = "to accept ids that are not UUIDs, set AnyID in ParseOptions or outboxkafka.Options"
+	}
+	hint += "; skip other records in the caller, or set Options.NotAnEvent in package outboxkafka"
+	return uuid.Nil, withWay(&Error{Text: text, HintText: hint, Kind: ErrNotAnEvent})
 }
 
 // keyOf is the text, or a hash of what it was made of. With a consumer's name, both parts of
-// an aggregate's name fit into a row of an index, which has 2704 bytes. Function event_key
+// an aggregate's name fit into a row of an index, which has 2704 bytes. Function walpost_key
 // does the same.
 func keyOf(text string, from []byte, longest int) string {
 	if unfit(text, longest) == "" {
@@ -175,8 +198,8 @@ func parseTime(text string) time.Time {
 	return time.Time{}
 }
 
-// known is the event's own time, which is the same on every delivery. The
-// record's is not: a replay has a new one.
+// known returns the time that is compared with the floor, or nil if the event's age is unknown. The event's
+// own time is the same on every delivery. The record's time stands in for it, except in a replay, which has a new one.
 func (m *Message) known() *time.Time {
 	if t, ok := idTime(m.ID); ok {
 		return &t
@@ -184,7 +207,10 @@ func (m *Message) known() *time.Time {
 	if !m.OccurredAt.IsZero() {
 		return &m.OccurredAt
 	}
-	return nil
+	if slices.ContainsFunc(m.Headers, func(h Header) bool { return h.Key == "walpost-replay" }) {
+		return nil
+	}
+	return instant(m.Time)
 }
 
 func (m *Message) check() error {

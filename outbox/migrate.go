@@ -85,6 +85,9 @@ create table if not exists walpost.outbox_schema (
 // "walpost init" or another tool made it, is taken over as it is if it has the
 // columns, and never altered. What a newer release has made fits this one, too: each step
 // only adds. In an upgrade, new tables and functions get the privileges of the existing tables.
+//
+// A Consumer works with version 8 of its tables. If the role lacks the privileges to upgrade
+// them further, Migrate reports them as Unchanged, with the version that they have.
 func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport, error) {
 	report := MigrateReport{DryRun: o.DryRun}
 	objects, err := o.objects()
@@ -255,11 +258,16 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	if m.dry || step.State == Unchanged {
 		return step, nil
 	}
-	if err := m.run(ctx, b, step); err != nil {
-		return step, err
-	}
-	if !m.adopts {
-		_, err = m.tx.Exec(ctx, setVersion, step.Object, step.Version)
+	// The savepoint lets the transaction continue if the role may not run an optional upgrade.
+	err = pgx.BeginFunc(ctx, m.tx, func(pgx.Tx) error {
+		if err := m.run(ctx, b, step); err != nil || m.adopts {
+			return err
+		}
+		_, err := m.tx.Exec(ctx, setVersion, step.Object, step.Version)
+		return err
+	})
+	if sqlState(err) == "42501" && b.sufficient > 0 && version >= b.sufficient {
+		return MigrateStep{Object: step.Object, State: Unchanged, Version: version}, nil
 	}
 	return step, err
 }

@@ -7,8 +7,11 @@ import (
 )
 
 // laterObjects are the consumer's tables and functions that came after version 1. The schema is the
-// application's, so only these names are ours.
-var laterObjects = []string{"consumer_groups", "event_key", "continue_at", "continue_at_first", "receive_event", "park_event"}
+// application's, so only these names are ours, and functions with the prefix walpost_.
+var laterObjects = []string{
+	"consumer_groups", "event_key", "continue_at", "continue_at_first", "receive_event", "park_event",
+	"receive_record", "park_record", "retry_parked", "sweep_consumer", "reset_consumer",
+}
 
 const (
 	laterSQL = `
@@ -16,8 +19,8 @@ with later as (
   select c.oid, 'table' as kind, c.oid::regclass::text as name from pg_class c join pg_namespace n on n.oid = relnamespace
    where nspname = $1 and relname = any ($2)
   union all
-  select p.oid, 'function', p.oid::regprocedure::text from pg_proc p join pg_namespace n on n.oid = pronamespace
-   where nspname = $1 and proname = any ($2))`
+  select p.oid, 'routine', p.oid::regprocedure::text from pg_proc p join pg_namespace n on n.oid = pronamespace
+   where nspname = $1 and (proname = any ($2) or starts_with(proname, 'walpost_')))`
 
 	laterOIDs = laterSQL + ` select array(select oid from later)`
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -91,6 +92,12 @@ func TestMigrate(t *testing.T) {
 	}
 }
 
+// throughVersion8 drops the statements of the consumer's later versions.
+func throughVersion8(statements []string) []string {
+	last := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, "function park_event(") })
+	return statements[:last+1]
+}
+
 // Tables of an older version get what is new, also when their version was not noted.
 func TestMigrateUpgrades(t *testing.T) {
 	t.Parallel()
@@ -124,7 +131,7 @@ func TestMigrateUpgrades(t *testing.T) {
 		}
 		testkit.Exec(t, dsn, drop, older)
 		r, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
-		if err != nil || r.Steps[3].State != outbox.Upgraded && r.Steps[3].State != outbox.Adopted || len(r.Steps[3].Statements) != statements {
+		if err != nil || r.Steps[3].State != outbox.Upgraded && r.Steps[3].State != outbox.Adopted || len(throughVersion8(r.Steps[3].Statements)) != statements {
 			t.Errorf("%s: %+v, %v", older, r, err)
 		}
 		// A consumer that knows nothing of what is new calls the function as before.
@@ -209,7 +216,7 @@ func TestFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	names, err := fs.Glob(files, "*.up.sql")
-	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql 00011_walpost_consumer_8.up.sql"
+	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql 00011_walpost_consumer_8.up.sql 00012_walpost_consumer_9.up.sql"
 	if got := strings.Join(names, " "); err != nil || got != want {
 		t.Errorf("got %s, %v", got, err)
 	}

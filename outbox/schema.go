@@ -80,6 +80,9 @@ type object struct {
 	steps [][]string      // the statements from each version to the next
 	marks []string        // tables, functions or columns by which the versions from the second on are known
 	needs map[string]bool // columns without which a table is not ours
+
+	// sufficient is the version from which this package works without the later steps; 0 if it needs all.
+	sufficient int
 }
 
 func (o SchemaOptions) objects() ([]object, error) {
@@ -128,9 +131,31 @@ func (o SchemaOptions) objects() ([]object, error) {
 		{part: Guard, title: "guard", table: pgx.Identifier{"walpost", "append_only"}, steps: [][]string{read("guard", fill)}},
 		{part: Table, title: "outbox", table: table, steps: [][]string{create}, needs: set(columns)},
 		{part: Counter, title: "counter", table: pgx.Identifier{"walpost", "aggregate_versions"}, steps: [][]string{read("counter", fill)}},
-		{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill), read("consumer_2", fill), read("consumer_3", fill), read("consumer_4", fill), read("consumer_5", fill), read("consumer_6", fill), read("consumer_7", fill), read("consumer_8", fill)}, marks: []string{"consumer_groups", "event_key", "continue_at", "parked_events.begun", "continue_at_first", "consumer_starts.failing", "park_event"}},
+		consumerObject(processed, fill),
 	}
 	return slices.DeleteFunc(all, func(b object) bool { return o.Parts&b.part == 0 }), nil
+}
+
+// consumerObject describes the consumer's tables and functions, of which processed is the first.
+func consumerObject(processed pgx.Identifier, fill *strings.Replacer) object {
+	b := object{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill)}, sufficient: 8}
+	addVersion := func(mark string, files ...string) {
+		var step []string
+		for _, file := range files {
+			step = append(step, read(file, fill)...)
+		}
+		b.steps = append(b.steps, step)
+		b.marks = append(b.marks, mark)
+	}
+	addVersion("consumer_groups", "consumer_2")
+	addVersion("event_key", "consumer_3")
+	addVersion("continue_at", "consumer_4")
+	addVersion("parked_events.begun", "consumer_5")
+	addVersion("continue_at_first", "consumer_6")
+	addVersion("consumer_starts.failing", "consumer_7")
+	addVersion("park_event", "consumer_8")
+	addVersion("consumer_health.oldest_seconds", "consumer_9_read", "consumer_9_receive", "consumer_9_upkeep")
+	return b
 }
 
 func set(names []string) map[string]bool {

@@ -50,7 +50,7 @@ returning nullif(floor, '-infinity')`
 	wouldRaise = `select nullif(greatest(now() - make_interval(secs => $2::float8), (select floor from {schema}consumer_floors where consumer = $1)), '-infinity')`
 )
 
-// sweeping is one table's part: the rows that may go, by the age in $2.
+// sweeping is one table's part: the rows that may go, by the cutoff in $2.
 type sweeping struct {
 	table, where string
 	age          time.Duration
@@ -64,6 +64,9 @@ type sweeping struct {
 // consumer's floor, for every instance and for good. Events below it that were known by
 // these rows are refused from then on, because the database does not tell any more whether
 // they were applied.
+//
+// An event without a time of its own is dated by its record, which a backfill or a snapshot
+// renews. For such events, the outbox's retention must be set, and shorter than the policy's.
 func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepReport, error) {
 	report := SweepReport{DryRun: dry}
 	if err := c.checkSweep(p); err != nil {
@@ -71,6 +74,11 @@ func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepRep
 	}
 	if p.Batch == 0 {
 		p.Batch = 1000
+	}
+	// The cutoffs are fixed before the floor is raised, so that a long sweep cannot overtake the floor.
+	var start time.Time
+	if err := c.row(ctx, "select now()").Scan(&start); err != nil {
+		return report, missing("sweep consumer "+c.opt.Name, err)
 	}
 	if p.Processed > 0 || p.Positions > 0 {
 		// Who ignores versions knows events with versions by their ids, too.
@@ -88,17 +96,17 @@ func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepRep
 		}
 	}
 	for _, s := range []sweeping{
-		{"processed_events", "consumer = $1 and processed_at < now() - make_interval(secs => $2::float8)", p.Processed, &report.Processed},
+		{"processed_events", "consumer = $1 and processed_at < $2::timestamptz", p.Processed, &report.Processed},
 		// A position goes with everything that hangs on it, or not at all.
-		{"consumer_positions", `consumer = $1 and updated_at < now() - make_interval(secs => $2::float8) and not exists (
+		{"consumer_positions", `consumer = $1 and updated_at < $2::timestamptz and not exists (
  select from {schema}parked_events p where p.consumer = t.consumer and p.aggregate_type = t.aggregate_type and p.aggregate_id = t.aggregate_id and p.resolved_at is null)`,
 			p.Positions, &report.Positions},
-		{"parked_events", "consumer = $1 and resolved_at < now() - make_interval(secs => $2::float8)", p.Resolved, &report.Resolved},
+		{"parked_events", "consumer = $1 and resolved_at < $2::timestamptz", p.Resolved, &report.Resolved},
 	} {
 		if s.age == 0 {
 			continue
 		}
-		if err := c.sweepTable(ctx, s, p.Batch, dry, &report); err != nil || report.Busy {
+		if err := c.sweepTable(ctx, s, start.Add(-s.age), p.Batch, &report); err != nil || report.Busy {
 			return report, err
 		}
 	}
@@ -136,28 +144,55 @@ func (c *Consumer) checkSweep(p SweepPolicy) error {
 	return nil
 }
 
-func (c *Consumer) sweepTable(ctx context.Context, s sweeping, batch int, dry bool, report *SweepReport) error {
-	for {
-		var n int64
-		began := c.now()
-		err := c.sweepTx(ctx, dry, report, func(tx pgx.Tx) error {
-			if dry {
-				return tx.QueryRow(ctx, c.sql.fill("select count(*) from {schema}"+s.table+" t where "+s.where), c.opt.Name, s.age.Seconds()).Scan(&n)
-			}
-			tag, err := tx.Exec(ctx, c.sql.fill("delete from {schema}"+s.table+" where ctid = any(array(select ctid from {schema}"+s.table+" t where "+s.where+" limit $3 for update skip locked))"),
-				c.opt.Name, s.age.Seconds(), batch)
-			n = tag.RowsAffected()
-			return err
+// sweepBlocks is how many blocks one transaction of a sweep reads at most.
+const sweepBlocks = 512
+
+const (
+	countBlocksSQL = `select pg_relation_size($1::text::regclass) / current_setting('block_size')::integer`
+	// deleteBatchSQL deletes the first $5 expired rows between two tuple ids, and returns their number and the last id.
+	// "is true" rules out the indexes, which would be read whole for each batch.
+	deleteBatchSQL = `with batch as (
+  select ctid from {schema}%[1]s t where ctid > $3::text::tid and ctid < $4::text::tid and (%[2]s) is true limit $5 for update skip locked
+), deleted as (
+  delete from {schema}%[1]s where ctid = any(array(select ctid from batch))
+)
+select count(*), coalesce(max(ctid)::text, '') from batch`
+)
+
+// sweepTable deletes the table's rows from before the cutoff. It walks the table once, by block ranges.
+func (c *Consumer) sweepTable(ctx context.Context, s sweeping, cutoff time.Time, batch int, report *SweepReport) error {
+	if report.DryRun {
+		return c.sweepTx(ctx, true, report, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, c.sql.fill("select count(*) from {schema}"+s.table+" t where "+s.where), c.opt.Name, cutoff).Scan(s.count)
 		})
-		*s.count += n
-		if err != nil || dry || report.Busy || n < int64(batch) {
+	}
+	var blocks int64
+	if err := c.row(ctx, countBlocksSQL, c.sql.fill("{schema}"+s.table)).Scan(&blocks); err != nil {
+		return missing("sweep consumer "+c.opt.Name, err)
+	}
+	sql := c.sql.fill(fmt.Sprintf(deleteBatchSQL, s.table, s.where))
+	after := "(0,0)"
+	for block := int64(0); block < blocks; {
+		var deleted int64
+		end := fmt.Sprintf("(%d,0)", block+sweepBlocks)
+		began := c.now()
+		err := c.sweepTx(ctx, false, report, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, sql, c.opt.Name, cutoff, after, end, batch).Scan(&deleted, &after)
+		})
+		if err != nil || report.Busy {
 			return err
+		}
+		*s.count += deleted
+		if deleted < int64(batch) {
+			block += sweepBlocks
+			after = end
 		}
 		// The consumers come first: rest as long as the batch took.
 		if err := c.sleep(ctx, c.now().Sub(began)); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 func (c *Consumer) sweepTx(ctx context.Context, dry bool, report *SweepReport, f func(pgx.Tx) error) error {

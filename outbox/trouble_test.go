@@ -320,7 +320,7 @@ func TestWarnings(t *testing.T) {
 func TestANameBelongsToOneGroup(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`drop table consumer_groups, processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts`)
+	b.exec(`drop table consumer_groups, processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts cascade`)
 	join := func(name, group string, shared bool) error {
 		return b.consumer(ConsumerOptions{Name: name, SharedName: shared}).Join(b.ctx, group)
 	}

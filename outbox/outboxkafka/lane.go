@@ -96,7 +96,7 @@ func (l *lane) setStepSince(t time.Time) {
 func (l *lane) step(ctx context.Context, records []kafka.Message) (int, error) {
 	var ms []outbox.Message
 	for i := range records[:min(len(records), l.runner.opt.Batch)] {
-		m, err := parse(&records[i])
+		m, err := l.runner.opt.parse(&records[i])
 		if err == nil {
 			ms = append(ms, m)
 			continue
@@ -122,11 +122,11 @@ func (l *lane) step(ctx context.Context, records []kafka.Message) (int, error) {
 	return len(results), err
 }
 
-func parse(record *kafka.Message) (outbox.Message, error) {
-	return outbox.Parse(outbox.Record{
+func (o *Options) parse(record *kafka.Message) (outbox.Message, error) {
+	return outbox.ParseWith(outbox.Record{
 		Topic: record.Topic, Partition: int32(record.Partition), Offset: record.Offset,
 		Key: record.Key, Value: record.Value, Time: record.Time,
-	}, headers(record.Headers))
+	}, headers(record.Headers), outbox.ParseOptions{AnyID: o.AnyID})
 }
 
 func headers(list []kafka.Header) iter.Seq2[string, []byte] {

@@ -57,6 +57,9 @@ type Options struct {
 	// need one in common.
 	Balancers []kafka.GroupBalancer
 
+	// AnyID accepts event ids that are not UUIDs: see outbox.ParseOptions.
+	AnyID bool
+
 	// NotAnEvent is asked about a record that outbox.Parse refuses; nil lets the
 	// record be skipped. Without it, and as long as it gives an error, the
 	// partition stands still: nothing is skipped unless the application says so.

@@ -93,7 +93,7 @@ func TestParkedEventsComeBack(t *testing.T) {
 func TestOneCall(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
-	if err := r.db.Exec(t.Context(), "drop table consumer_groups, processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts"); err != nil {
+	if err := r.db.Exec(t.Context(), "drop table consumer_groups, processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts cascade"); err != nil {
 		t.Fatal(err)
 	}
 	r.publish(r.some(1, 3)...)

@@ -174,7 +174,7 @@ func TestRejectedGap(t *testing.T) {
 	if p := m.Partitions()[0]; !errors.Is(p.Err, outbox.ErrGap) {
 		t.Errorf("partition 0: %+v, want ErrGap", p)
 	}
-	message, err := parse(&missing)
+	message, err := new(Options).parse(&missing)
 	if err != nil {
 		t.Fatal(err)
 	}
