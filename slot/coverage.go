@@ -143,7 +143,7 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 		})
 	}
 	published := &Published{Publication: *p, Waiting: c.selection.Waiting, Incomplete: c.selection.Err != nil}
-	defs, err := found.definitions()
+	defs, err := found.definitions(func(t Table) bool { return slices.Contains(c.selected, t) })
 	if err == nil {
 		published.Dropped, err = c.dropped(ctx, conn, tables, defs)
 	}

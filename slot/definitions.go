@@ -81,7 +81,7 @@ func findTables(ctx context.Context, conn *pgx.Conn, tables []Table) ([]*Definit
 	if err := b.Run(ctx, conn); err != nil {
 		return nil, describe("look up table "+tables[0].String(), err)
 	}
-	return found.definitions()
+	return found.definitions(func(t Table) bool { return pg.IsSelected(conn, t.Schema, t.Name) })
 }
 
 // foundTables are the rows of tablesSQL.
@@ -105,9 +105,14 @@ func (f *foundTables) addQuery(b *pg.Batch, tables []Table) {
 	pg.Collect(b, &f.rows, tablesSQL, schemas, names)
 }
 
-func (f *foundTables) definitions() (defs []*Definition, err error) {
+// definitions returns the tables. A view or another relation under a selected table's name counts as a dropped table,
+// because no pattern selects it. Under any other name it is an error.
+func (f *foundTables) definitions(isSelected func(Table) bool) (defs []*Definition, err error) {
 	for _, t := range f.rows {
 		if t.Kind != "r" && t.Kind != "p" {
+			if isSelected(t.Table) {
+				continue
+			}
 			return nil, withWay(&Error{
 				Kind:     ErrTable,
 				Text:     t.String() + " is not a table",

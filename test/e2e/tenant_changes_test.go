@@ -226,3 +226,25 @@ func TestTenantRestoredThroughTheStream(t *testing.T) {
 		r.stop()
 	})
 }
+
+// TestTenantBecomesAView checks that the other tenant's stream and backfills go on, as after a dropped table.
+func TestTenantBecomesAView(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	withTwoTenants(t, func(o *tenants, r *relay, flags []string, _ func()) {
+		o.exec("alter table tenant_b.outbox rename to events; create view tenant_b.outbox as table tenant_b.events")
+		testkit.Await(o.t, "the relay to retire the table", func() bool {
+			return query[bool](o.outbox, `select jsonb_array_length(publication::jsonb -> 'Tables') = 1 from walpost.checkpoint`)
+		})
+		o.write("tenant_a")
+		o.arrived(r)
+		o.statements("begin; alter publication PUB drop table tenant_a.outbox")
+		o.write("tenant_a")
+		o.statements("alter publication PUB add table tenant_a.outbox; commit")
+		o.arrived(r)
+		r.stop()
+		r = o.relay(flags)
+		o.write("tenant_a")
+		o.arrived(r)
+		r.stop()
+	})
+}
