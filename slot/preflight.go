@@ -127,6 +127,21 @@ func (s *Stream) connect(ctx context.Context, conf *pgconn.Config, side *pgx.Con
 	return err
 }
 
+// ReadMark checks the publication of a stream that is opened later, and returns its Mark, with the time of this check.
+// Of the options it uses Slot, Publication, Tables, Select and Connector. It adds no table to the publication.
+func ReadMark(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (string, error) {
+	info, err := Inspect(ctx, conn, opt.Slot) // first: it must not be newer than the publication
+	if err != nil {
+		return "", err
+	}
+	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, noHistory: true}
+	published, err := c.selectAndCheck(ctx, conn, opt.Select, false)
+	if err != nil {
+		return "", err
+	}
+	return published.MarkAt(info), nil
+}
+
 // checkTables looks at the publication and the tables as they are now. active is false while another instance has the slot.
 func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*Published, error) {
 	if opt.Check != nil {

@@ -39,6 +39,11 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if !due {
 		return err
 	}
+	fingerprint, usable, err := r.fingerprintBeforeBackfill(intake)
+	if !usable {
+		return err
+	}
+	r.publication.keepUncompared(fingerprint)
 	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
 
 	t := r.nextTerm(nil)
@@ -257,7 +262,6 @@ func (t *term) reportProgress(ctx context.Context) (stop func()) {
 // shows what changed while no relay ran. A partial backfill keeps that description for the next session. A
 // full one makes up for every change but one, a table swapped under an outbox's name, which it adds to a gap.
 func (t *term) sinceLastLook(ctx context.Context, plan backfill.Plan, rows backfill.Rows) ([]checkpoint.Gap, error) {
-	t.publication.keepUncompared("")
 	gaps := slices.Clone(plan.Gaps)
 	at := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool {
 		return t.publication.current() == nil || !plan.Partial() && g.Reason != checkpoint.PublicationChanged
@@ -268,7 +272,7 @@ func (t *term) sinceLastLook(ctx context.Context, plan backfill.Plan, rows backf
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	stored, err := t.opt.Store.Load(call)
-	if err != nil || stored == nil || stored.SystemID != rows.History().SystemID {
+	if err != nil || stored == nil || stored.Publication == "" || stored.SystemID != rows.History().SystemID {
 		return gaps, err
 	}
 	if plan.Partial() {

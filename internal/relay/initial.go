@@ -36,6 +36,11 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	}
 	defer rows.Close(context.WithoutCancel(intake))
 	r.initialFound = true
+	stored, err := r.checkpointer.load(intake)
+	if err != nil {
+		return false, err
+	}
+	r.publication.keepUncompared(initialFingerprint(rows, stored, !r.opt.InitialOnly))
 	r.status.connecting(r.now(), rows.History())
 	r.log.Info("snapshot started", zap.Stringer("lsn", rows.History().LSN), zap.Int("tables", len(rows.Tables())))
 	t := r.current()

@@ -85,6 +85,8 @@ var _ Kafka = (*sink.Kafka)(nil)
 // Initial is the rows that are published before the first stream.
 type Initial interface {
 	backfill.Snapshot
+	// Fingerprint describes the publication just before the snapshot was taken.
+	Fingerprint() string
 	// MakeSlot notes that everything is delivered, and creates the slot if it had to wait for that.
 	MakeSlot(context.Context) error
 }

@@ -38,7 +38,7 @@ type publication struct {
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
 	growing    *checkpoint.Gap // see passedover.go
-	uncompared string          // the mark that the checkpoint keeps until there is expected; see term.sinceLastLook
+	uncompared string          // the mark that the checkpoint keeps until there is expected; see fingerprint.go
 	// unpublished are tables that had the name of an outbox table outside of the publication, since expected was set.
 	unpublished []slot.Unpublished
 	// completeBefore is slot.Published.CompleteBefore.
@@ -153,7 +153,9 @@ func (p *publication) current() *slot.Published {
 func (p *publication) expect(now *slot.Published, session *resume) {
 	check := p.checkAtStart(now, session)
 	p.noteTables(check)
-	if session.continues() && !check.isolates() {
+	if !session.continues() {
+		p.compareUnsaved(now, session.found)
+	} else if !check.isolates() {
 		if err := now.ChangedSince(session.stored.Publication); err != nil {
 			gap := checkpoint.Gap{From: check.last.LSN, To: check.end, PublishedBefore: check.last.OldestXID}
 			gap.Tables = append(published(now.Tables), replacedIn(err)...)

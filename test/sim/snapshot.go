@@ -30,6 +30,8 @@ func (i source) Small(context.Context, backfill.Selection) (bool, error) {
 	return !i.world.plan.LargeTable, nil
 }
 func (source) GrowingColumn(context.Context, string) (string, error) { return "", nil }
+
+func (source) Fingerprint(context.Context) (string, error) { return published().Mark(), nil }
 func (source) AwaitOlder(_ context.Context, xid string, _ time.Duration) (string, error) {
 	return xid, nil
 }
@@ -85,6 +87,7 @@ func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snap
 
 func (s *snapshot) History() slot.History { return s.history }
 func (s *snapshot) Start() pglogrepl.LSN  { return s.start }
+func (s *snapshot) Fingerprint() string   { return published().Mark() }
 func (s *snapshot) Taken() time.Time      { return s.taken }
 
 func (s *snapshot) Tables() []*slot.Definition {

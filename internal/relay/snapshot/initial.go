@@ -71,7 +71,8 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if what == planNothing {
 		return nil, r.inherit(ctx, conn, info)
 	}
-	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Outbox.Adopted()); err != nil {
+	fingerprint, err := r.readFingerprint(ctx, conn)
+	if err != nil {
 		return nil, err
 	}
 	failover := r.Outbox.Failover
@@ -133,7 +134,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 			return err
 		},
 	}
-	i := &initial{r: r, tables: tables, unread: unread, conditions: conditions}
+	i := &initial{r: r, tables: tables, unread: unread, conditions: conditions, fingerprint: fingerprint}
 	if info.Exists || only {
 		i.Snapshot, err = r.openSnapshot(ctx, opt)
 	} else {
@@ -184,7 +185,8 @@ type initial struct {
 	laterSlot bool            // the slot is created after the delivery, because only its absence shows that the snapshot is owed
 	begun     bool
 
-	conditions map[uint32]string // see snapshotConditions
+	conditions  map[uint32]string // see snapshotConditions
+	fingerprint string
 }
 
 // openWithSlot takes the snapshot, notes that it is owed, and then creates the slot at its position. From then on
@@ -218,6 +220,8 @@ func (i *initial) openWithSlot(ctx context.Context, opt slot.SnapshotOptions, sy
 }
 
 func (i *initial) Tables() []*slot.Definition { return i.tables }
+
+func (i *initial) Fingerprint() string { return i.fingerprint }
 
 func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
 	if !i.begun {

@@ -42,6 +42,15 @@ type Reader struct {
 // determines it.
 func (r *Reader) Predecessor() *sink.Since { return r.delivered }
 
+// readFingerprint checks the publication and returns its fingerprint. It adopts the selected tables, so that a snapshot
+// which follows reads all that the fingerprint lists.
+func (r *Reader) readFingerprint(ctx context.Context, conn *pgx.Conn) (string, error) {
+	return slot.ReadMark(ctx, conn, slot.StreamOptions{
+		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication,
+		Tables: r.Outbox.Named, Select: r.Outbox.Selector(true, r.Log), Connector: r.Outbox.Connector,
+	})
+}
+
 // openSnapshot is slot.OpenSnapshot on the server of the session.
 func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
 	defer r.tellRunning(ctx)()
