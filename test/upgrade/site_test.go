@@ -103,12 +103,12 @@ type relay struct {
 
 // start starts a relay, which is killed when the test ends. It confirms rarely, so that the slot
 // usually sends published events again after a kill.
-func (s *site) start(binary string) *relay {
+func (s *site) start(binary string, flags ...string) *relay {
 	s.t.Helper()
 	r := &relay{}
 	var err error
 	r.Relay, err = runner.Start(proc.Spec{
-		Path: binary, Args: []string{"run", "--admin-listen", "127.0.0.1:0", "--confirm-interval", "10s"}, Env: s.env(s.relay),
+		Path: binary, Args: append([]string{"run", "--admin-listen", "127.0.0.1:0", "--confirm-interval", "10s"}, flags...), Env: s.env(s.relay),
 		Line: func(line string) { _, _ = fmt.Fprintln(&r.log, line) },
 	})
 	must.OK(s.t, err)

@@ -12,13 +12,12 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/test/upgrade/readback"
 )
 
 // storedBy are the releases that have filled every table with testdata/store. For each, testdata has the
 // dump COMMIT.store.sql, and in COMMIT.store.txt what that release reads from it.
-var storedBy = []release{{commit: "fdacea36"}, {commit: "370c253e"}}
+var storedBy = []release{{commit: "fdacea36"}, {commit: "370c253e"}, {commit: "2f246b02"}}
 
 // TestStoredStateReadsTheSame checks that this version reads every field that an earlier one read, with the same value.
 func TestStoredStateReadsTheSame(t *testing.T) {
@@ -88,18 +87,9 @@ func (old release) writeStoredState(t *testing.T, files string) {
 		must.OK(t, os.CopyFS(filepath.Join(source, to), os.DirFS(from)))
 	}
 	runIn(t, source, "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/store")
-	output := func(program string, args ...string) []byte {
-		t.Helper()
-		result, err := runner.Command(testkit.Context(t), program, os.Environ(), args...)
-		must.OK(t, err)
-		return []byte(result.Stdout)
-	}
-	server, store := testkit.Postgres(t, 0), filepath.Join(source, "bin", "store")
-	pgDump, err := server.Server.Tool(t.Context(), "pg_dump")
-	must.OK(t, err)
-	dsn := server.NewDB(t)
-	output(store, dsn, "write")
-	dump := output(pgDump, "--inserts", "--no-owner", "--schema", "walpost", dsn)
-	must.OK(t, os.WriteFile(files+".sql", notSQL.ReplaceAll(dump, nil), 0o644))
-	must.OK(t, os.WriteFile(files+".txt", output(store, restoreStoredState(t, files), "read"), 0o644))
+	store := filepath.Join(source, "bin", "store")
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	outputOf(t, store, dsn, "write")
+	writeDump(t, files+".sql", "--schema", "walpost", dsn)
+	must.OK(t, os.WriteFile(files+".txt", outputOf(t, store, restoreStoredState(t, files), "read"), 0o644))
 }

@@ -4,6 +4,8 @@
 // testdata. To write those files, as after adding a release:
 //
 //	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'Test(FromBinaries|StoredState)/COMMIT' -update
+//
+// With -update, TestStoredDoubts and TestStoredParkedEvents write their own files too.
 package upgrade
 
 import (
@@ -37,6 +39,7 @@ var releases = []release{
 	{commit: "514e3bdd", grants: true},
 	{commit: "fdacea36", grants: true},
 	{commit: "370c253e", grants: true},
+	{commit: "2f246b02", grants: true},
 }
 
 // When the old relay is killed, the events up to these numbers are:
