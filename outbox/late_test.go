@@ -14,7 +14,7 @@ import (
 // languages are a consumer in Go and one that calls receive_event.
 func languages(t *testing.T, check func(b *bench, v variant)) {
 	t.Parallel()
-	for _, v := range []variant{{name: "Go"}, bySQL} {
+	for _, v := range []variant{{name: "Go"}, bySQL, byRecord} {
 		t.Run(v.name, func(t *testing.T) {
 			t.Parallel()
 			check(setup(t), v)

@@ -198,3 +198,17 @@ func TestStranger(t *testing.T) {
 		t.Errorf("marked %d, want 6", got)
 	}
 }
+
+func TestAnyID(t *testing.T) {
+	t.Parallel()
+	skip := func(context.Context, kafka.Message, error) error { return nil }
+	for anyID, want := range map[bool][]int64{false: {0}, true: {0, 1}} {
+		b := queue(2)
+		b.records[1].Headers = []kafka.Header{{Key: "id", Value: []byte("17")}}
+		l, s, _ := scripted(t, Options{AnyID: anyID, NotAnEvent: skip}, func(int64) error { return nil })
+		l.process(t.Context(), t.Context(), b)
+		if !slices.Equal(s.seen, want) {
+			t.Errorf("with AnyID %v: saw %v, want %v", anyID, s.seen, want)
+		}
+	}
+}

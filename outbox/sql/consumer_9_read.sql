@@ -47,8 +47,9 @@ begin
   end if;
   literal := convert_from({schema}walpost_valid_utf8(quoted, each_byte => true), 'UTF8')::json::text;
   literal := replace(literal, '\\', '\u005c'); -- every remaining backslash begins an escape
-  literal := regexp_replace(literal, '\\ud[89ab]..(?!\\ud[c-f])', '\\ufffd', 'gi');
-  literal := regexp_replace(literal, '(?<!\\ud[89ab]..)\\ud[c-f]..', '\\ufffd', 'gi');
+  -- Surrogate pairs are spelled with \U while the lone surrogates are replaced.
+  literal := regexp_replace(literal, '\\u(d[89ab]..)\\u(d[c-f]..)', '\\U\1\\U\2', 'gi');
+  literal := replace(regexp_replace(literal, '\\u[dD][89a-fA-F]..', '\\ufffd', 'g'), '\U', '\u');
   return (select string_agg(convert_to(part, 'UTF8'), '\x00'::bytea order by n)
             from json_array_elements_text(('[' || replace(literal, '\u0000', '","') || ']')::json) with ordinality as parts (part, n));
 exception when data_exception or feature_not_supported then
@@ -125,6 +126,7 @@ declare
   part    text[];
   clock   timestamp;
   shift   interval;
+  micros  bigint;
 begin
   -- The relay's own spellings need no captures, which are slow.
   if spelled ~ '^2\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:[0-5]\d(?:\.\d{1,6})?(?:Z|\+00)$' and spelled not like '%T%+00' then
@@ -133,7 +135,8 @@ begin
   part := regexp_match(spelled, '^(\d{4})-(\d\d)-(\d\d)(?:T| +)((?:[01]?\d|2[0-3]):[0-5]\d:[0-5]\d)(?:[.,](\d+))?'
                                 '(?:Z|([+-])([01]\d|2[0-4])(?::([0-5]\d|60))?(?::([0-5]\d|60))?)$');
   if part is null or spelled ~ 'T.*[+-]..(:..:..)?$' then -- an offset of RFC 3339 has hours and minutes
-    return timestamptz 'epoch' + ({schema}walpost_number(bytes, 1000000000000001, 99999999999999999) || ' microseconds')::interval;
+    micros := {schema}walpost_number(bytes, 1000000000000001, 99999999999999999);
+    return to_timestamp(micros / 1000000) + micros % 1000000 * interval '1 microsecond';
   end if;
   clock := make_date(coalesce(nullif(part[1]::integer, 0), -1), part[2]::integer, part[3]::integer)
            + concat(part[4], '.' || left(part[5], 6))::time;

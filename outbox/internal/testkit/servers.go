@@ -119,7 +119,11 @@ func Kafka(t testing.TB) []string {
 }
 
 // Postgres gives a PostgreSQL that the tests share, of a major version, or 0 for any.
+// WALPOST_TEST_PG can name the version that 0 stands for.
 func Postgres(t testing.TB, major int) *PG {
 	t.Helper()
+	if major == 0 {
+		major, _ = strconv.Atoi(os.Getenv("WALPOST_TEST_PG")) // stays 0 for a list
+	}
 	return &PG{dsn: address(t, "WALPOST_TEST_DSN", "postgres", strconv.Itoa(major))}
 }

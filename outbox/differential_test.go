@@ -1,0 +1,191 @@
+package outbox
+
+import (
+	"context"
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+)
+
+var (
+	differentialSize = flag.Int("differential.size", 1000, "how many records each differential test delivers")
+	differentialSeed = flag.Uint64("differential.seed", 1, "the first seed of the differential tests")
+)
+
+const (
+	deliveriesPerSeed = 250
+	twinsKeep         = 10 * day
+)
+
+// TestDifferentialDeliveries gives a consumer in Go and one in SQL the same duplicates, gaps, failures, retries and sweeps.
+// Outcomes, effects and tables must agree.
+func TestDifferentialDeliveries(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`alter table effects add column message text`)
+	outcomes := map[string]int{}
+	for n := 0; n*deliveriesPerSeed < *differentialSize; n++ {
+		b.exec(`truncate effects, processed_events, consumer_positions, parked_events, consumer_floors`)
+		w := newTwins(b, *differentialSeed+uint64(n))
+		for range deliveriesPerSeed {
+			outcomes[w.deliver(w.nextMessage())]++
+			switch w.random.IntN(60) {
+			case 0:
+				w.sweep()
+			case 1, 2, 3:
+				w.retry()
+			}
+		}
+		clear(w.failing)
+		w.retry()
+	}
+	t.Log(outcomes)
+	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "gap failed", "gap too_old"} {
+		if outcomes[outcome] == 0 {
+			t.Errorf("no delivery had the outcome %q", outcome)
+		}
+	}
+}
+
+// twins are two consumers that get the same deliveries.
+type twins struct {
+	*bench
+	seed     uint64
+	random   *rand.Rand
+	inGo     *Consumer
+	inSQL    sqlConsumer
+	versions map[string]int
+	pending  []Message
+	sent     []Message
+	failing  map[uuid.UUID]int // for how many more retries an event fails
+}
+
+func newTwins(b *bench, seed uint64) *twins {
+	first := FirstPolicy(seed % 2)
+	return &twins{
+		bench: b, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), versions: map[string]int{}, failing: map[uuid.UUID]int{},
+		inGo:  b.consumer(ConsumerOptions{Name: "go", FirstVersion: first}),
+		inSQL: sqlConsumer{b.consumer(ConsumerOptions{Name: "sql", FirstVersion: first}), true},
+	}
+}
+
+// newMessage creates an aggregate's next event, or rarely a second event of its last version.
+func (w *twins) newMessage() Message {
+	r := w.random
+	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "")
+	key := ""
+	if kind != "" {
+		key = fmt.Sprint(kind, len(w.sent)/50+r.IntN(2))
+	}
+	at := time.Now().Add(-pick(r, 0, 0, 2*twinsKeep))
+	timed := fmt.Sprintf("%012x7000%016x", at.UnixMilli(), r.Uint64())
+	random := fmt.Sprintf("0000000000004000%016x", r.Uint64())
+	pairs := []string{"id", pick(r, timed, random, fmt.Sprint(r.Uint64())), "occurredAt", pick(r, "NULL", "", at.Format(time.RFC3339)),
+		"type", "moved", "schemaVersion", "3", "tenant", `"north"`, "traceparent", "00-1", "tracestate", "a=b", "registry", "\x00\xff"}
+	if kind == "versioned" || kind == "mixed" && r.IntN(2) == 0 {
+		if r.IntN(20) > 0 {
+			w.versions[key]++
+		}
+		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
+	}
+	record := Record{Topic: "outbox.event.order", Partition: 2, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
+	record.Value = binary.BigEndian.AppendUint64(nil, r.Uint64())
+	m := must(ParseWith(record, headers(pairs...), ParseOptions{AnyID: true}))
+	if r.IntN(10) == 0 {
+		w.failing[m.ID] = 1 + r.IntN(2)
+	}
+	return m
+}
+
+// nextMessage returns a new event, slightly out of order, or repeats or replays an earlier one.
+func (w *twins) nextMessage() Message {
+	if len(w.sent) > 0 && w.random.IntN(4) == 0 {
+		m := pick(w.random, w.sent...)
+		if w.random.IntN(3) == 0 {
+			m.Time = time.Now()
+			m.Headers = append([]Header{{"walpost-replay", []byte("1")}}, m.Headers...)
+		}
+		return m
+	}
+	for len(w.pending) < 5 {
+		w.pending = append(w.pending, w.newMessage())
+	}
+	i := w.random.IntN(len(w.pending))
+	m := w.pending[i]
+	w.pending[i] = w.newMessage()
+	w.sent = append(w.sent, m)
+	return m
+}
+
+func (w *twins) handler(consumer string) Handler {
+	return func(ctx context.Context, tx pgx.Tx, m Message) error {
+		if w.failing[m.ID] > 0 {
+			return refuseEvent(ctx, tx, m)
+		}
+		_, err := tx.Exec(ctx, `insert into effects (consumer, aggregate_id, message) values ($1, $2, $3)`, consumer, m.AggregateID, fmt.Sprint(asReturned(m)))
+		return err
+	}
+}
+
+// deliver gives both consumers the message, and returns their outcome.
+func (w *twins) deliver(m Message) string {
+	result := must(w.inGo.Process(w.ctx, m, w.handler("go")))
+	want := result.Outcome.String()
+	if result.Outcome == Applied {
+		want = "apply"
+	} else if result.Reason != "" {
+		want = "gap " + string(result.Reason)
+	}
+	if got := must(w.inSQL.receive(w.ctx, m, w.handler("sql")))[0].outcome; got != want {
+		w.Errorf("seed %d, %s: %q in SQL, %q in Go", w.seed, &m, got, want)
+		w.compareTables("at that delivery")
+	}
+	return want
+}
+
+func (w *twins) retry() {
+	w.compareTables("before a retry")
+	for id := range w.failing {
+		w.failing[id]--
+	}
+	w.exec(`update parked_events set next_attempt_at = now() where resolved_at is null`)
+	must(w.inGo.Retry(w.ctx, w.handler("go")))
+	if err := w.inSQL.retry(w.ctx, w.handler("sql")); err != nil {
+		w.Fatal(err)
+	}
+	w.compareTables("after a retry")
+}
+
+// sweep makes the rows of about half of the events old, and sweeps them.
+func (w *twins) sweep() {
+	w.exec(`update processed_events set processed_at = now() - interval '1 year' where event_id::text ~ '[0-7]$'`)
+	w.exec(`update parked_events set resolved_at = resolved_at - interval '1 year' where event_id::text ~ '[0-7]$'`)
+	sweeper := w.consumer(ConsumerOptions{Name: "go", Floor: day})
+	must(sweeper.Sweep(w.ctx, SweepPolicy{Processed: twinsKeep, Resolved: twinsKeep}, false))
+	w.sweepBySQL(w.inSQL.Consumer, twinsKeep)
+}
+
+// unmatchedRowsSQL lists the rows that only one consumer has.
+const unmatchedRowsSQL = `select coalesce(string_agg(line, chr(10)), '') from (
+  select left(min(consumer) || ': ' || content, 300) as line from (
+    select consumer, row('processed', event_id)::text as content from processed_events
+    union all
+    select consumer, row('position', aggregate_type, aggregate_id, version)::text from consumer_positions
+    union all
+    select consumer, row('parked', event_id, aggregate_id, aggregate_version, reason, resolution, attempts,
+                         topic, kafka_partition, kafka_offset, record_time, key, value, headers)::text from parked_events
+    union all
+    select consumer, row('effect', row_number() over (partition by consumer, aggregate_id order by n), message)::text from effects
+  ) stored group by content having count(*) <> 2) unmatched`
+
+func (w *twins) compareTables(when string) {
+	if rows := w.text(unmatchedRowsSQL); rows != "" {
+		w.Fatalf("seed %d, %s, only one consumer has:\n%s", w.seed, when, rows)
+	}
+}
