@@ -32,6 +32,8 @@ type Application struct {
 	Durable []Work   `json:"durable_commits"`
 	Async   []Work   `json:"synchronous_commit_off"`
 	Inserts *Inserts `json:"insert_checks,omitempty"`
+
+	Receives *Receives `json:"sql_consumer,omitempty"`
 }
 
 // Trips are counted, at the second and any later use of a connection.
@@ -113,6 +115,10 @@ func benchApplication(ctx context.Context, opt options, say func(string, ...any)
 	}
 	rounds := max(opt.runs, leastRounds)
 	a = &Application{}
+	if opt.receive {
+		a.Receives, err = compareReceives(ctx, conn, rounds)
+		return a, server.String(), err
+	}
 	if a.Trips, err = countTrips(ctx, conn, count); err != nil {
 		return nil, "", fmt.Errorf("round trips: %w", err)
 	}
@@ -137,6 +143,9 @@ func benchApplication(ctx context.Context, opt options, say func(string, ...any)
 	}
 	if a.Inserts, err = compareInserts(ctx, conn, rounds); err != nil {
 		return nil, "", fmt.Errorf("inserts: %w", err)
+	}
+	if a.Receives, err = compareReceives(ctx, conn, rounds); err != nil {
+		return nil, "", fmt.Errorf("consumer in SQL: %w", err)
 	}
 	return a, server.String(), nil
 }
@@ -245,11 +254,19 @@ func applicationFloors(a *Application) []Floor {
 	return append(list,
 		Floor{Name: workBatch + ", a message against the side effect alone", Limit: 1.5, Value: whole},
 		Floor{Name: workBatchAgain + ", against an applied message", Limit: 0.3, Value: a.ratio(workBatchAgain)},
-		a.Inserts.floor())
+		a.Inserts.floor(), a.Receives.floor())
 }
 
 // print writes the tables for people.
 func (a *Application) print(w io.Writer) error {
+	if a.Receives != nil {
+		if err := a.Receives.print(w); err != nil || a.Trips == nil { // -receive measures nothing else
+			return err
+		}
+		if _, err := fmt.Fprintln(w); err != nil {
+			return err
+		}
+	}
 	t := &table{left: 1}
 	t.add("application: round trips", "")
 	for _, c := range a.Trips {

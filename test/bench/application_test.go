@@ -23,6 +23,7 @@ func application() *Application {
 			Forms:  []InsertCost{{"constraints", one(200), one(10)}, {"trigger", one(120), one(15)}},
 			Single: &Stat{0.5, 0.6, 0.7}, Copy: one(1.5),
 		},
+		Receives: &Receives{one(200), one(300), one(1.5)},
 		Durable: []Work{
 			{What: workPlain, Micros: one(400)},
 			{What: workBatch, Micros: one(600), Ratio: one(9), To: workPlainBatch},
@@ -59,6 +60,7 @@ func TestApplicationFloors(t *testing.T) {
 		{"a round trip more for many", func(a *Application) { a.Trips[2].N++ }, "round trips that 100 events add to a transaction"},
 		{"Copy slow", func(a *Application) { a.Copy.Median = 4.9 }, "Copy against single inserts, events per second"},
 		{"trigger slow", func(a *Application) { a.Inserts.Single.Median = 0.61 }, "server CPU of an insert, trigger against constraints"},
+		{"receive_record slow", func(a *Application) { a.Receives.Ratio.Median = 1.51 }, "server CPU of receive_record against receive_event"},
 		{"consumer slow", func(a *Application) { work(a, workBoth).Ratio.Median = 1.51 }, workBoth + ", against the side effect alone"},
 		{"consumer unknown", func(a *Application) { work(a, workID).Ratio.Median = nan() }, workID + ", against the side effect alone"},
 		{"duplicates slow", func(a *Application) { work(a, workVersionAgain).Ratio.Median = 0.31 }, workVersionAgain + ", against an applied message"},
@@ -104,6 +106,8 @@ func TestReportOfTheApplication(t *testing.T) {
 	const want = `
 PostgreSQL 15
 2 × CPU, Linux 6.1, go1, load 0.1
+
+application: server CPU of receive_record against receive_event: 300 µs against 200 µs, 1.50 times (1.50 to 1.50)
 
 application: round trips
 transaction of one statement       3
