@@ -15,7 +15,7 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
 
 # Nothing but the binary, the certificate authorities and a /tmp for what is compared with Kafka: no
 # shell, no home, no file that a user id would have to own, so any id does (OpenShift gives random
-# ones). Times are UTC, so there is no time zone database.
+# ones). The binary has its own time zone database.
 # .ci/image builds the same image for a release: change both together.
 FROM scratch
 ARG VERSION= REVISION=

@@ -37,7 +37,7 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 // timeSQL returns a column as SQL, in the table's time zone if it has none of its own.
 func (d *Definition) timeSQL(column string) string {
 	lacksZone := func(c Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID }
-	if d.TimeZone != "" && slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), lacksZone) {
+	if d.TimeZone != "" && d.TimeZone != "UTC" && slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), lacksZone) {
 		return pg.InZone(column, d.TimeZone)
 	}
 	return pg.QuoteIdent(column)

@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",
 		"internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin", "internal/pg",
-		"internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/health",
+		"internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/continuity", "internal/relay/health",
 		"internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
@@ -150,7 +150,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/diagnose/status": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg", "internal/pg/stored",
-		"internal/record/tables", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
+		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
 		"internal/source/readers", "internal/source/setup", "internal/source/topology", "slot",
 	},
 
@@ -176,6 +176,7 @@ var mayImport = map[string][]string{
 
 	"internal/record/event":     {"decoder", "internal/config/template"},
 	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
+	"internal/record/zone":      {"decoder", "internal/pg", "slot"},
 	"internal/record/route":     {"decoder", "internal/config/template", "internal/record/event", "sink"},
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
@@ -211,7 +212,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rowchange",
 		"internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
-	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
+	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/zone", "slot"},
 	"internal/relay/snapshot": {
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping", "internal/record/route",
 		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
@@ -224,7 +225,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/cleanup": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job",
 		"internal/relay/retention", "sink", "slot",
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
@@ -245,7 +246,7 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot",
 	},
 	"internal/source/watch": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/relay/guard",
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/record/zone", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/job", "internal/source/topology", "slot",
 	},
 
@@ -253,7 +254,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
 		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables",
-		"internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
+		"internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
 		"internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/routing", "internal/source/shares",
 		"internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot",
 	},
@@ -272,7 +273,7 @@ var onlyIn = []struct {
 		[]string{
 			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/source/watch", "internal/relay/job", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables", "internal/record/zone",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},

@@ -69,7 +69,7 @@ func addWindow(flags *pflag.FlagSet, f *verifycmd.Options) {
 func (a *app) noteSettle(cmd *cobra.Command, f *verifycmd.Options) {
 	now := time.Now()
 	if _, to, _ := f.Window(now); to.Equal(now.Add(-f.Settle)) && !cmd.Flags().Changed("settle") && !a.JSON() {
-		a.Note("events from the last minute are skipped; use --settle 0s to include them")
+		a.Note("events from the last minute may be skipped; use --settle 0s to include them")
 	}
 }
 

@@ -104,6 +104,7 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 	return debezium.Options{
 		Config: conn, Application: "walpost/" + cfg.Postgres.Slot + "/start", Spec: spec, Slot: cfg.Postgres.Slot,
 		Tables: a.namedInstead(cfg), Look: cfg.Sink == config.SinkStdout, JavaVersion: cfg.Debezium.JavaVersion, Allow: cfg.Topics.Allow, Log: log,
+		TimeZone:    cfg.Retention.TimeZone,
 		ExpandLimit: int64(cfg.Relay.MaxEventBytes),
 		PublishedOlder: func(ctx context.Context) (published, known bool, why string) {
 			return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})

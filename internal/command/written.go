@@ -18,6 +18,7 @@ func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table
 	defer cli.NewProgress(s.Stderr, nil).ShowElapsed("counting the rows of " + t.String())()
 	at := "null::timestamptz"
 	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
+		def.TimeZone = s.Config.Retention.TimeZone
 		if written, err := slot.WrittenAt(ctx, conn, def, s.Config.Retention.TimeColumn); err == nil {
 			at = slot.Finite(written)
 		}

@@ -124,7 +124,7 @@ func TestEverythingSet(t *testing.T) {
 			},
 		},
 		Quarantine: Quarantine{MaxEvents: 5000, MaxBytes: 64 << 20, TopicMissingAfter: 10 * time.Minute, InARow: 3, ByReference: true},
-		Retention:  Retention{Published: 72 * time.Hour, Interval: time.Minute, TimeColumn: "written", Condition: "sent_at is not null", PartitionsAhead: 14, OnlyWalpostDeletes: true},
+		Retention:  Retention{Published: 72 * time.Hour, Interval: time.Minute, TimeColumn: "written", TimeZone: "America/Lima", Condition: "sent_at is not null", PartitionsAhead: 14, OnlyWalpostDeletes: true},
 		Guard:      Guard{WALBudget: 50 << 30, OnCritical: GuardRelease},
 		Relay:      Relay{InFlightBytes: 64 << 20, MaxEventBytes: 24 << 20, DrainTimeout: 25 * time.Second, BackfillWait: time.Minute, AutoBackfillBytes: 10 << 30, StayAlive: true},
 		Admin:      Admin{TrustLoopback: true},

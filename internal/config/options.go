@@ -314,6 +314,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Retention.TimeColumn },
 		},
 		{
+			Name: "retention.time_zone", Flag: "retention-time-zone", Group: groupRetention,
+			Help: "time zone of a row's time if its column has none, such as Europe/Berlin; UTC by default. It does not change records",
+			at:   func(c *Config) any { return &c.Retention.TimeZone },
+		},
+		{
 			Name: "retention.condition", Flag: "retention-condition", Group: groupRetention,
 			Help: "delete only rows that meet this condition, such as completion_date is not null; required for a table with another tool's state column, where true ignores that state",
 			at:   func(c *Config) any { return &c.Retention.Condition },

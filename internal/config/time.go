@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	_ "time/tzdata" // the image has no time zone database
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
@@ -94,4 +95,11 @@ func parseLogTime(text string, now time.Time) (time.Time, error) {
 		t = t.Add(-day)
 	}
 	return t, nil
+}
+
+// isZoneName reports whether name is UTC or a full IANA name. PostgreSQL would invert the sign of an offset, and read
+// an abbreviation such as CET without daylight saving time.
+func isZoneName(name string) bool {
+	_, err := time.LoadLocation(name)
+	return err == nil && (name == "UTC" || strings.Contains(name, "/"))
 }

@@ -281,6 +281,9 @@ func (l *loader) checkRetention() {
 		l.failAt("retention.partitions_ahead", fmt.Sprintf("%d is out of range", r.PartitionsAhead), "use 0 or more")
 	}
 	l.checkCondition("retention.condition", "", r.Condition)
+	if r.TimeZone != "" && !l.bad["retention.time_zone"] && !isZoneName(r.TimeZone) {
+		l.failAt("retention.time_zone", fmt.Sprintf("%q is not the name of a time zone", r.TimeZone), "use UTC or a name such as Europe/Berlin")
+	}
 	if r.TimeColumn != "" && !l.bad["retention.time_column"] {
 		if bad := checkName(r.TimeColumn); bad != nil {
 			l.failAt("retention.time_column", bad.what, bad.hint)

@@ -29,6 +29,7 @@ func NewOutbox(opt Options) *tables.Outbox {
 	return &tables.Outbox{Mapping: c, Traits: tables.Traits{
 		Slot:              opt.Slot,
 		Publication:       spec.PublicationName,
+		TimeZone:          opt.TimeZone,
 		Named:             opt.Tables,
 		HasPatterns:       len(opt.Tables) == 0,
 		Connector:         true,

@@ -40,6 +40,7 @@ type Options struct {
 	Tables      []slot.Table // instead of what the connector's lists select
 	Look        bool         // makes nothing that is missing
 	JavaVersion int          // whose text of numbers is reproduced
+	TimeZone    string       // retention.time_zone
 	ExpandLimit int64        // of each kafkaconnect.Budget; zero: none
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
 	// and [a-z]; any when it is empty.

@@ -401,6 +401,9 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	}
 	p.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
 	p.recent.rows.saw(c, p.record.Tag.Source)
+	if inserted := p.opt.Source.Inserted; inserted != nil && c.Kind == decoder.KindInsert {
+		inserted(p.record.Tag.Source, c)
+	}
 	return nil
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -134,6 +135,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Instance: instance,
 		Source: relay.Source{
 			Locate:           w.locate,
+			Inserted:         w.watchZones(),
 			Peers:            w.findPeers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
@@ -252,6 +254,7 @@ type wiring struct {
 
 	jobs     job.Runner
 	guard    *watch.Guard
+	zones    zone.Detector
 	resurvey job.Signal      // sent when something that the survey checks has changed
 	noted    map[string]bool // what the log has said about mappings
 }

@@ -62,6 +62,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 	if err != nil {
 		return err
 	}
+	noteRowTimes(s, tables)
 	ask := askingRelayOrKafka(ctx, s)
 	var schedule retention.Schedule // the deletion visits only what the plan has found
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
@@ -108,6 +109,22 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 		return err
 	}
 	return blocked(done)
+}
+
+// noteRowTimes prints each expression that dates rows once, and warns of local times.
+func noteRowTimes(s *command.Session, tables []retention.Table) {
+	noted := make(map[string]bool)
+	for _, t := range tables {
+		if t.Refused != nil || noted[t.Written] {
+			continue
+		}
+		noted[t.Written] = true
+		if m := t.LocalTime; m != nil {
+			s.Warn("cleanup adds 12 hours to the retention: "+m.Error(), m.Hint())
+		} else if !s.JSON() {
+			s.Note("rows are selected by the time in " + cli.OneLine(t.Written))
+		}
+	}
 }
 
 // forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.

@@ -123,6 +123,11 @@ func (r *recovering) run(ctx context.Context) (err error) {
 		if err := r.refuseFrom(); err != nil {
 			return err
 		}
+		if !r.wanted.From.IsZero() {
+			if err := r.CheckTimeRange(ctx, r.Config.Retention.TimeColumn); err != nil {
+				return err
+			}
+		}
 		r.warnOfCapacity(ctx)
 	}
 	switch {

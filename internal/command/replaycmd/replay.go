@@ -142,6 +142,9 @@ func (r *replaying) run(ctx context.Context) (err error) {
 	if err := r.count(ctx); err != nil {
 		return err
 	}
+	if err := r.refuseOtherRowTimes(ctx); err != nil {
+		return err
+	}
 	refused := r.refused()
 	if refused == nil {
 		refused = r.unnoted(ctx)
@@ -231,6 +234,9 @@ func (r *replaying) prepare(ctx context.Context) error {
 	r.source.Tables, r.source.Were = r.sel.keepReadable(set), set.FormerNames()
 	r.plan.Unread = r.sel.Unread
 	r.WarnOfLeftOut(set.LeftOut())
+	if err := r.prepareRowTimes(ctx); err != nil {
+		return err
+	}
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {
 		r.sel.Ordered = r.sel.Order

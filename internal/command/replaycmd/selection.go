@@ -36,6 +36,8 @@ type Selection struct {
 	Fills string `json:"fills,omitempty"`
 	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
 	Rate *float64 `json:"rate,omitempty"`
+	// RowTimes are the expressions that dated each table's rows when the run began, only to be compared. Older builds stored none.
+	RowTimes map[string]string `json:"row_times,omitempty"`
 	// Unread are the outbox tables that the run leaves out.
 	Unread []string `json:"tables_left_out,omitempty"`
 }
@@ -53,8 +55,11 @@ func (s *Selection) keepReadable(set tables.Set) []*slot.Definition {
 
 // Empty says that nothing limits what is published.
 func (s *Selection) Empty() bool {
-	return s.From.IsZero() && s.To.IsZero() && len(s.Topics) == 0 && len(s.Aggregates) == 0 && len(s.Events) == 0
+	return !s.hasRange() && len(s.Topics) == 0 && len(s.Aggregates) == 0 && len(s.Events) == 0
 }
+
+// hasRange reports whether rows are selected by time.
+func (s *Selection) hasRange() bool { return !s.From.IsZero() || !s.To.IsZero() }
 
 // rows is the part of the selection that the database makes.
 func (s *Selection) rows(plan route.Plan) (slot.Selection, error) {

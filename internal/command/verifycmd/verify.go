@@ -141,6 +141,9 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 	} else {
 		opt.From, opt.To, err = f.windowOn(ctx, s.Conn)
 	}
+	if err == nil && !opt.Whole {
+		err = s.CheckTimeRange(ctx, opt.TimeColumn)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -76,6 +76,7 @@ retention:
   published: 72h
   interval: 1m
   time_column: written
+  time_zone: America/Lima
   condition: sent_at is not null
   partitions_ahead: 14
   only_walpost_deletes: true

@@ -84,6 +84,7 @@ func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid 
 	if err != nil || def == nil || within < time.Millisecond {
 		return errNotCounted
 	}
+	def.TimeZone = g.Config.Retention.TimeZone
 	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
 	if written, err := slot.WrittenAt(ctx, conn, def, g.Config.Retention.TimeColumn); err == nil {
 		at = slot.Finite(written)

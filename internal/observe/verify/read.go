@@ -241,15 +241,15 @@ func (r *comparison) readTables(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if r.readAt, err = ServerTime(ctx, r.Conn); err != nil {
+			return err
+		}
 		var terms []string
-		for _, bound := range []struct {
-			is string
-			at time.Time
-		}{{" >= ", r.From.Add(-r.Margin)}, {" < ", r.To.Add(r.Margin)}} {
-			if t.written == "" || (bound.is == " >= " && r.From.IsZero()) || (bound.is == " < " && r.To.IsZero()) {
-				continue
-			}
-			terms = append(terms, t.written+bound.is+pg.QuoteLiteral(bound.at.UTC().Format("2006-01-02 15:04:05.999999+00")))
+		if t.written != "" && !r.From.IsZero() {
+			terms = append(terms, pg.NotBefore(t.written, r.From.Add(-r.Margin)))
+		}
+		if t.written != "" && !r.To.IsZero() && !r.Whole {
+			terms = append(terms, pg.Before(t.written, r.To.Add(r.Margin)))
 		}
 		where := ""
 		if len(terms) > 0 {
@@ -354,11 +354,24 @@ func (f *found) spot(heap uint64) uint64 {
 	return heap<<heapShift | block<<blockShift | number
 }
 
+// includes reports whether a row must have a record. Without a range, that is every row except those that are still
+// settling: they were written just now, and are not known to be published.
+func (r *comparison) includes(f *found) bool {
+	switch {
+	case r.Since != "":
+		return true
+	case f.written.IsZero(): // what was committed since the start is left out
+		return !f.behind || r.Behind
+	case r.Whole && (!f.behind || f.written.After(r.readAt.Add(maxClockSkew))):
+		return true
+	}
+	return r.within(f.written)
+}
+
 // row fills in the empty entry of a row.
 func (r *comparison) row(e *entry, f *found, heap uint64) {
 	e.at = f.spot(heap)
-	// Without a time, what was committed since is left out.
-	if r.Since != "" || f.written.IsZero() && (!f.behind || r.Behind) || !f.written.IsZero() && r.within(f.written) {
+	if r.includes(f) {
 		e.flags |= inside
 	}
 	if f.odd {

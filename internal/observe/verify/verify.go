@@ -103,6 +103,7 @@ type comparison struct {
 	cut        map[dedup.Partition]bool // they have removed old records, which may be from before the window
 	ledger     []*balance
 	slices     map[uint32]*balance
+	readAt     time.Time // when the reading of the current table began, by the server's clock
 	oldest     time.Time // of the rows that Since names; zero: none has a time
 	deleted    time.Time // the oldest of the deleted rows whose ids do not tell the time, where none is from the window
 

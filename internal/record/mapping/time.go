@@ -29,7 +29,8 @@ func RetentionTime(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def 
 	case !hasTimeType(columns[at]):
 		cause = "retention.time_column " + pg.QuoteIdent(name) + " has type " + columns[at].Type + ", but must be a timestamp or a date"
 	default:
-		return pg.QuoteIdent(name), nil, nil
+		sql, err = slot.WrittenAt(ctx, conn, def, name)
+		return sql, nil, err
 	}
 	return "", &pg.Error{Text: cause, HintText: timeColumnHint(def.Table, columns, name)}, nil
 }

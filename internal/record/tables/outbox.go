@@ -54,6 +54,7 @@ type Mapping interface {
 // Traits are the settings in which mappings differ.
 type Traits struct {
 	Slot, Publication string
+	TimeZone          string // retention.time_zone
 
 	Named       []slot.Table // the tables that postgres.tables names in full
 	HasPatterns bool         // patterns or a connector's lists select tables, which can change at any time

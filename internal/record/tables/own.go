@@ -26,6 +26,7 @@ func Own(cfg *config.Config) *Outbox {
 	return &Outbox{Mapping: m, Traits: Traits{
 		Slot:        cfg.Postgres.Slot,
 		Publication: cfg.Postgres.Publication,
+		TimeZone:    cfg.Retention.TimeZone,
 		Named:       rows.SlotTables(cfg.Postgres.Named()),
 		HasPatterns: cfg.Postgres.HasPatterns(),
 		Messages:    cfg.Messages(),

@@ -50,6 +50,11 @@ func (o *Outbox) Resolve(ctx context.Context, conn *pgx.Conn, purpose Purpose) (
 	if err != nil {
 		return nil, err
 	}
+	for _, t := range set {
+		if t.Definition != nil {
+			t.Definition.TimeZone = o.TimeZone
+		}
+	}
 	adopted := setOf(names)
 	for _, t := range *o.waiting.Load() {
 		if !adopted[t.Name] {

@@ -92,12 +92,14 @@ type Stream struct {
 	begun     bool     // nothing of the window was read yet
 	beginning edge     // of the window; what is visible there was handed over before
 	end       edge
-	number    int64 // to go on with
-	highest   int64 // number that a look has found, see watchOrder
-	next      int64 // the position after what was handed over
-	first     int64 // number with which the window began
-	shift     int64 // position - number, in this window
-	step      int   // of the row under way
+	lastLook  time.Time // by the server's clock
+	newSince  time.Time // the window's rows were committed after it; zero: unknown
+	number    int64     // to go on with
+	highest   int64     // number that a look has found, see watchOrder
+	next      int64     // the position after what was handed over
+	first     int64     // number with which the window began
+	shift     int64     // position - number, in this window
+	step      int       // of the row under way
 	described []byte
 	message   []byte
 	rest      bytes.Reader
@@ -550,6 +552,7 @@ func (s *Stream) look() (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	s.noteLook()
 	if len(s.page.list) == 0 {
 		s.pause = min(max(2*s.pause, shortest), longest)
 		s.passed()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -37,8 +38,12 @@ select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_
  order by 1, 2`
 
 func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err error) {
+	over := s.now().Add(-s.Keep)
+	if t.LocalTime != nil || t.Def.TimeZone != "" && t.Def.TimeZone != "UTC" { // the bounds may be in local time too
+		over = over.Add(-zone.MaxBehind)
+	}
 	_, err = pg.Inquire(ctx, s.Conn, leavesSQL, func(sql string) (err error) {
-		rows, _ := s.Conn.Query(ctx, sql, int64(t.Def.OID), s.now().Add(-s.Keep), t.Def.Partitioned)
+		rows, _ := s.Conn.Query(ctx, sql, int64(t.Def.OID), over, t.Def.Partitioned)
 		leaves, err = pgx.CollectRows(rows, pgx.RowToStructByPos[leaf])
 		return err
 	})

@@ -3,6 +3,7 @@ package cleanup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -16,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -32,6 +34,10 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		return nil, err
 	}
 	defs, refused := set.Readable(), set.In(tables.Unfit, tables.Refused)
+	local, err := zone.Unresolved(ctx, conn, defs, cfg.Retention.TimeColumn)
+	if err != nil {
+		return nil, err
+	}
 	tables := make([]retention.Table, len(defs))
 	for i, def := range defs {
 		plan, err := rows.Compile(ctx, translator, rowchange.RelationOf(def))
@@ -55,6 +61,11 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		}
 		if tables[i].Written, noTime, err = mapping.RetentionTime(ctx, conn, cfg, def); err != nil {
 			return nil, err
+		}
+		name := def.String()
+		if at := slices.IndexFunc(local, func(m *zone.Mismatch) bool { return m.Table == name }); at >= 0 {
+			tables[i].LocalTime = local[at]
+			tables[i].Written = fmt.Sprintf("(%s + interval '%g hours')", tables[i].Written, zone.MaxBehind.Hours())
 		}
 		tables[i].Refused = cmp.Or(noCondition, noTime)
 	}

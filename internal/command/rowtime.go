@@ -1,0 +1,51 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/record/zone"
+	"github.com/walpost/walpost/slot"
+)
+
+// RowTimes returns the SQL expression that dates each table's rows, by table name. column is that of slot.WrittenAt.
+func (s *Session) RowTimes(ctx context.Context, defs []*slot.Definition, column string) (map[string]string, error) {
+	times := make(map[string]string)
+	for _, def := range defs {
+		written, err := slot.WrittenAt(ctx, s.Conn, def, column)
+		if err == nil {
+			times[def.String()] = written
+		} else if !errors.Is(err, slot.ErrTable) {
+			return nil, err
+		}
+	}
+	return times, nil
+}
+
+// CheckTimeRange prints the column by which a range of time selects rows. It refuses one that needs retention.time_zone.
+func (s *Session) CheckTimeRange(ctx context.Context, column string) error {
+	set, err := s.Outbox.Resolve(ctx, s.Conn, tables.ForLookup)
+	if err != nil {
+		return s.RequireReadableStore(err)
+	}
+	local, err := zone.Unresolved(ctx, s.Conn, set.Readable(), column)
+	if err != nil {
+		return err
+	}
+	if len(local) > 0 {
+		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", local[0]), HintText: local[0].Hint()}
+	}
+	times, err := s.RowTimes(ctx, set.Readable(), column)
+	if len(times) > 0 && !s.JSON() {
+		distinct := slices.Compact(slices.Sorted(maps.Values(times)))
+		s.Note("rows are selected by the time in " + cli.OneLine(strings.Join(distinct, ", ")))
+	}
+	return err
+}
