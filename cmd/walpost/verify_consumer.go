@@ -30,6 +30,7 @@ if an event was not applied.`,
 	flags.StringSliceVar(&opt.Topics, "in-topic", nil, "`topics` that the consumer reads")
 	flags.StringVar(&opt.Schema, "schema", "public", "schema of the consumer's tables")
 	flags.BoolVar(&opt.ByVersion, "by-version", false, "the consumer stores a version per aggregate instead of event ids")
+	flags.BoolVar(&opt.AnyID, "any-id", false, "the consumer accepts event ids that are not UUIDs")
 	addWindow(flags, f)
 	addRelayFlags(cmd)
 	return cmd
@@ -62,7 +63,8 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.Options, opt verif
 		return err
 	}
 	if report.Events == 0 && report.Records > 0 {
-		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its id header", "name topics that walpost or Debezium's event router writes")
+		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its id header",
+			"name topics that walpost or Debezium's event router writes; for ids that are not UUIDs, add --any-id")
 	}
 	a.noteSettle(cmd, f)
 	if err := a.printConsumer(report, &opt); err != nil || !report.Wrong() {

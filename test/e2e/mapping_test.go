@@ -96,6 +96,7 @@ func TestProposedMappings(t *testing.T) {
 			if diff := cmp.Diff([]string{names.Replace(c.want)}, summaries(o, suffix)); diff != "" {
 				t.Errorf("records (-want +got):\n%s", diff)
 			}
+			wantConsumable(t, o, suffix)
 		})
 	}
 }

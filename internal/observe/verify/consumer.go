@@ -29,6 +29,7 @@ type ConsumerOptions struct {
 	Schema    string    // of its tables
 	Name      string
 	ByVersion bool // the consumer keeps no ids of events that have versions
+	AnyID     bool // the consumer accepts ids that are not UUIDs
 	Kafka     Kafka
 	Topics    []string
 	From, To  time.Time // of the records; To is left out. Zero: no bound
@@ -68,7 +69,7 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 				continue
 			}
 			report.Records++
-			if m, err := messageOf(&list[i]); err == nil {
+			if m, err := opt.messageOf(&list[i]); err == nil {
 				events = append(events, m)
 			}
 		}
@@ -93,14 +94,14 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 }
 
 // messageOf reads a record as the consumer does.
-func messageOf(s *dedup.Record) (outbox.Message, error) {
-	return outbox.Parse(outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}, func(yield func(string, []byte) bool) {
+func (opt *ConsumerOptions) messageOf(s *dedup.Record) (outbox.Message, error) {
+	return outbox.ParseWith(outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}, func(yield func(string, []byte) bool) {
 		for _, h := range s.Headers {
 			if !yield(h.Name, h.Value) {
 				return
 			}
 		}
-	})
+	}, outbox.ParseOptions{AnyID: opt.AnyID})
 }
 
 // lookUp reports the events that the consumer has not processed.

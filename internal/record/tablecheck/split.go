@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-const splitHint = "route by aggregate type; or, if consumers need no order, use IgnoreVersions, and call receive_event without aggregate_version"
+const splitHint = "route by aggregate type; or, if consumers need no order, use IgnoreVersions, and call receive_record without aggregate_version"
 
 // splitWarnings reports a routing that spreads the events of an aggregate over topics. sampled is the result of
 // route.Sample.Split.

@@ -93,8 +93,8 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 			"map id to a column that is different for each event; if this column is unique: "+create)
 	}
 	if hasOtherIDs(ctx, conn, def, id) {
-		warn(fmt.Sprintf("the ids in column %s of table %s are not UUIDs: a consumer that uses package outbox or receive_event stops at such an event", id, def.Table),
-			"for these consumers, add a column of type uuid with the default gen_random_uuid(), and map id to it; other consumers accept any id")
+		warn(fmt.Sprintf("the ids in column %s of table %s are not UUIDs: by default, a consumer that uses package outbox or receive_record stops at such an event", id, def.Table),
+			"pass any_id => true to receive_record, or set AnyID in Go; other consumers accept any id")
 	}
 	if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
 		list = append(list, unique)
