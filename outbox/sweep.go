@@ -152,7 +152,7 @@ const (
 	// deleteBatchSQL deletes the first $5 expired rows between two tuple ids, and returns their number and the last id.
 	// "is true" rules out the indexes, which would be read whole for each batch.
 	deleteBatchSQL = `with batch as (
-  select ctid from {schema}%[1]s t where ctid > $3::text::tid and ctid < $4::text::tid and (%[2]s) is true limit $5 for update skip locked
+  select ctid from {schema}%[1]s t where ctid > $3::text::tid and ctid < $4::text::tid and (%[2]s) is true limit $5 %[3]s
 ), deleted as (
   delete from {schema}%[1]s where ctid = any(array(select ctid from batch))
 )
@@ -170,7 +170,11 @@ func (c *Consumer) sweepTable(ctx context.Context, s sweeping, cutoff time.Time,
 	if err := c.row(ctx, countBlocksSQL, c.sql.fill("{schema}"+s.table)).Scan(&blocks); err != nil {
 		return missing("sweep consumer "+c.opt.Name, err)
 	}
-	sql := c.sql.fill(fmt.Sprintf(deleteBatchSQL, s.table, s.where))
+	lock := "for update skip locked"
+	if s.table == "processed_events" {
+		lock = "" // its rows are never updated, and locking them doubles the page accesses
+	}
+	sql := c.sql.fill(fmt.Sprintf(deleteBatchSQL, s.table, s.where, lock))
 	after := "(0,0)"
 	for block := int64(0); block < blocks; {
 		var deleted int64

@@ -32,10 +32,10 @@ func TestSweepReadsItsTableOnce(t *testing.T) {
 	tenth := *sweepRows / 10
 	for i, sweep := range []struct {
 		name   string
-		perRow int // accesses that lock, find and delete a row
+		perRow int // accesses that find and delete a row
 		run    func()
 	}{
-		{"Go", 3, func() { must(c.Sweep(b.ctx, SweepPolicy{Processed: 85 * day}, false)) }},
+		{"Go", 2, func() { must(c.Sweep(b.ctx, SweepPolicy{Processed: 85 * day}, false)) }},
 		{"SQL", 1, func() { b.sweepBySQL(c, 75*day) }},
 	} {
 		before := accesses()
