@@ -190,6 +190,7 @@ func TestRollbackIsNoRestart(t *testing.T) {
 	for _, hole := range []int{1, 5000} {
 		first, second := fmt.Sprint("first", hole), fmt.Sprint("second", hole)
 		exec(t, slow, "begin", "select pg_current_xact_id()")
+		exec(t, conn, "insert into out select generate_series(1, 150)")
 		exec(t, conn, "insert into out values ('"+first+"')", "begin", fmt.Sprintf("insert into out select generate_series(1, %d)", hole), "rollback")
 		exec(t, slow, "insert into out values ('"+second+"')", "commit")
 		c, err := cursorOf(t, conn, "out", Selection{Any: []map[string]string{{"id": first}, {"id": second}}})

@@ -77,11 +77,12 @@ const numberRangeSQL = `select coalesce(min(%[2]s)::bigint, 0), coalesce(max(%[2
 // predecessor by more than a transaction lasts. A row that an operator has restored has a newer transaction, and is fine.
 //
 // A sequence that was set back to unused numbers, and repaired, leaves a hole. The row above the hole is older than all
-// rows below it, including the 100 numbers before the range. A slow transaction after a rollback can look the same, so
-// the hole must also be wide, or the row must be stored before its predecessor.
+// the table's rows below it; the 100 numbers before the range usually refute that without a search. A slow transaction
+// after a rollback can look the same, so the hole must also be wide, or the row must be stored before its predecessor.
 const repeatedSQL = `
 select coalesce(bool_or(n = previous_n or at < previous_at - interval '1 day' and age >= previous_age
-                        or older_than_lower and n::numeric - previous_n > case when stored_earlier then 1 else 100 end), false)
+                        or older_than_lower and n::numeric - previous_n > case when stored_earlier then 1 else 100 end
+                           and not exists (select from %[1]s where %[2]s < %[7]d and %[3]s < pairs.at)), false)
   from (select %[2]s as n, lag(%[2]s) over numbers as previous_n, %[3]s as at, lag(%[3]s) over numbers as previous_at,
                %[4]s as age, lag(%[4]s) over numbers as previous_age, ctid < lag(ctid) over numbers as stored_earlier,
                %[3]s < min(%[3]s) over below and %[4]s > max(%[4]s) over below as older_than_lower
