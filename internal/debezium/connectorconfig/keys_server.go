@@ -53,8 +53,10 @@ func serverRules() []rule {
 				"rename it to "+serverName(strings.TrimPrefix(s.key, quarkusSource)))
 		}},
 		{key: "quarkus.*", decide: ignoreOnly("quarkus.", "applies to the runtime of Debezium Server",
-			"application", "banner", "console", "devservices", "http", "log", "management", "micrometer", "shutdown",
-			"smallrye.health", "thread.pool", "vertx")},
+			"analytics", "application", "banner", "console", "container.image", "datasource.devservices", "devservices", "http",
+			"kafka.devservices", "kafka.health", "log", "management", "micrometer", "native", "otel.exporter", "otel.resource",
+			"otel.service", "package", "shutdown", "smallrye.health", "smallrye.openapi", "ssl", "swagger.ui", "thread.pool",
+			"tls", "vertx")},
 		{key: "smallrye.config.*", decide: decideUnread},
 		{key: "mp.config.*", decide: decideUnread},
 		{key: "%*", decide: func(_ *reading, s *setting) verdict {
