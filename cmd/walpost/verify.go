@@ -202,6 +202,9 @@ func thousands(n int64) string {
 // windowText begins the sentence.
 func windowText(r *verify.Report) string {
 	to := r.To.UTC().Format(time.DateTime) + " UTC"
+	if r.Later {
+		return "Up to " + to + ", and in part after it,"
+	}
 	if r.From.IsZero() {
 		return "Up to " + to
 	}

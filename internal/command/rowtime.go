@@ -39,7 +39,9 @@ func (s *Session) CheckTimeRange(ctx context.Context, column string) error {
 	if err != nil {
 		return err
 	}
-	if len(local) > 0 {
+	if len(local) > 0 && local[0].Assumed {
+		s.Warn(local[0].Error(), local[0].Hint())
+	} else if len(local) > 0 {
 		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", local[0]), HintText: local[0].Hint()}
 	}
 	times, err := s.RowTimes(ctx, set.Readable(), column)

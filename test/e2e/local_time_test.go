@@ -70,6 +70,7 @@ func TestLocalTime(t *testing.T) {
 
 			const cleanup = "cleanup --plan --retention-published 2h --retention-condition true"
 			expect(unset, "verify --settle 0s", 0, "15 events")
+			expect(unset, "verify --settle 24h", 0, "after it,")
 			expect(unset, "verify --from 1h", 2, "retention.time_zone")
 			expect(unset, "replay --from 1h --plan", 2, "retention.time_zone")
 			expect(unset, cleanup, 0, "delete 3 rows")
@@ -82,6 +83,18 @@ func TestLocalTime(t *testing.T) {
 				if got, _, _ := o.runPlain(append([]string{"status", "-o", "json"}, flags...)...); strings.Contains(got, `"local_time"`) != want {
 					t.Errorf("want the finding: %t\n%s", want, got)
 				}
+			}
+
+			if name == "pattern" { // a role that cannot read the stored mismatch
+				role := testkit.Unique("cron")
+				o.exec("create role " + role + " login")
+				t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+role+"; drop role "+role) })
+				o.exec("grant usage on schema walpost, tenant_a, tenant_l to " + role)
+				o.exec("grant select, delete on all tables in schema walpost, tenant_a, tenant_l to " + role)
+				o.exec("revoke all on walpost.operator_log from " + role)
+				limited := slices.Concat(unset, []string{"--dsn", o.asRole(role).dsn})
+				expect(limited, cleanup, 0, "delete 3 rows")
+				expect(limited, "verify --from 24h --settle 0s", 0, "retention.time_zone")
 			}
 
 			run := query[string](o.outbox, `update walpost.replay set finished_at = null, at_table = '', at_place = '' returning run`)

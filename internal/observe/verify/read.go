@@ -373,6 +373,7 @@ func (r *comparison) row(e *entry, f *found, heap uint64) {
 	e.at = f.spot(heap)
 	if r.includes(f) {
 		e.flags |= inside
+		r.report.Later = r.report.Later || r.Whole && !r.within(f.written)
 	}
 	if f.odd {
 		if e.id, e.flags = retention.Hash(f.id), e.flags|odd; len(f.id) == 0 {

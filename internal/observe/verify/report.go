@@ -102,6 +102,8 @@ type Settled struct {
 // Report is the outcome.
 type Report struct {
 	From, To time.Time
+	// Later is set if a run without a range has also checked rows that are dated after To.
+	Later bool
 	// Events were committed, Records are in Kafka.
 	Events, Records int64
 	// Fingerprint is the sum of the hashes of the events' ids. It stays the same when cleanup deletes their rows.

@@ -182,7 +182,7 @@ func (r *comparison) begin() {
 		}
 	}
 	r.aggregates, r.extra = newSorter(r.TempDir, byKey), newSorter(r.TempDir, byPlace)
-	r.report = Report{From: r.From, To: r.To, Records: r.report.Records, Other: r.report.Other, Trusted: r.Trusted, LeftOut: r.LeftOut}
+	r.report = Report{From: r.From, To: r.To, Later: r.report.Later, Records: r.report.Records, Other: r.report.Other, Trusted: r.Trusted, LeftOut: r.LeftOut}
 	for _, b := range r.ledger {
 		b.found, b.copies, b.doubled, b.doubles = checkpoint.Cleaned{}, checkpoint.Cleaned{}, nil, 0
 	}

@@ -3,6 +3,7 @@ package tablecheck
 import (
 	"context"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
@@ -12,10 +13,20 @@ import (
 )
 
 // RetentionWarnings names the tables from which cleanup would refuse to delete although retention.published is set.
-// Checks that fail to run are skipped.
+// It also reports a retention.time_zone that the server does not know. Checks that fail to run are skipped.
 func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
+	if zone := cfg.Retention.TimeZone; zone != "" {
+		_, err := conn.Exec(ctx, "select now() at time zone $1::text", zone)
+		if pg.SQLState(err) == pgerrcode.InvalidParameterValue {
+			list = append(list, &slot.Error{
+				Kind:     slot.ErrServer,
+				Text:     "PostgreSQL does not know retention.time_zone " + zone + ", so cleanup and commands that read the rows' times fail",
+				HintText: "choose a name from pg_timezone_names",
+			})
+		}
+	}
 	if cfg.Retention.Published == 0 {
-		return nil
+		return list
 	}
 	for _, t := range tables {
 		def, err := slot.FindTable(ctx, conn, t)

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -20,16 +20,22 @@ import (
 type Mismatch struct {
 	Table, Column string
 	Offset        time.Duration
+	// Assumed is set, and Offset is unknown, if the role cannot read the stored mismatches.
+	Assumed bool `db:"-"`
 }
 
 func (m *Mismatch) Error() string {
+	if m.Assumed {
+		return fmt.Sprintf("column %s of %s may hold local time: retention.time_zone is not set, and this role cannot read walpost.operator_log",
+			pg.QuoteIdent(m.Column), m.Table)
+	}
 	return fmt.Sprintf("column %s of %s holds local time (UTC%s), but retention.time_zone is not set",
 		pg.QuoteIdent(m.Column), m.Table, time.Time{}.In(time.FixedZone("", int(m.Offset.Seconds()))).Format("-07:00"))
 }
 
 // Hint names the setting that resolves the mismatch.
 func (m *Mismatch) Hint() string {
-	return "set retention.time_zone (--retention-time-zone) to the application's time zone, such as Europe/Berlin, for the relay and all commands"
+	return "set retention.time_zone (--retention-time-zone) to the application's time zone, such as Europe/Berlin or UTC, for the relay and all commands"
 }
 
 const saveSQL = `
@@ -52,13 +58,13 @@ func List(ctx context.Context, conn *pgx.Conn) ([]*Mismatch, error) {
 	rows, _ := conn.Query(ctx, listSQL)
 	list, err := pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[Mismatch])
 	if err != nil && !pg.IsMissingTable(err) {
-		return nil, problem.WithHint(pg.Describe(err), "let this role read walpost.operator_log, or set retention.time_zone")
+		return nil, pg.Describe(err)
 	}
 	return list, nil
 }
 
 // Unresolved returns the stored mismatches of the columns that date the tables' rows and still have no time zone.
-// timeColumn is that of slot.WrittenAt.
+// For a role that cannot read them, it assumes one for each such column. timeColumn is that of slot.WrittenAt.
 func Unresolved(ctx context.Context, conn *pgx.Conn, defs []*slot.Definition, timeColumn string) (found []*Mismatch, err error) {
 	zoneless := make(map[string]*slot.Definition)
 	for _, def := range defs {
@@ -70,7 +76,9 @@ func Unresolved(ctx context.Context, conn *pgx.Conn, defs []*slot.Definition, ti
 		return nil, nil
 	}
 	list, err := List(ctx, conn)
-	if err != nil {
+	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+		list = assumeMismatches(defs)
+	} else if err != nil {
 		return nil, err
 	}
 	for _, m := range list {
@@ -87,6 +95,18 @@ func Unresolved(ctx context.Context, conn *pgx.Conn, defs []*slot.Definition, ti
 		}
 	}
 	return found, nil
+}
+
+// assumeMismatches returns a mismatch for each timestamp column without a time zone.
+func assumeMismatches(defs []*slot.Definition) (list []*Mismatch) {
+	for _, def := range defs {
+		for _, c := range def.Columns {
+			if lacksZone(c) {
+				list = append(list, &Mismatch{Table: def.String(), Column: c.Name, Assumed: true})
+			}
+		}
+	}
+	return list
 }
 
 func lacksZone(c slot.Column) bool { return cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID }
