@@ -98,9 +98,8 @@ func TestErrorEndsAConsumer(t *testing.T) {
 	a.start("write", "20", "0").must(0)
 	a.relay()
 	classes := t.TempDir()
-	driver := filepath.Join(classes, "org", "postgresql", "jdbc")
-	must.OK(t, os.MkdirAll(driver, 0o755))
-	must.OK(t, os.WriteFile(filepath.Join(driver, "PgArray.class"), []byte("no class"), 0o644))
+	must.OK(t, os.Mkdir(filepath.Join(classes, "example"), 0o755))
+	must.OK(t, os.WriteFile(filepath.Join(classes, "example", "Deposit.class"), []byte("no class"), 0o644))
 	broken := *a
 	broken.example.run = slices.Clone(a.example.run)
 	for i, arg := range broken.example.run {
@@ -115,32 +114,4 @@ func TestErrorEndsAConsumer(t *testing.T) {
 	if n := a.committed(); n != 0 {
 		t.Errorf("the offsets of %d records are committed, and no effect", n)
 	}
-}
-
-// TestBadEventIsParked: a payload that is JSON in a string stops its own aggregate, and not its partition.
-func TestBadEventIsParked(t *testing.T) {
-	tier.Long(t, tier.Compatible)
-	t.Parallel()
-	for _, name := range []string{"Python psycopg", "Python SQLAlchemy"} {
-		t.Run(name, func(t *testing.T) { badEventIsParked(t, name) })
-	}
-}
-
-func badEventIsParked(t *testing.T, example string) {
-	t.Parallel()
-	a := newArena(t, named(t, example).prepare(t))
-	a.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		values (gen_random_uuid(), 'account', 'bad', 'Deposited', to_jsonb('{"amount": 1}'::text), now()),
-		       (gen_random_uuid(), 'account', 'bad too', 'Deposited', '{"amount": 1e30}', now())`)
-	a.start("write", "20", "0").must(0)
-	a.relay()
-	consumer := a.start("consume")
-	must.OK(t, consumer.await("all offsets are committed", func() bool {
-		return strings.Contains(consumer.output(), "is tried again") || int(a.committed()) == a.number(`select count(*) from outbox_events`)
-	}))
-	must.OK(t, consumer.stop())
-	if n := a.number(`select count(*) from parked_events where reason = 'failed' and aggregate_id like 'bad%' and error <> ''`); n != 2 {
-		t.Errorf("%d events are parked:\n%s", n, consumer.output())
-	}
-	must.OK(t, a.checkView())
 }

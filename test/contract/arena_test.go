@@ -33,6 +33,7 @@ type arena struct {
 	brokers []string
 	name    string // of slot, publication, consumer and group
 	topic   string
+	source  []string // the flags that give walpost its database and mapping
 	db      *pgx.Conn
 	kafka   *kgo.Client
 }
@@ -50,6 +51,7 @@ func newArenaWith(t *testing.T, e command, flags ...string) *arena {
 	a := &arena{
 		t: t, example: e, dsn: dsn, url: asURL(t, dsn), brokers: testkit.Kafka(t).Addr(),
 		name: name, topic: name + ".account", db: testkit.Connect(t, dsn),
+		source: []string{"--dsn", dsn, "--slot", name, "--publication", name, "--topic", name + ".<aggregate_type>"},
 	}
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(a.brokers...),
@@ -106,9 +108,8 @@ func (p *process) must(code int) {
 func (a *arena) walpost(args ...string) *process {
 	a.t.Helper()
 	all := append([]string{program(a.t, "./cmd/walpost")}, args...)
-	return startProcess(a.t, nil, append(all,
-		"--dsn", a.dsn, "--slot", a.name, "--publication", a.name,
-		"--brokers", strings.Join(a.brokers, ","), "--topic", a.name+".<aggregate_type>")...)
+	all = append(all, a.source...)
+	return startProcess(a.t, nil, append(all, "--brokers", strings.Join(a.brokers, ","))...)
 }
 
 // start starts the example.

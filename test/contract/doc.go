@@ -23,12 +23,14 @@
 //
 // RUN consume: reads TOPIC from the group's committed offset, or from its start, until
 // SIGTERM, and then ends with exit code 0. Each record is one transaction: what
-// receive_event gives for it, and for each row with the outcome apply the effect,
+// receive_record gives for it, and for each row with the outcome apply the effect,
 //
 //	insert into account_view (id, balance, events) values (id, amount, 1)
 //	on conflict (id) do update set balance = balance + amount, events = events + 1
 //
-// Then the record's offset is committed. When something fails, it says why and tries
-// the same record again. It says which events are skipped (stale), and which wait
-// (gap).
+// Then the record's offset is committed. After a lost connection or a deadlock, it logs the
+// error and tries the same record again. It logs the events that are skipped (stale) or wait
+// (gap). It parks an event that it cannot apply, and retries the due ones every few seconds.
+// Every SWEEP_SECONDS (3600 by default, 0 for never) it sweeps the ids older than 30 days.
+// At a record that is not an event, it prints topic, partition and offset, and exits with 1.
 package contract

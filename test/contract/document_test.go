@@ -10,10 +10,10 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestDocumentShowsTheOutbox: docs/contract.md has the table as it is made.
+// TestDocumentShowsTheOutbox: docs/reference/event-formats.md has the table as it is made.
 func TestDocumentShowsTheOutbox(t *testing.T) {
 	t.Parallel()
-	content, err := os.ReadFile(filepath.Join(root, "docs", "contract.md"))
+	content, err := os.ReadFile(filepath.Join(root, "docs", "reference", "event-formats.md"))
 	must.OK(t, err)
 	sql, err := outbox.SQL(outbox.SchemaOptions{})
 	must.OK(t, err)
@@ -24,6 +24,6 @@ func TestDocumentShowsTheOutbox(t *testing.T) {
 		t.Fatalf("no outbox in the package's SQL:\n%s", sql)
 	}
 	if want := "create table outbox_events (" + columns + ";\n"; !strings.Contains(page, want) {
-		t.Errorf("docs/contract.md shows another outbox than is made:\n%s", want)
+		t.Errorf("docs/reference/event-formats.md shows another outbox than is made:\n%s", want)
 	}
 }

@@ -39,12 +39,11 @@ var examples = []example{
 		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.jdbc.JdbcExample"},
 	},
 	{
-		name:      "Java Spring JdbcTemplate",
-		needs:     []string{"java", "javac", "mvn"},
-		dir:       "docs/examples/java",
-		install:   [][]string{{"mvn", "-q", "-B", "compile"}},
-		run:       []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.template.JdbcTemplateExample"},
-		writeOnly: true,
+		name:    "Java Spring Kafka", // its writer is JdbcTemplateExample
+		needs:   []string{"java", "javac", "mvn"},
+		dir:     "docs/examples/java",
+		install: [][]string{{"mvn", "-q", "-B", "compile"}},
+		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.spring.SpringKafkaExample"},
 	},
 	{
 		name:      "Java JPA",

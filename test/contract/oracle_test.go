@@ -140,11 +140,15 @@ func (a *arena) killed() error {
 
 var longOutage = flag.Duration("outage", 0, "how long what the effect needs stays away after the first attempts")
 
-// outage lets every effect fail for some attempts. The consumer is not restarted.
+// outage lets every effect fail for some attempts, with a deadlock and a lost connection in turns.
+// The consumer is not restarted, and must park nothing.
 func (a *arena) outage() error {
 	a.exec(`create sequence attempts`)
 	a.exec(`create or replace function work() returns trigger language plpgsql as $$ begin
-		raise exception 'the ledger is away, attempt %', nextval('attempts'); end $$`)
+		if nextval('attempts') % 2 = 0 then
+			perform pg_terminate_backend(pg_backend_pid()), pg_sleep(10);
+		end if;
+		raise deadlock_detected; end $$`)
 	consumer := a.start("consume")
 	if err := consumer.await("it tries again, and says why", func() bool {
 		return a.number(`select case when is_called then last_value else 0 end from attempts`) >= 3 && consumer.output() != ""
@@ -152,6 +156,9 @@ func (a *arena) outage() error {
 		return err
 	}
 	time.Sleep(*longOutage)
+	if n := a.number(`select count(*) from parked_events`); n > 0 {
+		return fmt.Errorf("%d events are parked: retry the record during an outage\n%s", n, consumer.output())
+	}
 	a.exec(atWork)
 	if err := consumer.await("it goes on by itself", a.more(10)); err != nil {
 		return err

@@ -1,12 +1,19 @@
 using System.Runtime.InteropServices;
-using System.Text;
 using System.Text.Json;
 using Confluent.Kafka;
 using Npgsql;
 
-/// <summary>Consumes events with Confluent.Kafka and Npgsql.</summary>
+/// <summary>Consumes events with Confluent.Kafka and Npgsql. This file is never compiled or run by the tests.</summary>
 public static class NpgsqlConsumer
 {
+    private static readonly string Name = Environment.GetEnvironmentVariable("CONSUMER")!;
+    // SQLSTATE classes that are not the event's fault, such as a lost connection or a deadlock.
+    private static readonly string[] Outage = ["08", "25", "40", "53", "55", "57", "58"];
+    private const string NotAnEvent = "22023";
+    // Set from_beginning to false if the topic no longer has the first event of each aggregate.
+    private const string Record = "$2, $3, $4, $5, $6, $7, $8, to_timestamp(nullif($9, -1) / 1000.0), from_beginning => true";
+    private const string Select = "select outcome, event_id, aggregate_id, payload from ";
+
     public static async Task ConsumeAsync(NpgsqlDataSource db)
     {
         using var stopping = new CancellationTokenSource();
@@ -18,7 +25,7 @@ public static class NpgsqlConsumer
         var config = new ConsumerConfig
         {
             BootstrapServers = Environment.GetEnvironmentVariable("KAFKA_BROKERS"),
-            GroupId = Environment.GetEnvironmentVariable("CONSUMER"),
+            GroupId = Name,
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoOffsetStore = false, // only what is stored below is committed
         };
@@ -26,6 +33,8 @@ public static class NpgsqlConsumer
             // With a handler a partition is given away inside Consume, and not in the middle of a record.
             .SetPartitionsRevokedHandler((_, _) => { })
             .Build();
+        _ = RepeatAsync(5, () => RetryAsync(db));
+        _ = RepeatAsync(int.Parse(Environment.GetEnvironmentVariable("SWEEP_SECONDS") ?? "3600"), () => SweepAsync(db));
         kafka.Subscribe(Environment.GetEnvironmentVariable("TOPIC"));
         while (!stopping.IsCancellationRequested)
         {
@@ -35,15 +44,17 @@ public static class NpgsqlConsumer
             }
             try
             {
-                await using var connection = await db.OpenConnectionAsync();
-                await using var tx = await connection.BeginTransactionAsync(); // rolls back if it is not committed
-                await ReceiveAsync(connection, config.GroupId!, record);
-                await tx.CommitAsync();
+                await ReceiveAsync(db, record);
                 kafka.StoreOffset(record);
+            }
+            catch (PostgresException e) when (e.SqlState == NotAnEvent)
+            {
+                Console.Error.WriteLine(e.MessageText);
+                kafka.Close();
+                Environment.Exit(1);
             }
             catch (Exception e)
             {
-                // Something is away. Nothing was committed, so the same record comes again.
                 Console.Error.WriteLine($"{record.TopicPartitionOffset} is tried again: {e.Message}");
                 kafka.Seek(record.TopicPartitionOffset);
                 await Task.Delay(1000);
@@ -52,40 +63,81 @@ public static class NpgsqlConsumer
         kafka.Close();
     }
 
-    private static async Task ReceiveAsync(NpgsqlConnection connection, string consumer, ConsumeResult<byte[], byte[]> record)
+    private static Task ReceiveAsync(NpgsqlDataSource db, ConsumeResult<byte[], byte[]> r)
     {
-        var headers = record.Message.Headers
-            .SelectMany(h => new[] { h.Key, h.GetValueBytes() is { } value ? Encoding.UTF8.GetString(value) : null })
-            .ToArray();
-        var events = new List<(string Outcome, string Account, long Version, byte[] Payload)>();
-        // from_beginning is right where the topic still has the first event of each aggregate. Where it has
-        // lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
-        await using (var receive = Command(connection,
-            "select outcome, aggregate_id, coalesce(aggregate_version, 0), payload from receive_event($1, $2, $3, $4, $5, $6, $7, from_beginning => true)",
-            consumer, record.Topic, record.Partition.Value, record.Offset.Value, record.Message.Key, record.Message.Value, headers))
-        await using (var rows = await receive.ExecuteReaderAsync())
+        var m = r.Message;
+        var names = m.Headers.Select(h => h.Key.Replace('\0', '\ufffd')).ToArray();
+        var values = m.Headers.Select(h => h.GetValueBytes()).ToArray();
+        return ProcessAsync(db, $"{Select}receive_record($1, {Record})", $"select park_record($1, $10, $11, {Record})",
+            r.Topic, r.Partition.Value, r.Offset.Value, m.Key, m.Value, names, values, m.Timestamp.UnixTimestampMs);
+    }
+
+    private static async Task RetryAsync(NpgsqlDataSource db)
+    {
+        while (await ProcessAsync(db, $"{Select}retry_parked($1)", "select park_record($1, $2, $3)")) { }
+    }
+
+    /// <summary>Forgets old event ids. The interval must exceed the retention of both topic and outbox.</summary>
+    private static async Task SweepAsync(NpgsqlDataSource db)
+    {
+        await using var connection = await db.OpenConnectionAsync();
+        await using var sweep = Command(connection, "call sweep_consumer($1, interval '30 days')", Name);
+        sweep.CommandTimeout = 0;
+        await sweep.ExecuteNonQueryAsync();
+    }
+
+    /// <summary>Runs a task at an interval, also after it has failed. An interval of 0 turns it off.</summary>
+    private static async Task RepeatAsync(int seconds, Func<Task> task)
+    {
+        while (seconds > 0)
         {
-            while (await rows.ReadAsync())
-            {
-                events.Add((rows.GetString(0), rows.GetString(1), rows.GetInt64(2), rows.GetFieldValue<byte[]>(3)));
-            }
+            await Task.Delay(TimeSpan.FromSeconds(seconds));
+            try { await task(); }
+            catch (Exception e) { Console.Error.WriteLine(e); }
         }
-        foreach (var e in events)
+    }
+
+    /// <summary>Applies the query's events in one transaction, and reports whether there were any.</summary>
+    private static async Task<bool> ProcessAsync(NpgsqlDataSource db, string query, string park, params object?[] record)
+    {
+        await using var connection = await db.OpenConnectionAsync();
+        while (true) // parking rolls back the other events too, so the query runs again
         {
-            if (e.Outcome == "apply")
+            await using var tx = await connection.BeginTransactionAsync();
+            var events = new List<(string Outcome, Guid Id, string Aggregate, byte[]? Payload)>();
+            await using (var command = Command(connection, query, [Name, .. record]))
+            await using (var rows = await command.ExecuteReaderAsync())
             {
-                await ApplyAsync(connection, e.Account, e.Payload);
+                while (await rows.ReadAsync())
+                {
+                    events.Add((rows.GetString(0), rows.GetGuid(1), rows.GetString(2), rows[3] as byte[]));
+                }
             }
-            else if (e.Outcome != "duplicate")
+            var inHandler = Guid.Empty;
+            try
             {
-                // gap: it is kept until the missing version comes; stale: it is never applied
-                Console.Error.WriteLine($"{e.Outcome}: {e.Account} version {e.Version}");
+                foreach (var e in events)
+                {
+                    inHandler = e.Id;
+                    if (e.Outcome == "apply") await ApplyAsync(connection, e.Aggregate, e.Payload);
+                    else if (e.Outcome != "duplicate") Console.Error.WriteLine($"event {e.Id}: {e.Outcome}");
+                }
             }
+            catch (Exception error) when (error is not PostgresException sql || !Outage.Contains(sql.SqlState[..2]))
+            {
+                await tx.RollbackAsync(); // throws if the connection is lost
+                await using var parking = Command(connection, park, [Name, .. record, inHandler, error.Message.Replace('\0', '\ufffd')]);
+                await parking.ExecuteNonQueryAsync();
+                Console.Error.WriteLine($"event {inHandler} is parked: {error.Message}");
+                continue;
+            }
+            await tx.CommitAsync();
+            return events.Count > 0;
         }
     }
 
     /// <summary>The effect, in the transaction that the connection is in.</summary>
-    private static async Task ApplyAsync(NpgsqlConnection connection, string account, byte[] payload)
+    private static async Task ApplyAsync(NpgsqlConnection connection, string account, byte[]? payload)
     {
         using var json = JsonDocument.Parse(payload);
         await using var upsert = Command(connection,
@@ -97,12 +149,12 @@ public static class NpgsqlConsumer
         await upsert.ExecuteNonQueryAsync();
     }
 
-    private static NpgsqlCommand Command(NpgsqlConnection connection, string sql, params object[] values)
+    private static NpgsqlCommand Command(NpgsqlConnection connection, string sql, params object?[] values)
     {
         var command = new NpgsqlCommand(sql, connection);
         foreach (var value in values)
         {
-            command.Parameters.Add(new NpgsqlParameter { Value = value });
+            command.Parameters.Add(new NpgsqlParameter { Value = value ?? DBNull.Value });
         }
         return command;
     }

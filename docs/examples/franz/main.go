@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -38,6 +40,9 @@ create table if not exists history (
   what     text   not null
 )`
 
+// keep is how long event ids are remembered. It must exceed the retention of both topic and outbox.
+const keep = 30 * 24 * time.Hour
+
 func run(ctx context.Context) error {
 	for _, name := range []string{"DATABASE_URL", "KAFKA_BROKERS"} {
 		if os.Getenv(name) == "" {
@@ -52,8 +57,16 @@ func run(ctx context.Context) error {
 	if _, err := pool.Exec(ctx, createHistory); err != nil {
 		return fmt.Errorf("create the history: %w", err)
 	}
-	// The topic still has the first event of each order. Where it has lost old records, leave FirstVersion out.
-	consumer, err := outbox.NewConsumer(pool, outbox.ConsumerOptions{Name: "history", FirstVersion: outbox.FirstOne})
+	sweepEvery, err := time.ParseDuration(cmp.Or(os.Getenv("SWEEP_SECONDS"), "3600") + "s")
+	if err != nil {
+		return fmt.Errorf("SWEEP_SECONDS: %w", err)
+	}
+	// Leave FirstVersion out if the topic no longer has the first event of each order.
+	settings := outbox.ConsumerOptions{Name: "history", FirstVersion: outbox.FirstOne}
+	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
+		settings.Floor = keep - time.Hour
+	}
+	consumer, err := outbox.NewConsumer(pool, settings)
 	if err != nil {
 		return err
 	}
@@ -68,10 +81,27 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	go sweep(ctx, consumer, sweepEvery)
 	return w.run(ctx)
 }
 
-// note is the effect of one event.
+// sweep forgets old event ids at an interval, until ctx ends. An interval of 0 turns it off.
+func sweep(ctx context.Context, consumer *outbox.Consumer, interval time.Duration) {
+	ticks := time.Tick(interval)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+			_, err := consumer.Sweep(ctx, outbox.SweepPolicy{Processed: keep, Resolved: keep}, false)
+			if err != nil && ctx.Err() == nil {
+				slog.Warn("the sweep failed", "err", err)
+			}
+		}
+	}
+}
+
+// note is the effect of one event. An event is parked if PostgreSQL refuses its data, or the error is outbox.Permanent.
 func note(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 	_, err := tx.Exec(ctx, `insert into history (event_id, order_id, version, what) values ($1::uuid, $2, $3, $4)`,
 		m.ID.String(), m.AggregateID, m.Version, m.Type)

@@ -41,6 +41,7 @@ type options struct {
 type worker struct {
 	options
 	client *kgo.Client
+	stop   context.CancelCauseFunc // ends run
 }
 
 func newWorker(o options) (*worker, error) {
@@ -81,17 +82,17 @@ func (w *worker) commit(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// run applies events until ctx ends. It finishes what it is at, commits, and
-// leaves the group.
+// run applies events until ctx ends, or a record is not an event. It finishes the events
+// in progress, commits, and leaves the group.
 func (w *worker) run(ctx context.Context) error {
 	defer w.client.CloseAllowingRebalance()
 	// The tables, and a name that no other group has.
 	if err := w.consumer.Join(ctx, w.group); err != nil {
 		return err
 	}
-	retrying, stop := context.WithCancel(ctx)
-	defer stop()
-	go w.retry(retrying)
+	ctx, w.stop = context.WithCancelCause(ctx)
+	defer w.stop(nil)
+	go w.retry(ctx)
 	for ctx.Err() == nil {
 		fetches := w.client.PollRecords(ctx, maxPoll)
 		if fetches.IsClientClosed() {
@@ -108,6 +109,9 @@ func (w *worker) run(ctx context.Context) error {
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	w.commit(end, w.client)
+	if cause := context.Cause(ctx); errors.Is(cause, outbox.ErrNotAnEvent) {
+		return cause
+	}
 	return nil
 }
 
@@ -170,6 +174,7 @@ func (w *worker) applyOne(ctx context.Context, r *kgo.Record) error {
 	}, headers(r))
 	if err != nil {
 		// A topic with others' records in it returns nil here for those that it knows.
+		w.stop(err)
 		return err
 	}
 	// The end of ctx stops the worker between two events, not within one.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -259,14 +260,19 @@ func TestTwoMembersAndACrash(t *testing.T) {
 func TestOneRecordBlocksItsPartitionAlone(t *testing.T) {
 	t.Parallel()
 	r := setup(t)
-	foreign := &kgo.Record{Topic: r.Topic, Partition: 2, Value: []byte("not an event")}
-	r.need(r.producer.ProduceSync(testkit.Context(t), r.event(2, "before", 1), foreign, r.event(2, "behind", 1)).FirstErr())
+	r.need(r.producer.ProduceSync(testkit.Context(t), r.event(2, "before", 1), r.event(2, "failing", 1), r.event(2, "behind", 1)).FirstErr())
 	for _, p := range []int32{0, 1, 3} {
 		r.need(r.producer.ProduceSync(testkit.Context(t), r.event(p, fmt.Sprint("of ", p), 1)).FirstErr())
 	}
 	var refusals refusals
 	w, err := r.job.worker(r.pool, slog.New(slog.NewTextHandler(&refusals, &slog.HandlerOptions{Level: slog.LevelError})))
 	r.need(err)
+	w.handler = func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+		if m.AggregateID == "failing" {
+			return errors.New("the ledger is down")
+		}
+		return note(ctx, tx, m)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1) // one value, by run
 	go func() { ended <- w.run(ctx) }()
@@ -282,6 +288,27 @@ func TestOneRecordBlocksItsPartitionAlone(t *testing.T) {
 	}
 	if got, want := r.committed(), [partitions]int64{1, 1, 1, 1}; got != want {
 		t.Errorf("committed %v, want %v", got, want)
+	}
+}
+
+// TestParksAndStops checks that the worker passes a bad event, and stops before a record that is not an event.
+func TestParksAndStops(t *testing.T) {
+	t.Parallel()
+	r := setup(t)
+	_, err := r.pool.Exec(t.Context(), `alter table history add check (order_id <> 'bad')`)
+	r.need(err)
+	foreign := &kgo.Record{Topic: r.Topic, Partition: 2, Value: []byte("not an event")}
+	records := []*kgo.Record{r.event(2, "bad", 1), r.event(2, "before", 1), foreign, r.event(2, "behind", 1)}
+	r.need(r.producer.ProduceSync(testkit.Context(t), records...).FirstErr())
+	w, err := r.worker(r.pool, slog.New(slog.DiscardHandler))
+	r.need(err)
+	if err := w.run(testkit.Context(t)); !errors.Is(err, outbox.ErrNotAnEvent) {
+		t.Fatalf("run returned %v", err)
+	}
+	var applied, parked string
+	r.need(r.pool.QueryRow(t.Context(), `select (select order_id from history), (select aggregate_id from parked_events)`).Scan(&applied, &parked))
+	if offset := r.committed()[2]; applied != "before" || parked != "bad" || offset != 2 {
+		t.Errorf("applied %q, parked %q, committed offset %d", applied, parked, offset)
 	}
 }
 

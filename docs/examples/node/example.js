@@ -1,4 +1,5 @@
 // Writes and consumes events with pg and kafkajs.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel } from 'kafkajs';
 import pg from 'pg';
 import { v7 as uuidv7 } from 'uuid';
@@ -63,40 +64,76 @@ const asMessage = `select pg_logical_emit_message(true, 'outbox', jsonb_build_ob
      'event_id', $1::uuid, 'aggregate_type', 'account', 'aggregate_id', $2::text, 'aggregate_version', $3::bigint,
      'event_type', 'Deposited', 'payload', $4::jsonb, 'occurred_at', now())::text)`;
 
-// ---- the consumer
+// ---- the consumer: copy this part, and the pool's error listeners below
+
+const name = process.env.CONSUMER;
+const outage = /^(08|25|40|53|55|57|58)/; // SQLSTATEs that are not the event's fault, such as a deadlock
+const notAnEvent = '22023';
+const text = (value) => String(value).replaceAll('\0', '\ufffd');
+// Set from_beginning to false if the topic no longer has the first event of each aggregate.
+const recordSQL = `topic => $2, partition => $3, "offset" => $4, key => $5, value => $6, header_names => $7,
+  header_values => $8, record_time => to_timestamp(nullif($9::bigint, -1) / 1000.0), from_beginning => true`;
+const receiveSQL = [`select * from receive_record($1, ${recordSQL})`, `select park_record($1, $10, $11, ${recordSQL})`];
+const retrySQL = ['select * from retry_parked($1)', 'select park_record($1, $2, $3)'];
+
+// processEvents applies the query's events in one transaction, and reports whether there were any.
+async function processEvents(pool, [query, park], record = []) {
+  for (;;) { // parking rolls back the other events too, so the query runs again
+    const client = await pool.connect();
+    let inHandler;
+    try {
+      await client.query('BEGIN');
+      const { rows } = await client.query(query, [name, ...record]);
+      for (const event of rows) {
+        inHandler = event.event_id;
+        if (event.outcome === 'apply') await apply(client, event);
+        else if (event.outcome !== 'duplicate') console.warn(`event ${event.event_id}: ${event.outcome}`);
+      }
+      inHandler = undefined;
+      await client.query('COMMIT');
+      return rows.length > 0;
+    } catch (error) {
+      await client.query('ROLLBACK'); // throws if the connection is lost
+      if (!inHandler || (error instanceof pg.DatabaseError && outage.test(error.code))) throw error;
+      await client.query(park, [name, ...record, inHandler, text(error)]);
+      console.error(`event ${inHandler} is parked: ${error}`);
+    } finally {
+      client.release();
+    }
+  }
+}
+
+// receive applies or parks a record. If it throws, kafkajs delivers the record again, or stops if it is not retriable.
+async function receive(pool, { topic, partition, message: m }) {
+  const headers = Object.entries(m.headers ?? {}).flatMap(([key, values]) => [values].flat().map((value) => ({ key, value })));
+  const record = [topic, partition, m.offset, m.key, m.value, headers.map((h) => text(h.key)), headers.map((h) => h.value), m.timestamp];
+  await processEvents(pool, receiveSQL, record).catch((error) => {
+    throw Object.assign(error, { retriable: error.code !== notAnEvent });
+  });
+}
+
+// repeat runs a task at an interval, also after it has failed. An interval of 0 turns it off.
+async function repeat(seconds, task) {
+  while (seconds > 0) await sleep(seconds * 1000, null, { ref: false }).then(task).catch(console.warn);
+}
 
 async function consume(pool) {
-  const stopped = new Promise((resolve) => { process.once('SIGTERM', resolve); });
-  // kafkajs reads uncompressed records, as walpost writes them by default, and gzip. For
-  // another kafka.compression it needs a codec: see its CompressionCodecs.
+  // kafkajs needs a codec for any compression but gzip: see its CompressionCodecs.
   const kafka = new Kafka({ brokers: process.env.KAFKA_BROKERS.split(','), logLevel: logLevel.WARN });
-  const consumer = kafka.consumer({ groupId: process.env.CONSUMER });
+  const consumer = kafka.consumer({ groupId: name });
+  const stopped = new Promise((resolve) => { process.once('SIGTERM', resolve); });
+  consumer.on(consumer.events.CRASH, ({ payload }) => { if (!payload.restart) process.exit(1); }); // kafkajs has logged why
+  repeat(5, async () => { while (await processEvents(pool, retrySQL)); });
+  // The 30 days must exceed the retention of both topic and outbox.
+  repeat(Number(process.env.SWEEP_SECONDS ?? 3600), () => pool.query("call sweep_consumer($1, interval '30 days')", [name]));
   await consumer.connect();
   await consumer.subscribe({ topic: process.env.TOPIC, fromBeginning: true });
-  // The offset follows the end of eachMessage. After an error, because something is away,
-  // kafkajs brings the same message again.
-  await consumer.run({
-    eachMessage: ({ topic, partition, message }) => transaction(pool, (client) => receive(client, topic, partition, message)),
-  });
+  await consumer.run({ eachMessage: (delivery) => receive(pool, delivery) });
   await stopped;
   await consumer.disconnect();
 }
 
-async function receive(client, topic, partition, message) {
-  const headers = Object.entries(message.headers ?? {})
-    .flatMap(([name, values]) => [values].flat().flatMap((value) => [name, value?.toString() ?? null]));
-  // from_beginning is right where the topic still has the first event of each aggregate. Where it has
-  // lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
-  const { rows } = await client.query(
-    'select * from receive_event($1, $2, $3, $4, $5, $6, $7, from_beginning => true)',
-    [process.env.CONSUMER, topic, partition, message.offset, message.key, message.value, headers],
-  );
-  for (const event of rows) {
-    if (event.outcome === 'apply') await apply(client, event);
-    // gap: it is kept until the missing version comes; stale: it is never applied
-    else if (event.outcome !== 'duplicate') console.warn(event.outcome, event.aggregate_type, event.aggregate_id, event.aggregate_version);
-  }
-}
+// ---- the bank's handler
 
 // apply is the effect, in the client's transaction.
 async function apply(client, event) {
@@ -110,7 +147,9 @@ async function apply(client, event) {
 
 const [command, ...numbers] = process.argv.slice(2);
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-pool.on('error', console.warn); // of an idle connection: without this line it ends the process
+// Without these listeners a lost connection, idle or in use, ends the process.
+pool.on('error', (error) => console.warn(error.message));
+pool.on('connect', (client) => client.on('error', (error) => console.warn(error.message)));
 if (command === 'write' && numbers.length === 2) await write(pool, ...numbers.map(Number));
 else if (command === 'consume') await consume(pool);
 else throw new Error('usage: example.js write N START | consume');

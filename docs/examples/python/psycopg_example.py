@@ -7,6 +7,9 @@ import secrets
 import signal
 import sys
 import time
+from collections.abc import Callable
+from contextlib import closing
+from threading import Thread
 from typing import Any
 from uuid import UUID
 
@@ -66,87 +69,109 @@ def uuid7() -> UUID:
     return UUID(int=value)
 
 
-# ---- the consumer
+# ---- the consumer: copy this part
+
+NAME = os.environ.get("CONSUMER")
+OUTAGE = ("08", "25", "40", "53", "55", "57", "58")  # SQLSTATEs that are not the event's fault, such as a deadlock
+NOT_AN_EVENT = "22023"
+# Set from_beginning to false if the topic no longer has the first event of each aggregate.
+RECORD = "%s, %s, %s, %s, %s, %s, %s, to_timestamp(nullif(%s::bigint, -1) / 1000.0), from_beginning => true"
 
 
-class NeverWorks(Exception):
-    """The event itself is wrong, so another try does not help. Its arguments: the event's id, and why."""
+def sqlstate(error: Exception) -> str:
+    return getattr(error, "sqlstate", None) or ""
+
+
+def process(pool: ConnectionPool, query: str, park: str, *record: Any) -> bool:
+    """Applies the query's events in one transaction, and reports whether there were any. The pool must use autocommit."""
+    with pool.connection() as db:
+        while True:  # parking rolls back the other events too, so the query runs again
+            in_handler = None
+            try:
+                with db.transaction():
+                    events = db.cursor(row_factory=namedtuple_row).execute(query, (NAME, *record)).fetchall()
+                    for event in events:
+                        in_handler = event.event_id
+                        if event.outcome == "apply":
+                            apply(db, event)
+                        elif event.outcome != "duplicate":
+                            logging.warning("event %s: %s", event.event_id, event.outcome)
+                    in_handler = None
+                return bool(events)
+            except Exception as error:
+                if in_handler is None or db.broken or sqlstate(error).startswith(OUTAGE):
+                    raise
+                db.execute(park, (NAME, in_handler, repr(error), *record))
+                logging.error("event %s is parked: %r", in_handler, error)
+
+
+def receive(pool: ConnectionPool, r: Message) -> None:
+    names = [name.replace("\0", "\ufffd") for name, _ in r.headers() or []]
+    values = [value for _, value in r.headers() or []]
+    record = r.topic(), r.partition(), r.offset(), r.key(), r.value(), names, values, r.timestamp()[1]
+    process(pool, f"select * from receive_record(%s, {RECORD})", f"select park_record(%s, %s, %s, {RECORD})", *record)
+
+
+def retry(pool: ConnectionPool) -> None:
+    while process(pool, "select * from retry_parked(%s)", "select park_record(%s, %s, %s)"):
+        pass
+
+
+def sweep(pool: ConnectionPool) -> None:
+    """Forgets old event ids. The interval must exceed the retention of both topic and outbox."""
+    with pool.connection() as db:
+        db.execute("call sweep_consumer(%s, interval '30 days')", (NAME,))
+
+
+def repeat(pool: ConnectionPool, seconds: int, task: Callable[..., None]) -> None:
+    """Runs a task at an interval, also after it has failed. An interval of 0 turns it off."""
+    while seconds > 0:
+        time.sleep(seconds)
+        try:
+            task(pool)
+        except Exception:
+            logging.exception("%s failed", task.__name__)
 
 
 def consume(pool: ConnectionPool) -> None:
     stopping: list[int] = []
     for ending in signal.SIGTERM, signal.SIGINT:
         signal.signal(ending, lambda number, frame: stopping.append(number))
-    kafka = Consumer(
-        {
-            "bootstrap.servers": os.environ["KAFKA_BROKERS"],
-            "group.id": os.environ["CONSUMER"],
-            "auto.offset.reset": "earliest",
-            "enable.auto.offset.store": False,  # only what is stored below is committed
-        }
-    )
-    # With a callback a partition is given away inside poll, and not in the middle of a record.
-    kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
-    while not stopping:
-        record = kafka.poll(1)
-        if record is None:
-            continue
-        if record.error():  # such as a missing topic; the client tries again by itself
-            logging.warning("Kafka: %s", record.error())
-            continue
-        try:
-            handle(pool, record)
-            kafka.store_offsets(record)
-        except Exception as error:
-            # Something is away. Nothing was committed, so the same record comes again.
-            logging.warning("%s/%s, offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
-            kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
-            time.sleep(1)
-    kafka.close()
-
-
-def handle(pool: ConnectionPool, record: Message) -> None:
-    while True:
-        try:
-            with pool.connection() as db:  # one transaction
-                return process(db, record)
-        except NeverWorks as error:
-            # That transaction is rolled back. The event is kept, and only its aggregate waits. Then
-            # the record is processed again: the failed event may be one that has waited for it.
-            with pool.connection() as db:
-                db.execute("select park_event(%s, %s, %s, %s, %s, %s, %s, %s, %s)", (os.environ["CONSUMER"], *error.args, *parts(record)))
-            logging.error("event %s is parked: %s", *error.args)
-
-
-def parts(record: Message) -> tuple[Any, ...]:
-    """The record, as receive_event and park_event take it."""
-    headers = [text.decode() if isinstance(text, bytes) else text for pair in record.headers() or [] for text in pair]
-    return record.topic(), record.partition(), record.offset(), record.key(), record.value(), headers
-
-
-def process(db: psycopg.Connection[Any], record: Message) -> None:
-    # from_beginning is right where the topic still has the first event of each aggregate. Where it has
-    # lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
-    events = db.execute(
-        "select * from receive_event(%s, %s, %s, %s, %s, %s, %s, from_beginning => true)",
-        (os.environ["CONSUMER"], *parts(record)),
-    )
-    for event in events.fetchall():
-        if event.outcome == "apply":
+    Thread(target=repeat, args=(pool, 5, retry), daemon=True).start()
+    Thread(target=repeat, args=(pool, int(os.environ.get("SWEEP_SECONDS", 3600)), sweep), daemon=True).start()
+    config = {
+        "bootstrap.servers": os.environ["KAFKA_BROKERS"],
+        "group.id": NAME,
+        "auto.offset.reset": "earliest",
+        "enable.auto.offset.store": False,  # only what is stored below is committed
+    }
+    with closing(Consumer(config)) as kafka:
+        # With a callback, a partition is revoked inside poll, and not in the middle of a record.
+        kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
+        while not stopping:
+            record = kafka.poll(1)
+            if record is None:
+                continue
+            if record.error():  # such as a missing topic; the client retries by itself
+                logging.warning("Kafka: %s", record.error())
+                continue
             try:
-                apply(db, event)
-            except psycopg.DataError as error:  # such as a number that is out of range
-                raise NeverWorks(event.event_id, str(error)) from error
-        elif event.outcome != "duplicate":  # gap: kept until the missing version comes; stale: never applied
-            logging.warning("%s: %s %s version %s", event.outcome, event.aggregate_type, event.aggregate_id, event.aggregate_version)
+                receive(pool, record)
+                kafka.store_offsets(record)
+            except Exception as error:
+                if sqlstate(error) == NOT_AN_EVENT:
+                    sys.exit(str(error))
+                logging.warning("%s/%s offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
+                kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
+                time.sleep(1)
+
+
+# ---- the bank's handler
 
 
 def apply(db: psycopg.Connection[Any], event: Any) -> None:
     """The effect, in the transaction that db is in."""
-    try:
-        amount = int(json.loads(event.payload)["amount"])
-    except (ValueError, TypeError, KeyError, OverflowError) as error:
-        raise NeverWorks(event.event_id, f"the payload has no amount: {error!r}") from error
+    amount = int(json.loads(event.payload)["amount"])
     db.execute(
         """insert into account_view as v (id, balance, events) values (%s, %s, 1)
            on conflict (id) do update
@@ -163,7 +188,7 @@ if __name__ == "__main__":
             with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
                 write(db, int(n), int(start))
         case ["consume"]:
-            with ConnectionPool(os.environ["DATABASE_URL"], kwargs={"row_factory": namedtuple_row}) as pool:
+            with ConnectionPool(os.environ["DATABASE_URL"], kwargs={"autocommit": True}) as pool:
                 consume(pool)
         case _:
             sys.exit("usage: psycopg_example.py write N START | consume")

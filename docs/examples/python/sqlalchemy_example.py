@@ -7,14 +7,16 @@ import secrets
 import signal
 import sys
 import time
+from collections.abc import Callable
+from contextlib import closing
 from datetime import UTC, datetime
+from threading import Thread
 from typing import Any
 from uuid import UUID
 
 from confluent_kafka import Consumer, Message, TopicPartition
-from sqlalchemy import TIMESTAMP, create_engine, make_url, text
+from sqlalchemy import TIMESTAMP, create_engine, make_url
 from sqlalchemy.dialects.postgresql import JSONB
-from sqlalchemy.exc import DataError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 
@@ -93,7 +95,105 @@ def uuid7() -> UUID:
     return UUID(int=value)
 
 
-# ---- the consumer; psycopg_example says why it is so
+# ---- the consumer: copy this part
+
+NAME = os.environ.get("CONSUMER")
+OUTAGE = ("08", "25", "40", "53", "55", "57", "58")  # SQLSTATEs that are not the event's fault, such as a deadlock
+NOT_AN_EVENT = "22023"
+# Set from_beginning to false if the topic no longer has the first event of each aggregate.
+RECORD = "%s, %s, %s, %s, %s, %s, %s, to_timestamp(nullif(%s::bigint, -1) / 1000.0), from_beginning => true"
+
+
+def sqlstate(error: Exception) -> str:
+    return getattr(error.__cause__, "sqlstate", None) or ""
+
+
+def process(query: str, park: str, *record: Any) -> bool:
+    """Applies the query's events in one transaction, and reports whether there were any."""
+    while True:  # parking rolls back the other events too, so the query runs again
+        in_handler = None
+        try:
+            with Session(engine) as session, session.begin():
+                events = session.connection().exec_driver_sql(query, (NAME, *record)).all()
+                for event in events:
+                    in_handler = event.event_id
+                    if event.outcome == "apply":
+                        apply(session, event)
+                        session.flush()  # an error at the commit could not be traced to its event
+                    elif event.outcome != "duplicate":
+                        logging.warning("event %s: %s", event.event_id, event.outcome)
+                in_handler = None
+            return bool(events)
+        except Exception as error:
+            if in_handler is None or getattr(error, "connection_invalidated", False) or sqlstate(error).startswith(OUTAGE):
+                raise
+            with engine.begin() as db:
+                db.exec_driver_sql(park, (NAME, in_handler, repr(error), *record))
+            logging.error("event %s is parked: %r", in_handler, error)
+
+
+def receive(r: Message) -> None:
+    names = [name.replace("\0", "\ufffd") for name, _ in r.headers() or []]
+    values = [value for _, value in r.headers() or []]
+    record = r.topic(), r.partition(), r.offset(), r.key(), r.value(), names, values, r.timestamp()[1]
+    process(f"select * from receive_record(%s, {RECORD})", f"select park_record(%s, %s, %s, {RECORD})", *record)
+
+
+def retry() -> None:
+    while process("select * from retry_parked(%s)", "select park_record(%s, %s, %s)"):
+        pass
+
+
+def sweep() -> None:
+    """Forgets old event ids. The interval must exceed the retention of both topic and outbox."""
+    with engine.connect().execution_options(isolation_level="AUTOCOMMIT") as db:
+        db.exec_driver_sql("call sweep_consumer(%s, interval '30 days')", (NAME,))
+
+
+def repeat(seconds: int, task: Callable[..., None]) -> None:
+    """Runs a task at an interval, also after it has failed. An interval of 0 turns it off."""
+    while seconds > 0:
+        time.sleep(seconds)
+        try:
+            task()
+        except Exception:
+            logging.exception("%s failed", task.__name__)
+
+
+def consume() -> None:
+    stopping: list[int] = []
+    for ending in signal.SIGTERM, signal.SIGINT:
+        signal.signal(ending, lambda number, frame: stopping.append(number))
+    Thread(target=repeat, args=(5, retry), daemon=True).start()
+    Thread(target=repeat, args=(int(os.environ.get("SWEEP_SECONDS", 3600)), sweep), daemon=True).start()
+    config = {
+        "bootstrap.servers": os.environ["KAFKA_BROKERS"],
+        "group.id": NAME,
+        "auto.offset.reset": "earliest",
+        "enable.auto.offset.store": False,  # only what is stored below is committed
+    }
+    with closing(Consumer(config)) as kafka:
+        # With a callback, a partition is revoked inside poll, and not in the middle of a record.
+        kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
+        while not stopping:
+            record = kafka.poll(1)
+            if record is None:
+                continue
+            if record.error():  # such as a missing topic; the client retries by itself
+                logging.warning("Kafka: %s", record.error())
+                continue
+            try:
+                receive(record)
+                kafka.store_offsets(record)
+            except Exception as error:
+                if sqlstate(error) == NOT_AN_EVENT:
+                    sys.exit(str(error.__cause__))
+                logging.warning("%s/%s offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
+                kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
+                time.sleep(1)
+
+
+# ---- the bank's handler
 
 
 class AccountView(Base):
@@ -104,84 +204,9 @@ class AccountView(Base):
     events: Mapped[int]
 
 
-class NeverWorks(Exception):
-    """No further try helps this event. The arguments are its id, and the reason."""
-
-
-def consume() -> None:
-    stopping: list[int] = []
-    for ending in signal.SIGTERM, signal.SIGINT:
-        signal.signal(ending, lambda number, frame: stopping.append(number))
-    kafka = Consumer(
-        {
-            "bootstrap.servers": os.environ["KAFKA_BROKERS"],
-            "group.id": os.environ["CONSUMER"],
-            "auto.offset.reset": "earliest",
-            "enable.auto.offset.store": False,
-        }
-    )
-    kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
-    while not stopping:
-        record = kafka.poll(1)
-        if record is None:
-            continue
-        if record.error():  # such as a missing topic; the client tries again by itself
-            logging.warning("Kafka: %s", record.error())
-            continue
-        try:
-            handle(record)
-            kafka.store_offsets(record)
-        except Exception as error:
-            logging.warning("%s/%s, offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
-            kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
-            time.sleep(1)
-    kafka.close()
-
-
-# from_beginning is right where the topic still has the first event of each aggregate. Where it has
-# lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
-RECEIVE = text("select * from receive_event(:consumer, :topic, :partition, :offset, :key, :value, :headers, from_beginning => true)")
-PARK = text("select park_event(:consumer, :event_id, :error, :topic, :partition, :offset, :key, :value, :headers)")
-
-
-def handle(record: Message) -> None:
-    parts = {
-        "consumer": os.environ["CONSUMER"],
-        "topic": record.topic(),
-        "partition": record.partition(),
-        "offset": record.offset(),
-        "key": record.key(),
-        "value": record.value(),
-        "headers": [t.decode() if isinstance(t, bytes) else t for pair in record.headers() or [] for t in pair],
-    }
-    while True:
-        try:
-            with Session(engine) as session, session.begin():
-                return process(session, parts)
-        except NeverWorks as error:  # the event is kept, and only its aggregate waits
-            with Session(engine) as session, session.begin():
-                session.execute(PARK, parts | {"event_id": error.args[0], "error": error.args[1]})
-            logging.error("event %s is parked: %s", *error.args)
-
-
-def process(session: Session, parts: dict[str, Any]) -> None:
-    for event in session.execute(RECEIVE, parts).all():
-        if event.outcome == "apply":
-            try:
-                apply(session, event)
-                session.flush()
-            except DataError as error:  # such as a number that is out of range
-                raise NeverWorks(event.event_id, str(error.orig)) from error
-        elif event.outcome != "duplicate":
-            logging.warning("%s: %s %s version %s", event.outcome, event.aggregate_type, event.aggregate_id, event.aggregate_version)
-
-
 def apply(session: Session, event: Any) -> None:
     """The effect. Events of one account come one after the other, so nobody else makes its view."""
-    try:
-        amount = int(json.loads(event.payload)["amount"])
-    except (ValueError, TypeError, KeyError, OverflowError) as error:
-        raise NeverWorks(event.event_id, f"the payload has no amount: {error!r}") from error
+    amount = int(json.loads(event.payload)["amount"])
     view = session.get(AccountView, event.aggregate_id)
     if view is None:
         view = AccountView(id=event.aggregate_id, balance=0, events=0)

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walpost/walpost/outbox"
@@ -20,16 +23,32 @@ func connect(ctx context.Context) (*pgx.Conn, error) {
 	return pgx.Connect(ctx, os.Getenv("DATABASE_URL"))
 }
 
-// consume applies records, one transaction and one offset each, until ctx ends.
-func consume(ctx context.Context, conn *pgx.Conn, broken mistake) error {
-	options := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER")}
-	if broken == gapsIgnored {
-		options.Versions = outbox.IgnoreVersions
-	}
-	consumer, err := outbox.NewConsumer(conn, options)
+// keep is how long event ids are remembered. It must exceed the retention of both topic and outbox.
+const keep = 30 * 24 * time.Hour
+
+// consume applies records, one transaction and one offset each, until ctx ends or a record is not an event.
+func consume(ctx context.Context, broken mistake) error {
+	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
 	if err != nil {
 		return err
 	}
+	defer pool.Close()
+	sweepEvery, err := time.ParseDuration(cmp.Or(os.Getenv("SWEEP_SECONDS"), "3600") + "s")
+	if err != nil {
+		return fmt.Errorf("SWEEP_SECONDS: %w", err)
+	}
+	settings := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER"), FirstVersion: outbox.FirstOne}
+	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
+		settings.Floor = keep - time.Hour
+	}
+	if broken == gapsIgnored {
+		settings.Versions = outbox.IgnoreVersions
+	}
+	consumer, err := outbox.NewConsumer(pool, settings)
+	if err != nil {
+		return err
+	}
+	go maintain(ctx, consumer, sweepEvery)
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BROKERS"), ",")...),
 		kgo.ConsumerGroup(os.Getenv("CONSUMER")),
@@ -59,12 +78,15 @@ func consume(ctx context.Context, conn *pgx.Conn, broken mistake) error {
 				}
 			}
 			for {
-				err := process(ctx, conn, consumer, record, broken)
+				err := process(ctx, pool, consumer, record, broken)
 				if ctx.Err() != nil {
 					return nil
 				}
 				if err == nil {
 					break
+				}
+				if errors.Is(err, outbox.ErrNotAnEvent) {
+					return err
 				}
 				slog.Warn("tried again", "err", err)
 				time.Sleep(100 * time.Millisecond)
@@ -76,7 +98,27 @@ func consume(ctx context.Context, conn *pgx.Conn, broken mistake) error {
 	}
 }
 
-func process(ctx context.Context, conn *pgx.Conn, consumer *outbox.Consumer, record *kgo.Record, broken mistake) error {
+// maintain retries parked events and sweeps, until ctx ends. An interval of 0 turns the sweep off.
+func maintain(ctx context.Context, consumer *outbox.Consumer, sweepEvery time.Duration) {
+	retries := time.Tick(5 * time.Second)
+	sweeps := time.Tick(sweepEvery)
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return
+		case <-retries:
+			_, err = consumer.Retry(ctx, apply)
+		case <-sweeps:
+			_, err = consumer.Sweep(ctx, outbox.SweepPolicy{Processed: keep, Resolved: keep}, false)
+		}
+		if err != nil && ctx.Err() == nil {
+			slog.Warn("a retry or sweep failed", "err", err)
+		}
+	}
+}
+
+func process(ctx context.Context, pool *pgxpool.Pool, consumer *outbox.Consumer, record *kgo.Record, broken mistake) error {
 	m, err := outbox.Parse(outbox.Record{
 		Topic: record.Topic, Partition: record.Partition, Offset: record.Offset,
 		Key: record.Key, Value: record.Value, Time: record.Timestamp,
@@ -86,14 +128,14 @@ func process(ctx context.Context, conn *pgx.Conn, consumer *outbox.Consumer, rec
 	}
 	switch broken {
 	case noDedup:
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return apply(ctx, tx, m) })
+		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return apply(ctx, tx, m) })
 	case dedupApart:
-		tag, err := conn.Exec(ctx, `insert into processed_events (consumer, event_id) values ($1, $2) on conflict do nothing`,
+		tag, err := pool.Exec(ctx, `insert into processed_events (consumer, event_id) values ($1, $2) on conflict do nothing`,
 			os.Getenv("CONSUMER"), m.ID.String())
 		if err != nil || tag.RowsAffected() == 0 {
 			return err
 		}
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return apply(ctx, tx, m) })
+		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return apply(ctx, tx, m) })
 	}
 	_, err = consumer.Process(ctx, m, apply)
 	return err

@@ -31,16 +31,16 @@ func run(ctx context.Context, args []string) error {
 		}
 		numbers = append(numbers, n)
 	}
-	conn, err := connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(context.WithoutCancel(ctx))
 	switch {
 	case len(args) == 3 && args[0] == "write":
+		conn, err := connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 		return write(ctx, conn, numbers[0], numbers[1], mistake(os.Getenv("BREAK")))
 	case len(args) == 1 && args[0] == "consume":
-		return consume(ctx, conn, mistake(os.Getenv("BREAK")))
+		return consume(ctx, mistake(os.Getenv("BREAK")))
 	}
 	return errors.New("usage: goexample write N START | consume")
 }

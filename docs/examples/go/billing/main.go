@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,9 +15,11 @@ import (
 	"strings"
 	"syscall"
 	"text/tabwriter"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
@@ -64,20 +67,62 @@ create table if not exists invoices (
   paid     bigint not null default 0
 )`
 
-// consume applies events until ctx ends.
+// keep is how long event ids are remembered. It must exceed the retention of both topic and outbox.
+const keep = 30 * 24 * time.Hour
+
+// consume applies events until ctx ends, or a record is not an event. The runner retries parked events by itself.
 func consume(ctx context.Context, pool *pgxpool.Pool) error {
 	if _, err := pool.Exec(ctx, createInvoices); err != nil {
 		return fmt.Errorf("create the table of invoices: %w", err)
 	}
 	fmt.Println("billing is running")
-	// FirstOne: the topic still has the first event of each order. Where it has lost old records, leave that out.
-	return outboxkafka.Run(ctx, pool, outboxkafka.Options{
+	sweepEvery, err := time.ParseDuration(cmp.Or(os.Getenv("SWEEP_SECONDS"), "3600") + "s")
+	if err != nil {
+		return fmt.Errorf("SWEEP_SECONDS: %w", err)
+	}
+	// Leave FirstVersion out if the topic no longer has the first event of each order.
+	settings := outbox.ConsumerOptions{FirstVersion: outbox.FirstOne, Observe: show}
+	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
+		settings.Floor = keep - time.Hour
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	runner, err := outboxkafka.New(pool, outboxkafka.Options{
 		Brokers:  strings.Split(os.Getenv("KAFKA_BROKERS"), ","),
 		Group:    "billing",
 		Topics:   []string{"outbox.event.order"},
 		Handler:  bill,
-		Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne, Observe: show},
+		Consumer: settings,
+		NotAnEvent: func(_ context.Context, _ kafka.Message, why error) error {
+			stop(why)
+			return why // nil would skip the record
+		},
 	})
+	if err != nil {
+		return err
+	}
+	go sweep(ctx, runner.Consumer(), sweepEvery)
+	err = runner.Run(ctx)
+	if cause := context.Cause(ctx); errors.Is(cause, outbox.ErrNotAnEvent) {
+		return cause
+	}
+	return err
+}
+
+// sweep forgets old event ids at an interval, until ctx ends. An interval of 0 turns it off.
+func sweep(ctx context.Context, consumer *outbox.Consumer, interval time.Duration) {
+	ticks := time.Tick(interval)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+			_, err := consumer.Sweep(ctx, outbox.SweepPolicy{Processed: keep, Resolved: keep}, false)
+			if err != nil && ctx.Err() == nil {
+				slog.Warn("the sweep failed", "err", err)
+			}
+		}
+	}
 }
 
 // show prints what became of an event: for the quickstart, not for a service.

@@ -1,25 +1,24 @@
 package example.jdbc;
 
 import com.zaxxer.hikari.HikariDataSource;
+import example.Deposit;
 import java.net.URI;
-import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.TimeUnit;
 import javax.sql.DataSource;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /** Writes and consumes events with plain JDBC and kafka-clients. */
@@ -94,7 +93,9 @@ public final class JdbcExample {
 
     // ---- the consumer
 
-    private static void consume(DataSource pool) throws InterruptedException {
+    private static final String NOT_AN_EVENT = "22023"; // a SQLSTATE of receive_record
+
+    private static void consume(DataSource pool) throws InterruptedException, SQLException {
         Thread main = Thread.currentThread();
         Runtime.getRuntime().addShutdownHook(new Thread(() -> { // at SIGTERM
             running = false;
@@ -112,69 +113,56 @@ public final class JdbcExample {
                 "max.poll.records", 1, // so that nothing stands behind a record that comes again
                 "key.deserializer", ByteArrayDeserializer.class,
                 "value.deserializer", ByteArrayDeserializer.class);
+        Inbox inbox = new Inbox(pool, System.getenv("CONSUMER"), JdbcExample::apply);
+        ScheduledExecutorService timers = Executors.newScheduledThreadPool(2);
         try (KafkaConsumer<byte[], byte[]> kafka = new KafkaConsumer<>(config)) {
+            schedule(timers, 5, inbox::retry);
+            schedule(timers, Long.parseLong(System.getenv().getOrDefault("SWEEP_SECONDS", "3600")), inbox::sweep);
             kafka.subscribe(List.of(System.getenv("TOPIC")));
             while (running) {
                 for (ConsumerRecord<byte[], byte[]> record : kafka.poll(Duration.ofSeconds(1))) {
-                    try (Connection db = pool.getConnection()) { // rolls back what is not committed
-                        process(db, record);
-                        db.commit();
+                    try {
+                        inbox.receive(record);
                         kafka.commitSync(); // of this record: poll gives one
                     } catch (SQLException | RuntimeException e) {
-                        // Something is away. The same record comes again.
+                        if (e instanceof SQLException sql && NOT_AN_EVENT.equals(sql.getSQLState())) {
+                            throw sql;
+                        }
                         System.err.println("offset " + record.offset() + " is tried again: " + e.getMessage());
                         kafka.seek(new TopicPartition(record.topic(), record.partition()), record.offset());
                         Thread.sleep(1000);
                     }
                 }
             }
+        } finally {
+            timers.shutdown();
         }
     }
 
-    private static void process(Connection db, ConsumerRecord<byte[], byte[]> record) throws SQLException {
-        List<String> headers = new ArrayList<>();
-        for (Header header : record.headers()) {
-            headers.add(header.key());
-            headers.add(header.value() == null ? null : new String(header.value(), StandardCharsets.UTF_8));
+    private interface Task {
+        void run() throws SQLException;
+    }
+
+    /** Repeats a task, also after it has failed. An interval of 0 turns it off. */
+    private static void schedule(ScheduledExecutorService timers, long seconds, Task task) {
+        if (seconds == 0) {
+            return;
         }
-        // from_beginning is right where the topic still has the first event of each aggregate. Where it has
-        // lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
-        try (PreparedStatement receive = db.prepareStatement("select * from receive_event(?, ?, ?, ?, ?, ?, ?, from_beginning => true)")) {
-            receive.setString(1, System.getenv("CONSUMER"));
-            receive.setString(2, record.topic());
-            receive.setInt(3, record.partition());
-            receive.setLong(4, record.offset());
-            receive.setBytes(5, record.key());
-            receive.setBytes(6, record.value());
-            receive.setArray(7, db.createArrayOf("text", headers.toArray(new String[0])));
-            ResultSet event = receive.executeQuery();
-            while (event.next()) {
-                switch (event.getString("outcome")) {
-                    case "apply" -> apply(db, event.getString("aggregate_id"), event.getBytes("payload"));
-                    case "duplicate" -> { }
-                    // gap: it is kept until the missing version comes; stale: it is never applied
-                    default -> System.err.println(event.getString("outcome") + ": " + event.getString("aggregate_type") + " "
-                            + event.getString("aggregate_id") + " version " + event.getLong("aggregate_version"));
-                }
+        timers.scheduleWithFixedDelay(() -> {
+            try {
+                task.run();
+            } catch (Throwable e) { // the executor would cancel the task silently
+                e.printStackTrace();
             }
-        }
+        }, seconds, seconds, TimeUnit.SECONDS);
     }
 
-    private static final Pattern AMOUNT = Pattern.compile("\"amount\"\\s*:\\s*(\\d+)");
-
-    /** The effect, in the transaction that db is in. */
-    private static void apply(Connection db, String account, byte[] payload) throws SQLException {
-        Matcher amount = AMOUNT.matcher(new String(payload, StandardCharsets.UTF_8)); // a service has a JSON library
-        if (!amount.find()) {
-            throw new IllegalArgumentException("no amount in an event of " + account);
-        }
-        try (PreparedStatement insert = db.prepareStatement("""
-                insert into account_view as v (id, balance, events) values (?, ?, 1)
-                on conflict (id) do update
-                   set balance = v.balance + excluded.balance, events = v.events + 1""")) {
-            insert.setString(1, account);
-            insert.setLong(2, Long.parseLong(amount.group(1)));
-            insert.executeUpdate();
+    /** The bank's handler. */
+    private static void apply(Connection db, ResultSet event) throws SQLException {
+        try (PreparedStatement upsert = db.prepareStatement(Deposit.UPSERT)) {
+            upsert.setString(1, event.getString("aggregate_id"));
+            upsert.setLong(2, Deposit.amount(event.getBytes("payload")));
+            upsert.executeUpdate();
         }
     }
 
@@ -187,7 +175,7 @@ public final class JdbcExample {
         pool.setJdbcUrl("jdbc:postgresql://" + uri.getRawAuthority().replaceFirst("^.*@", "") + uri.getRawPath() + "?" + uri.getRawQuery());
         pool.setUsername(user[0]);
         pool.setPassword(user.length > 1 ? user[1] : null);
-        pool.setMaximumPoolSize(2);
+        pool.setMaximumPoolSize(3); // for records, retries and the sweep
         pool.setAutoCommit(false); // every statement belongs to a transaction that we end
         return pool;
     }

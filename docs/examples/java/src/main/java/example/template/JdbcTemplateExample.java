@@ -14,7 +14,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
 
-/** Writes events with Spring's JdbcTemplate. JdbcExample has the consumer. */
+/** Writes events with Spring's JdbcTemplate. SpringKafkaExample has the consumer. */
 public class JdbcTemplateExample {
 
     /** A service. Its transaction holds the change and the event. */
