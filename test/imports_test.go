@@ -92,7 +92,7 @@ var mayImport = map[string][]string{
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
 		"internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay/health",
-		"internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "sink", "slot",
+		"internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
 	},
 	"internal/command/slotcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/relay/continuity",

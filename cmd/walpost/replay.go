@@ -16,17 +16,18 @@ func newReplayCommand(a *app) *cobra.Command {
 		Short: "Republish events from the outbox table",
 		Long: `Republish events whose rows are still in the outbox table, with the same id, key,
 payload and headers, plus the header walpost-replay. The relay can keep running.
-Consumers that deduplicate by id skip these events; use --to-topic to rebuild from them.
+Consumers that deduplicate by id skip these events. To apply them again, see
+docs/recipes.md#rebuilding-a-read-model.
 
 A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or an age
 (90m).`,
 		Example: `  walpost replay --from 2026-12-02T14:00 --in-topic 'outbox.event.*' --plan
   walpost replay --aggregate order/4711
-  walpost replay --from 24h --to-topic orders.rebuild --rate 5000
+  walpost replay --from 24h --to-topic orders.rebuild --keep-aggregate-type
   walpost replay --resume k3v9q0x2m5ab`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			selectors := []string{"from", "to", "in-topic", "aggregate", "event", "to-topic", "time-column"}
+			selectors := []string{"from", "to", "in-topic", "aggregate", "event", "to-topic", "keep-aggregate-type", "time-column"}
 			if i := slices.IndexFunc(selectors, cmd.Flags().Changed); i >= 0 {
 				f.Selector = selectors[i]
 			}
@@ -41,6 +42,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 	flags.StringArrayVar(&f.Aggregates, "aggregate", nil, "select an aggregate or an aggregate type, as `TYPE[/ID]`; repeatable")
 	flags.StringArrayVar(&f.Events, "event", nil, "select the event with this `id`; repeatable")
 	flags.StringVar(&f.ToTopic, "to-topic", "", "publish to this `topic` instead")
+	flags.BoolVar(&f.KeepAggregateType, "keep-aggregate-type", false, "with --to-topic, add the header aggregate_type where consumers derive it from the topic")
 	flags.Float64Var(&f.Rate, "rate", 1000, "events per second; 0 is unlimited")
 	flags.BoolVar(&f.Plan, "plan", false, "show what would happen and how much the topics still have, without changing anything")
 	flags.StringVar(&f.Resume, "resume", "", "resume the interrupted run with this `name`")

@@ -334,7 +334,7 @@ func TestMessageWriter(t *testing.T) {
 func TestBinaryMessageBySQL(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/contract.md")
+	page, err := os.ReadFile("../../docs/reference/event-formats.md")
 	must.OK(t, err)
 	o := messageOutbox(t, kafkaMajor)
 	o.singleTopic("account")

@@ -42,6 +42,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	defer progress.End()
 	run := &Run{
 		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.Rate, From: r.place(), Events: state.Events, Progress: progress,
+		KeepAggregateType: r.sel.KeepAggregateType,
 		Save: func(ctx context.Context, at Place, events int64, finished bool) error {
 			if err := r.alone(ctx, true); err != nil {
 				return err

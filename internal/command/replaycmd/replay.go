@@ -31,6 +31,7 @@ type Options struct {
 	Topics             []string
 	Aggregates, Events []string
 	ToTopic            string
+	KeepAggregateType  bool
 	TimeColumn         string
 	Rate               float64
 	Plan               bool
@@ -72,6 +73,10 @@ func (f *Options) selection(now time.Time) (*Selection, error) {
 	if fault := route.TopicFault(f.ToTopic, ""); f.ToTopic != "" && fault != "" {
 		return nil, cli.UsageError("--to-topic: "+fault, route.TopicForm)
 	}
+	if f.KeepAggregateType && f.ToTopic == "" {
+		return nil, cli.UsageError("--keep-aggregate-type requires --to-topic", "add --to-topic, or omit the flag: events keep their type in their own topic")
+	}
+	s.KeepAggregateType = f.KeepAggregateType
 	if s.Empty() {
 		return nil, cli.UsageError("no events are selected", "select events with --from, --to, --in-topic, --aggregate or --event")
 	}

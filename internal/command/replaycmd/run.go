@@ -28,6 +28,8 @@ type Run struct {
 	Rate    float64 // events in a second; 0: as many as Kafka takes
 	From    Place
 	Events  int64 // events that the run has published before
+	// KeepAggregateType is that of the Selection.
+	KeepAggregateType bool
 	// Save notes how far it is: everything up to that place is published.
 	Save func(ctx context.Context, at Place, events int64, finished bool) error
 	// Show tells how many are published, and why Kafka takes none; empty: it does.
@@ -124,6 +126,9 @@ func (r *Run) publish(ctx context.Context, rec *sink.Record) error {
 			return err
 		}
 		r.next = r.next.Add(time.Duration(float64(time.Second) / r.Rate))
+	}
+	if r.KeepAggregateType {
+		keepAggregateType(rec)
 	}
 	if r.ToTopic != "" {
 		rec.Topic, rec.Partition = r.ToTopic, min(rec.Partition, sink.ByKey) // records without a key stay spread

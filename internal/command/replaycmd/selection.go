@@ -30,6 +30,8 @@ type Selection struct {
 	// AskedBefore is the first transaction that did not exist when WrittenBefore was asked for. That is older where a transaction
 	// was open. Empty: nothing was written in between.
 	AskedBefore string `json:"asked_before,omitempty"`
+	// KeepAggregateType adds the type that consumers derive from the original topic as a header.
+	KeepAggregateType bool `json:"keep_aggregate_type,omitempty"`
 	// WithoutQuarantined leaves aggregates out that have events in quarantine.
 	WithoutQuarantined bool `json:"without_quarantined,omitempty"`
 	// Fills is a compacted topic of the relay that was empty when the run began. No relay may run beside it.
