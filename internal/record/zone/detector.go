@@ -18,6 +18,8 @@ const (
 	tolerance = 15 * time.Second
 	// quorum is the score at which a streak is a mismatch.
 	quorum = 3
+	// trustFor is how long after a correct UTC value older values count as an import, and not as a zone.
+	trustFor = time.Hour
 )
 
 // Detector compares inserted timestamps with their commit times. It is for one goroutine.
@@ -42,6 +44,7 @@ type streak struct {
 	score  int
 	xid    uint32    // of the last transaction
 	value  time.Time // its timestamp
+	agreed time.Time // the last commit whose timestamp was correct in UTC
 }
 
 // Observe examines an inserted row. If xid is zero, consecutive rows with the same timestamp count as one transaction.
@@ -61,7 +64,7 @@ func (d *Detector) Observe(table uint32, c *decoder.Change, xid uint32, committe
 		}
 		s.xid = xid
 		s.value = value
-		s.add(value.Sub(committed))
+		s.add(value.Sub(committed), committed)
 		if s.score == quorum {
 			d.Found(Mismatch{Table: d.Tables()[table], Column: column.Name, Offset: s.offset})
 		}
@@ -80,7 +83,12 @@ func (d *Detector) streakOf(key columnKey) *streak {
 }
 
 // add scores the difference between a timestamp and its commit time.
-func (s *streak) add(difference time.Duration) {
+func (s *streak) add(difference time.Duration, committed time.Time) {
+	if difference.Abs() <= tolerance {
+		s.agreed = committed
+	} else if difference < 0 && committed.Sub(s.agreed) < trustFor {
+		return
+	}
 	offset := difference.Round(step)
 	if offset != s.offset {
 		s.offset = offset

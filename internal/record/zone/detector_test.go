@@ -24,12 +24,16 @@ func TestDetector(t *testing.T) {
 	for name, c := range map[string]struct {
 		differences, want durations
 		xid               func(row int) int
+		pause             time.Duration // between two commits
 	}{
 		"west":                    {differences: repeat(west - time.Second), want: durations{west}},
 		"east":                    {differences: repeat(east), want: durations{east}},
 		"west after an import":    {differences: append(history(time.Minute), repeat(west)...), want: durations{west}},
 		"a long transaction":      {differences: durations{west, west - time.Minute, west, west, west}, want: durations{west}},
 		"UTC":                     {differences: repeat(-time.Second)},
+		"backdated rows in UTC":   {differences: append(repeat(0), repeat(west)...), pause: time.Minute},
+		"from UTC to the west":    {differences: append(repeat(0), repeat(west)...), pause: 10 * time.Minute, want: durations{west}},
+		"from UTC to the east":    {differences: append(repeat(0), repeat(east)...), want: durations{east}},
 		"slow UTC":                {differences: repeat(-15 * time.Minute)},
 		"old rows":                {differences: repeat(-72 * time.Hour)},
 		"a dense history":         {differences: history(time.Second)},
@@ -42,6 +46,7 @@ func TestDetector(t *testing.T) {
 		relation := &decoder.Relation{Columns: []decoder.Column{{Name: "at", TypeOID: pgtype.TimestampOID}, {Name: "note", TypeOID: pgtype.TextOID}}}
 		committed := time.Date(2026, 7, 1, 12, 0, 0, 5000, time.UTC)
 		for i, difference := range c.differences {
+			committed = committed.Add(c.pause)
 			value := decoder.Value{Kind: decoder.Text, Data: committed.Add(difference).AppendFormat(nil, time.DateTime+".999999")}
 			xid := i + 1
 			if c.xid != nil {
