@@ -2,42 +2,38 @@ package outbox
 
 import (
 	"context"
-
-	"github.com/jackc/pgx/v5"
+	"slices"
+	"time"
 )
 
-// ProcessBatch is Process for consecutive messages of one partition, in one
-// transaction for all of them. When anything but applying and passing over
-// duplicates is to be done, or something fails, that transaction is rolled back
-// and they are processed one by one. The results are those of the messages that
-// have been dealt with, from the first on: their offsets may be committed, also
-// when there is an error.
+// ProcessBatch is Process for consecutive messages of one partition, in one transaction. If a message fails or
+// has to be parked, that transaction is rolled back and the messages are processed one by one, as they always are
+// under ConsumerOptions.Concurrent. The results are those of the leading messages that are
+// finished. Their offsets may be committed, also after an error.
 func (c *Consumer) ProcessBatch(ctx context.Context, ms []Message, h Handler) ([]Result, error) {
+	return c.processBatch(ctx, ms, h)
+}
+
+func (c *Consumer) processBatch(ctx context.Context, ms []Message, h anyHandler) ([]Result, error) {
 	began := c.now()
-	if err := c.checkCall(h, ms...); err != nil && h == nil {
+	if err := h.check(c); err != nil {
 		return nil, err
-	} else if err == nil && len(ms) > 1 {
-		suspect, err := c.suspect(ctx, &ms[0])
-		if err != nil {
+	}
+	valid := !slices.ContainsFunc(ms, func(m Message) bool { return m.check() != nil })
+	if valid && len(ms) > 1 && !c.opt.Concurrent {
+		claims, err := c.applyBatchGuarded(ctx, ms, h)
+		switch {
+		case err != nil:
 			return nil, err
-		}
-		if !suspect {
-			guard, err := c.enter(ctx, &ms[0])
-			if err != nil {
-				return nil, err
-			}
-			results, more, err := c.together(ctx, ms, h)
-			if left := c.leave(ctx, &ms[0], guard, err == nil); err == nil && results != nil && left == nil {
-				return c.finish(ctx, ms, results, more, h, func(r Result) Result { return c.done(r, began) })
-			}
-			if ctx.Err() != nil {
-				return nil, context.Cause(ctx)
-			}
+		case claims != nil:
+			return c.finishBatch(ctx, ms, claims, h, began)
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
 		}
 	}
 	results := make([]Result, 0, len(ms))
 	for _, m := range ms {
-		r, err := c.Process(ctx, m, h)
+		r, err := c.process(ctx, m, h)
 		if err != nil {
 			return results, err
 		}
@@ -46,64 +42,77 @@ func (c *Consumer) ProcessBatch(ctx context.Context, ms []Message, h Handler) ([
 	return results, nil
 }
 
-// finish shows the results and applies what waited for them.
-func (c *Consumer) finish(ctx context.Context, ms []Message, results []Result, more []bool, h Handler, done func(Result) Result) ([]Result, error) {
-	for i := range results {
-		results[i] = done(results[i])
+// applyBatchGuarded is applyBatch under the crash guard, which allows no batches while it watches the partition.
+func (c *Consumer) applyBatchGuarded(ctx context.Context, ms []Message, h anyHandler) ([]claim, error) {
+	first := &ms[0]
+	if !c.isGuarded(first) {
+		return c.applyBatch(ctx, ms, h), nil
 	}
-	for i := range more {
-		if more[i] {
-			if err := c.drain(ctx, &ms[i], h); err != nil {
-				return results[:i], err
-			}
+	guard, err := c.serialGuardOf(ctx, first)
+	if err != nil || guard.isWatching() {
+		return nil, err
+	}
+	entry, err := guard.enter(ctx, first)
+	defer entry.pass.release()
+	if err != nil {
+		return nil, err
+	}
+	claims := c.applyBatch(ctx, ms, h)
+	if guard.leave(ctx, first, entry, claims != nil) != nil {
+		claims = nil
+	}
+	return claims, nil
+}
+
+// applyBatch applies the messages in one transaction. It returns nil if they must be processed
+// one by one, which also attributes any error to its message.
+func (c *Consumer) applyBatch(ctx context.Context, ms []Message, h anyHandler) []claim {
+	defer c.logWhenSlow(ctx, &ms[0]).Stop()
+	if repeats := c.peekRepeats(ctx, ms); repeats != nil {
+		return repeats
+	}
+	tx, claims, err := c.beginAndClaim(ctx, ms)
+	if err != nil {
+		return nil
+	}
+	defer tx.rollback(ctx)
+	applies := slices.ContainsFunc(claims, func(cl claim) bool { return cl.verdict == isNext })
+	for i, cl := range claims {
+		parks := cl.verdict != isNext && !cl.isRepeat()
+		commitsStaleID := applies && cl.verdict == isStale && c.storesID(&ms[i])
+		if parks || cl.wasParked() || commitsStaleID {
+			return nil
+		}
+	}
+	for i, cl := range claims {
+		if cl.verdict == isNext && c.runHandler(ctx, tx, &ms[i], h) != nil {
+			return nil
+		}
+	}
+	if applies && tx.commit(ctx) != nil {
+		return nil
+	}
+	return claims
+}
+
+// finishBatch reports the results of a committed batch, and applies the parked events that waited for it.
+func (c *Consumer) finishBatch(ctx context.Context, ms []Message, claims []claim, h anyHandler, began time.Time) ([]Result, error) {
+	results := make([]Result, len(ms))
+	for i, cl := range claims {
+		r := Result{Message: ms[i], Position: cl.previousVersion()}
+		r.Outcome, _ = cl.outcome()
+		if r.Outcome == Applied {
+			r.Attempts = 1
+		}
+		results[i] = c.report(r, began)
+	}
+	for i, cl := range claims {
+		if !cl.mayUnblock() {
+			continue
+		}
+		if err := c.releaseFollowers(ctx, &ms[i], h); err != nil {
+			return results[:i], err
 		}
 	}
 	return results, nil
-}
-
-// together gives no results when the messages have to be processed one by one.
-func (c *Consumer) together(ctx context.Context, ms []Message, h Handler) (results []Result, more []bool, err error) {
-	defer c.watch(ctx, &ms[0])()
-	var tx pgx.Tx
-	found, known := c.peek(ctx, ms)
-	if !known {
-		if tx, found, err = c.open(ctx, ms); tx != nil {
-			defer rollback(ctx, tx)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-	}
-	results, more = make([]Result, len(ms)), make([]bool, len(ms))
-	keep, stale := false, false
-	for i, f := range found {
-		out, _ := outcome(f)
-		if out != Applied && out != Duplicate && out != Stale || f.own != "" {
-			return nil, nil, nil
-		}
-		results[i] = Result{Message: ms[i], Outcome: out, Position: max(f.position, 0)}
-		more[i] = f.waiting() || out == Applied && f.frozen
-		keep = keep || out == Applied
-		stale = stale || out == Stale && c.byID(&ms[i])
-	}
-	c.repeating.Store(!keep)
-	if !keep {
-		return results, more, nil
-	}
-	if stale {
-		return nil, nil, nil // its id would be committed with the others
-	}
-	for i := range ms {
-		if results[i].Outcome != Applied {
-			continue
-		}
-		results[i].Attempts = 1
-		if err := c.run(ctx, tx, &ms[i], h); err != nil {
-			return nil, nil, err
-		}
-	}
-	if err := tx.Commit(ctx); err != nil {
-		return nil, nil, err
-	}
-	return results, more, nil
 }

@@ -36,7 +36,7 @@ func TestOnlyDatabasesOfPgxAreBegunDirectly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := directly(c.db)
+			d := newPipeline(c.db)
 			if (d != nil) != c.want {
 				t.Fatalf("got %v, want %v", d != nil, c.want)
 			}
@@ -48,7 +48,7 @@ func TestOnlyDatabasesOfPgxAreBegunDirectly(t *testing.T) {
 	b := setup(t)
 	conn = must(pgx.Connect(b.ctx, b.dsn))
 	tx := must(conn.Begin(b.ctx))
-	if directly(tx) != nil {
+	if newPipeline(tx) != nil {
 		t.Error("a transaction of pgx is begun again")
 	}
 	if err := conn.Close(b.ctx); err != nil {
@@ -221,7 +221,7 @@ func TestAnswerThatCannotBeRead(t *testing.T) {
 	conn := must(pgx.ConnectConfig(b.ctx, cfg))
 	defer conn.Close(context.Background())
 	c = must(NewConsumer(conn, ConsumerOptions{Name: "billing"}))
-	c.repeating.Store(true) // as after a duplicate
+	c.expectRepeats.Store(true) // as after a duplicate
 	if r, err := c.Process(b.ctx, message("a", 2), effect("billing")); err == nil {
 		t.Errorf("%s without an error", r.Outcome)
 	}

@@ -2,230 +2,117 @@ package outbox
 
 import (
 	"context"
-	"strings"
-	"time"
-
-	"github.com/jackc/pgx/v5"
+	"fmt"
 )
 
-// statements of a consumer. The tables' names are filled in once.
-type statements struct {
-	claimBoth, claimVersion, claimID string
-	claimPast, look, peek            string
-	unclaim, lockPosition, baseline  string
-	lockHeads, park, resolve, fail   string
-	forget, putOff                   string
-	fill                             func(string) string
-}
-
-// Each claim is one statement: it takes the event's id and moves the aggregate
-// to its version. For a duplicate neither happens, so it writes nothing. A second
-// transaction with the same event waits here for the end of the first one.
-const (
-	claimed = `with claimed as (
-  insert into {schema}processed_events (consumer, event_id) values ($1, $2::uuid)
-  on conflict (consumer, event_id) do nothing returning 1)`
-	moved = `, moved as (
-  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
-  select $1, $3::text, $4::text, $5::bigint from claimed
-   where $6::boolean or $5::bigint = 1 or exists (
-         select from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4)
-  on conflict (consumer, aggregate_type, aggregate_id) do update
-     set version = excluded.version, updated_at = now() where p.version = excluded.version - 1
-  returning xmax = 0 as fresh)
-select exists (select from claimed), exists (select from moved), exists (select from moved where fresh)`
-	claimVersion = `with claimed as (select where $2::uuid is not null)`
-	claimID      = claimed + ` select exists (select from claimed), false, true`
-	// Who ignores versions takes the position along where there is one: the consumer that wrote it may come back. With
-	// FirstOne there has to be one from version 1 on, because an aggregate without one counts as new.
-	claimPast = claimed + `, passed as (
-  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
-  select $1, $3::text, $4::text, $5::bigint from claimed
-   where $6::boolean and $5::bigint = 1 or exists (
-         select from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4)
-  on conflict (consumer, aggregate_type, aggregate_id) do update
-     set version = excluded.version, updated_at = now() where p.version < excluded.version)
-select exists (select from claimed), false, true`
-
-	// look comes after the claim, so that it sees what was committed while the
-	// claim waited. The floor is also by the clock, which is the same for every
-	// isolation level. An event with a version is known by its aggregate's position: for it counts
-	// only since when positions were deleted.
-	look = `select
-  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
-  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
-      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
-  coalesce((select reason from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is null), ''),
-  coalesce($5::timestamptz, '-infinity') < greatest(
-      case when $6::float8 > 0 then clock_timestamp() - make_interval(secs => $6::float8) end,
-      (select case when $7::boolean then positions else floor end from {schema}consumer_floors where consumer = $1), '-infinity'),
-  current_setting('transaction_isolation') <> 'read committed'`
-
-	// peek is look, and whether the id is taken.
-	peek = `select exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),`
-
-	unclaim  = `delete from {schema}processed_events where consumer = $1 and event_id = $2::uuid`
-	baseline = `insert into {schema}consumer_positions (consumer, aggregate_type, aggregate_id, version) values ($1, $2, $3, $4)
-on conflict (consumer, aggregate_type, aggregate_id) do nothing`
-	lockPosition = `select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 for update`
-	lockHeads    = `select 1 from {schema}parked_events where consumer = $1 and aggregate_type = $2 and aggregate_id = $3
-   and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid for share`
-	park = `insert into {schema}parked_events as p (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
-  occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers, reason, error, attempts)
-values ($1, $2::uuid, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18::jsonb, $19, $20, $21)
-on conflict (consumer, event_id) do update set reason = excluded.reason, error = excluded.error, attempts = excluded.attempts,
-  parked_at = now(), next_attempt_at = excluded.next_attempt_at, resolved_at = null, resolved_by = null, resolution = null, begun = 0
- where p.resolved_at is not null and excluded.reason <> 'too_old'`
-	resolve = `update {schema}parked_events set resolved_at = now(), resolved_by = session_user, resolution = $3
- where consumer = $1 and event_id = $2::uuid and resolved_at is null`
-	fail = `update {schema}parked_events set reason = 'failed', error = $3, attempts = attempts + 1, begun = 0
- where consumer = $1 and event_id = $2::uuid and resolved_at is null`
-	// An id that another event had: what became of that one makes room, and no attempt helps.
-	forget        = `delete from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is not null`
-	putOff        = `update {schema}parked_events set next_attempt_at = 'infinity' where consumer = $1 and event_id = $2::uuid and resolved_at is null`
-	parkedColumns = `event_id::text, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version, occurred_at, tenant_id, traceparent, tracestate,
-  topic, kafka_partition, kafka_offset, record_time, key, value, headers::text, reason, error, attempts, parked_at, begun`
-)
-
-// newStatements makes the statements. A consumer that ignores versions sees parked events without them.
-func newStatements(schema string, ignores bool) statements {
-	version := "aggregate_version"
-	if ignores {
-		version = "null::bigint"
-	}
-	fill := strings.NewReplacer("{schema}", schema, "{parked}", parkedColumns, "{version}", version).Replace
-	return statements{
-		claimBoth: fill(claimed + moved), claimVersion: fill(claimVersion + moved), claimID: fill(claimID), claimPast: fill(claimPast),
-		look: fill(look), peek: fill(peek + strings.TrimPrefix(look, "select")), unclaim: fill(unclaim), lockPosition: fill(lockPosition), baseline: fill(baseline),
-		lockHeads: fill(lockHeads), park: fill(park), resolve: fill(resolve), fail: fill(fail),
-		forget: fill(forget), putOff: fill(putOff), fill: fill,
-	}
-}
-
-// verdict is what the database says about a message.
-type verdict int
-
-const (
-	apply verdict = iota
-	isDuplicate
-	isReused // its id was applied, with another version; this one is the aggregate's next
-	isStale
-	isGap
-	isHeld
-	isTooOld
-	isParked // it is among the parked already, and nothing has changed for it
-)
-
-// finding is a verdict and what it rests on.
-type finding struct {
-	verdict  verdict
-	position int64     // of the aggregate before the message; -1: it has none
-	since    time.Time // when the first of the aggregate's others was parked; zero: none is
-	own      Reason    // the message itself is
-	frozen   bool      // the transaction may not see what was parked since it began
-}
-
-// waiting says whether others of the aggregate are parked.
-func (f *finding) waiting() bool { return !f.since.IsZero() }
-
-// claim takes the messages in tx, in one round trip, and says what is to be done
-// about each. Resuming, a message is not held by what stands after it, and its
-// age was decided when it was parked.
-func (c *Consumer) claim(ctx context.Context, tx pgx.Tx, ms []Message, resuming bool) ([]finding, error) {
-	var batch pgx.Batch
-	c.queueClaims(&batch, ms)
-	return c.readClaims(tx.SendBatch(ctx, &batch), ms, resuming)
-}
-
-func (c *Consumer) queueClaims(batch *pgx.Batch, ms []Message) {
+// beginAndClaim begins a transaction and claims the messages in it. Unless it fails, the caller ends the transaction.
+func (c *Consumer) beginAndClaim(ctx context.Context, ms []Message) (transaction, []claim, error) {
+	claims := make([]claim, len(ms))
+	queries := make([]rowQuery, 0, 2*len(ms))
 	for i := range ms {
-		m := &ms[i]
-		sql, args := c.sql.claimID, []any{c.opt.Name, m.ID.String()}
-		switch {
-		case c.versioned(m):
-			sql, args = c.sql.claimBoth, append(args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstAny)
-			if !c.byID(m) {
-				sql = c.sql.claimVersion
-			}
-		case m.Version > 0:
-			sql, args = c.sql.claimPast, append(args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstOne)
-		}
-		batch.Queue(sql, args...)
-		batch.Queue(c.sql.look, c.lookArgs(m)...)
+		queries = append(queries, c.claimQuery(&ms[i], &claims[i]), c.stateQuery(&ms[i], &claims[i]))
 	}
-}
-
-func (c *Consumer) lookArgs(m *Message) []any {
-	floor, versioned := c.opt.Floor.Seconds(), c.versioned(m)
-	if versioned {
-		floor = 0
+	tx, err := c.beginWithQueries(ctx, queries)
+	if err != nil {
+		return nil, nil, err
 	}
-	return []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known(), floor, versioned}
-}
-
-func (c *Consumer) readClaims(results pgx.BatchResults, ms []Message, resuming bool) ([]finding, error) {
-	found := make([]finding, len(ms))
+	repeats := true
 	for i := range ms {
-		var got, moved, fresh, below bool
-		f := &found[i]
-		err := results.QueryRow().Scan(&got, &moved, &fresh)
-		if err == nil {
-			below, err = f.read(results.QueryRow())
-		}
-		if err != nil {
-			_ = results.Close() // gives the same error
-			return nil, err
-		}
-		if moved && f.position >= 0 {
-			f.position = ms[i].Version - 1
-		}
-		f.verdict = c.decide(&ms[i], f, got, moved, fresh, below, resuming)
+		claims[i].verdict = c.decide(&ms[i], &claims[i], false)
+		repeats = repeats && claims[i].isRepeat()
 	}
-	return found, results.Close()
+	c.expectRepeats.Store(repeats)
+	return tx, claims, nil
 }
 
-// read takes a row of look, with more columns before it if there are, and gives
-// whether the message is below the floor.
-func (f *finding) read(row pgx.Row, more ...any) (below bool, err error) {
-	var position *int64
-	var since *time.Time
-	var own string
-	err = row.Scan(append(more, &position, &since, &own, &below, &f.frozen)...)
-	f.own, f.position = Reason(own), -1
-	if since != nil {
-		f.since = *since
+func (c *Consumer) beginWithQueries(ctx context.Context, queries []rowQuery) (transaction, error) {
+	if c.pipeline != nil {
+		return c.pipeline.begin(ctx, queries)
 	}
-	if position != nil {
-		f.position = *position
+	tx, err := c.db.begin(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("begin: %w", err)
 	}
-	return below, err
+	if err := tx.queryBatch(ctx, queries); err != nil {
+		tx.rollback(ctx)
+		return nil, err
+	}
+	return tx, nil
 }
 
-func (c *Consumer) decide(m *Message, f *finding, got, moved, fresh, below, resuming bool) verdict {
-	versioned := c.versioned(m)
-	position := f.position
-	if c.opt.FirstVersion == FirstOne {
-		position = max(position, 0) // nothing is known of the aggregate, so none of its events was applied
+// claimIn claims a message in an open transaction.
+func (c *Consumer) claimIn(ctx context.Context, tx transaction, m *Message, releasing bool) (claim, error) {
+	var cl claim
+	if err := tx.queryBatch(ctx, []rowQuery{c.claimQuery(m, &cl), c.stateQuery(m, &cl)}); err != nil {
+		return claim{}, err
 	}
-	reused := !got && versioned && position == m.Version-1
+	cl.verdict = c.decide(m, &cl, releasing)
+	return cl, nil
+}
+
+// claimReused claims a parked event although another event with its id was applied.
+func (c *Consumer) claimReused(ctx context.Context, tx transaction, m *Message) (claim, error) {
+	if err := c.unclaimID(ctx, tx, m); err != nil {
+		return claim{}, err
+	}
+	return c.claimIn(ctx, tx, m, true)
+}
+
+func (c *Consumer) unclaimID(ctx context.Context, tx transaction, m *Message) error {
+	return tx.exec(ctx, c.sql.fill(unclaimSQL), c.opt.Name, m.ID.String())
+}
+
+// peekRepeats recognizes a run of repeats, as after a restart or in a replay, in one round trip and without a
+// transaction. It returns nil unless all messages are repeats; only a claim can prove that a message is new.
+func (c *Consumer) peekRepeats(ctx context.Context, ms []Message) []claim {
+	if c.pipeline == nil || !c.expectRepeats.Load() {
+		return nil
+	}
+	claims := make([]claim, len(ms))
+	stored := make([]bool, len(ms))
+	queries := make([]rowQuery, len(ms))
+	for i := range ms {
+		state := c.stateQuery(&ms[i], &claims[i])
+		queries[i] = rowQuery{c.sql.peek, state.args, append([]any{&stored[i]}, state.dest...)}
+	}
+	if c.pipeline.queryBatch(ctx, queries) != nil {
+		return nil // the claim will report the error
+	}
+	for i := range ms {
+		cl := &claims[i]
+		cl.newID = !stored[i] || !c.storesID(&ms[i])
+		cl.verdict = c.decide(&ms[i], cl, false)
+		if !cl.isRepeat() || cl.needsCommit() {
+			return nil
+		}
+	}
+	return claims
+}
+
+func (c *Consumer) claimQuery(m *Message, cl *claim) rowQuery {
+	q := rowQuery{c.sql.claimID, []any{c.opt.Name, m.ID.String()}, []any{&cl.newID, &cl.advanced, &cl.newAggregate}}
 	switch {
-	case !got && !reused:
-		return isDuplicate
-	case versioned && !moved && f.position >= m.Version:
-		return isStale
-	case f.own != "" && !resuming && (f.own != Gap || !moved):
-		return isParked
-	case reused:
-		return isReused
-	case versioned && !moved:
-		return isGap
-	case resuming:
-		return apply
-	case below && (!versioned || fresh):
-		// Exactly the next version was certainly not applied before, however old.
-		return isTooOld
-	case !versioned && f.waiting() && m.AggregateID != "":
-		return isHeld
+	case c.checksVersion(m):
+		q.sql = c.sql.claimVersion
+		if c.storesID(m) {
+			q.sql = c.sql.claimBoth
+		}
+		q.args = append(q.args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstAny)
+	case m.Version > 0:
+		q.sql = c.sql.claimUnordered
+		q.args = append(q.args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstOne)
 	}
-	return apply
+	return q
+}
+
+func (c *Consumer) stateQuery(m *Message, cl *claim) rowQuery {
+	floor := c.opt.Floor.Seconds()
+	if c.checksVersion(m) {
+		floor = 0 // only a sweep of positions makes it too old
+	}
+	return rowQuery{
+		sql:  c.sql.state,
+		args: []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known(), floor, c.checksVersion(m)},
+		dest: []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.belowFloor, &cl.oldSnapshot},
+	}
 }

@@ -361,24 +361,25 @@ func TestCrashGuardCountsOneAtATime(t *testing.T) {
 	}
 	for _, want := range []string{"1 1", "2 1", "3 1"} { // nothing is suspected at the first start
 		c := b.consumer(ConsumerOptions{CrashGuard: true})
-		if _, err := c.enter(b.ctx, &killer); err != nil {
+		if _, err := must(c.guardOf(b.ctx, &killer)).enter(b.ctx, &killer); err != nil {
 			t.Fatal(err)
 		}
 		ctx, end := context.WithCancel(b.ctx)
-		if suspect, err := c.suspect(ctx, &innocent); err != nil || suspect != (want != "1 1") {
-			t.Fatalf("suspect: %v, %v", suspect, err)
+		guard := must(c.serialGuardOf(ctx, &innocent))
+		if watching := guard.isWatching(); watching != (want != "1 1") {
+			t.Fatalf("watching: %v", watching)
 		}
 		if want == "1 1" {
-			if _, err := c.enter(ctx, &innocent); err != nil {
+			if _, err := guard.enter(ctx, &innocent); err != nil {
 				t.Fatal(err)
 			}
 		} else {
 			end() // while it waits for the other one
-			if _, err := c.enter(ctx, &innocent); !errors.Is(err, context.Canceled) {
+			if _, err := guard.enter(ctx, &innocent); !errors.Is(err, context.Canceled) {
 				t.Errorf("entered: %v", err)
 			}
-			if s := c.starts[topicPartition{innocent.Topic, innocent.Partition}]; s.tries != 1 {
-				t.Errorf("counted %d times", s.tries)
+			if guard.attempts != 1 {
+				t.Errorf("counted %d times", guard.attempts)
 			}
 		}
 		end()
@@ -432,7 +433,8 @@ func TestCrashGuardAfterStarts(t *testing.T) {
 		}
 	}
 	for _, ended := range []bool{false, true} { // the first of these processes ends in the event
-		if e, err := b.consumer(ConsumerOptions{CrashGuard: true}).enter(b.ctx, &m); err != nil || !e.watched || e.alone != ended {
+		guard := must(b.consumer(ConsumerOptions{CrashGuard: true}).guardOf(b.ctx, &m))
+		if e, err := guard.enter(b.ctx, &m); err != nil || !e.recorded || e.pass.alone != ended {
 			t.Errorf("ended before: %v; %+v, %v", ended, e, err)
 		}
 	}
@@ -448,13 +450,13 @@ func TestCrashGuardStops(t *testing.T) {
 		}
 		c := must(NewConsumer(BeginnerFunc(silent), ConsumerOptions{Name: "billing", CrashGuard: true}))
 		m := message("a", 1)
-		c.starts[topicPartition{m.Topic, m.Partition}] = &start{tries: 1}
+		guard := &serialGuard{consumer: c, attempts: 1}
 		ctx, stop := context.WithCancel(t.Context())
 		stop()
-		if err := c.leave(ctx, &m, entry{watched: true}, true); !errors.Is(err, context.Canceled) {
+		if err := guard.leave(ctx, &m, guardEntry{recorded: true}, true); !errors.Is(err, context.Canceled) {
 			t.Errorf("an event: %v", err)
 		}
-		if err := c.survive(ctx, m.ID); !errors.Is(err, context.Canceled) {
+		if err := (&release{consumer: c, begun: m.ID}).recordReturn(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("a parked one: %v", err)
 		}
 	})

@@ -14,7 +14,7 @@ func TestHungHandlerLetsGo(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	c, next := b.consumer(ConsumerOptions{}), b.consumer(ConsumerOptions{})
-	c.patience = 1
+	c.abortAfter = 1
 	ctx, stop := context.WithCancel(b.ctx)
 	r, err := c.Process(ctx, message("a", 1), func(ctx context.Context, tx pgx.Tx, m Message) error {
 		if err := effect("billing")(ctx, tx, m); err != nil {
@@ -61,10 +61,10 @@ func TestSlowEventIsLogged(t *testing.T) {
 		return nil
 	}
 	c := b.consumer(ConsumerOptions{Log: slog.New(slog.NewTextHandler(log, nil))})
-	c.slow = 1
+	c.slowAfter = 1
 	must(c.Process(b.ctx, message("a", 1), wait))
 	c = b.consumer(ConsumerOptions{Log: slog.New(slog.NewTextHandler(log, nil))})
-	c.slow = 1
+	c.slowAfter = 1
 	if _, err := c.ProcessBatch(b.ctx, []Message{message("b", 1), message("b", 2)}, wait); err != nil {
 		t.Error(err)
 	}

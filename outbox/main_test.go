@@ -259,7 +259,7 @@ func (b *bench) consumer(o ConsumerOptions) *Consumer {
 		b.Fatal(err)
 	}
 	if !b.pool.begins {
-		c.direct = &direct{db: b.pool, options: b.pool.opts}
+		c.pipeline = &pipeline{db: b.pool, options: b.pool.opts}
 	}
 	c.sleep = func(ctx context.Context, _ time.Duration) error { return ctx.Err() }
 	return c

@@ -76,7 +76,7 @@ create table if not exists walpost.outbox_schema (
 	tableThere     = `select to_regclass($1) is not null`
 	markThere      = `select to_regproc($1) is not null or exists (select from pg_attribute where attrelid = to_regclass($1) and $2::text in ('', attname))`
 	functionThere  = `select exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace where n.nspname = $1 and p.proname = $2 and p.pronargs = 0)`
-	columnsOfTable = `select pg_catalog.array_agg(attname::text) from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped`
+	columnsOfTable = `select attname::text from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped`
 )
 
 // Migrate makes what is missing, in one transaction: all of it or nothing. It
@@ -86,9 +86,13 @@ create table if not exists walpost.outbox_schema (
 // columns, and never altered. What a newer release has made fits this one, too: each step
 // only adds. In an upgrade, new tables and functions get the privileges of the existing tables.
 //
-// A Consumer works with version 8 of its tables. If the role lacks the privileges to upgrade
-// them further, Migrate reports them as Unchanged, with the version that they have.
+// A Consumer works with version 8 of its tables, unless it has workers. If the role lacks the privileges
+// to upgrade them further, Migrate reports them as Unchanged, with the version that they have.
 func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport, error) {
+	return migrateDatabase(ctx, pgxDatabase{db}, o)
+}
+
+func migrateDatabase(ctx context.Context, db database, o MigrateOptions) (MigrateReport, error) {
 	report := MigrateReport{DryRun: o.DryRun}
 	objects, err := o.objects()
 	if err != nil {
@@ -104,13 +108,13 @@ func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport,
 	return report, err
 }
 
-func migrate(ctx context.Context, db Beginner, objects []object, dry bool) (MigrateReport, error) {
+func migrate(ctx context.Context, db database, objects []object, dry bool) (MigrateReport, error) {
 	var report MigrateReport
-	tx, err := db.Begin(ctx)
+	tx, err := db.begin(ctx)
 	if err != nil {
 		return report, fmt.Errorf("migrate: begin: %w", err)
 	}
-	defer rollback(ctx, tx)
+	defer tx.rollback(ctx)
 	m := &migration{tx: tx, dry: dry}
 	if err := m.prepare(ctx); err != nil {
 		return report, migrateError("prepare", err)
@@ -125,14 +129,14 @@ func migrate(ctx context.Context, db Beginner, objects []object, dry bool) (Migr
 	if dry {
 		return report, nil
 	}
-	if err := tx.Commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return report, migrateError("commit", err)
 	}
 	return report, nil
 }
 
 type migration struct {
-	tx       pgx.Tx
+	tx       transaction
 	dry      bool
 	schema   string // in which tables without a schema are made
 	versions bool   // the version table is there
@@ -146,17 +150,17 @@ func (m *migration) prepare(ctx context.Context) error {
 		}
 	}
 	var there bool
-	if err := m.tx.QueryRow(ctx, schemaThere).Scan(&there); err != nil {
+	if err := m.tx.queryRow(ctx, schemaThere).Scan(&there); err != nil {
 		return err
 	}
 	// "if not exists" asks for the right to create even when it exists.
 	if !there && !m.dry {
-		if _, err := m.tx.Exec(ctx, createSchema); err != nil {
+		if err := m.tx.exec(ctx, createSchema); err != nil {
 			return err
 		}
 		there = true
 	}
-	if err := m.tx.QueryRow(ctx, versionThere).Scan(&m.versions); err != nil {
+	if err := m.tx.queryRow(ctx, versionThere).Scan(&m.versions); err != nil {
 		return err
 	}
 	if there {
@@ -165,40 +169,40 @@ func (m *migration) prepare(ctx context.Context) error {
 			sql = mayNote
 		}
 		var may bool
-		if err := m.tx.QueryRow(ctx, sql).Scan(&may); err != nil {
+		if err := m.tx.queryRow(ctx, sql).Scan(&may); err != nil {
 			return err
 		}
 		if may && !m.versions && !m.dry {
-			if _, err := m.tx.Exec(ctx, versionTable); err != nil {
+			if err := m.tx.exec(ctx, versionTable); err != nil {
 				return err
 			}
 		}
 		m.versions, m.adopts = may && (m.versions || !m.dry), !may
 	}
-	return m.tx.QueryRow(ctx, firstSchema).Scan(&m.schema)
+	return m.tx.queryRow(ctx, firstSchema).Scan(&m.schema)
 }
 
 // lock waits for others who migrate, and says who they are where that takes too long.
 func (m *migration) lock(ctx context.Context) error {
-	if _, err := m.tx.Exec(ctx, lockWait); err != nil {
+	if err := m.tx.exec(ctx, lockWait); err != nil {
 		return err
 	}
-	part, err := m.tx.Begin(ctx)
+	part, err := m.tx.savepoint(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := part.Exec(ctx, migrateLock); err != nil {
+	if err := part.exec(ctx, migrateLock); err != nil {
+		part.rollback(ctx)
 		var who string
-		if sqlState(err) != "55P03" || part.Rollback(ctx) != nil || m.tx.QueryRow(ctx, migrateHolder).Scan(&who) != nil {
+		if sqlState(err) != "55P03" || m.tx.queryRow(ctx, migrateHolder).Scan(&who) != nil {
 			return err
 		}
 		return withWay(&Error{Text: "another session is migrating: " + who, HintText: "retry when that session has finished; if it is not one of your services, terminate it with pg_terminate_backend", Err: err})
 	}
-	if err := part.Commit(ctx); err != nil {
+	if err := part.commit(ctx); err != nil {
 		return err
 	}
-	_, err = m.tx.Exec(ctx, lockTimeout)
-	return err
+	return m.tx.exec(ctx, lockTimeout)
 }
 
 func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
@@ -211,7 +215,7 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	step := MigrateStep{Object: name(b.table), State: Unchanged, Version: len(b.steps)}
 	version := 0
 	if m.versions {
-		if err := m.tx.QueryRow(ctx, versionOf, step.Object).Scan(&version); err != nil {
+		if err := m.tx.queryRow(ctx, versionOf, step.Object).Scan(&version); err != nil {
 			return step, err
 		}
 	}
@@ -231,7 +235,7 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 		}
 		for _, mark := range b.marks {
 			object, column, _ := strings.Cut(mark, ".")
-			if err := m.tx.QueryRow(ctx, markThere, pgx.Identifier{b.table[0], object}.Sanitize(), column).Scan(&there); err != nil {
+			if err := m.tx.queryRow(ctx, markThere, pgx.Identifier{b.table[0], object}.Sanitize(), column).Scan(&there); err != nil {
 				return step, err
 			}
 			if !there {
@@ -259,12 +263,11 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 		return step, nil
 	}
 	// The savepoint lets the transaction continue if the role may not run an optional upgrade.
-	err = pgx.BeginFunc(ctx, m.tx, func(pgx.Tx) error {
+	err = transact(ctx, m.tx.savepoint, func(transaction) error {
 		if err := m.run(ctx, b, step); err != nil || m.adopts {
 			return err
 		}
-		_, err := m.tx.Exec(ctx, setVersion, step.Object, step.Version)
-		return err
+		return m.tx.exec(ctx, setVersion, step.Object, step.Version)
 	})
 	if sqlState(err) == "42501" && b.sufficient > 0 && version >= b.sufficient {
 		return MigrateStep{Object: step.Object, State: Unchanged, Version: version}, nil
@@ -274,9 +277,9 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 
 func (m *migration) there(ctx context.Context, b object) (there bool, err error) {
 	if b.part == Guard {
-		err = m.tx.QueryRow(ctx, functionThere, b.table[0], b.table[1]).Scan(&there)
+		err = m.tx.queryRow(ctx, functionThere, b.table[0], b.table[1]).Scan(&there)
 	} else {
-		err = m.tx.QueryRow(ctx, tableThere, b.table.Sanitize()).Scan(&there)
+		err = m.tx.queryRow(ctx, tableThere, b.table.Sanitize()).Scan(&there)
 	}
 	return there, err
 }
@@ -286,8 +289,8 @@ func (m *migration) fits(ctx context.Context, b object) error {
 	if len(b.needs) == 0 {
 		return nil
 	}
-	var have []string
-	if err := m.tx.QueryRow(ctx, columnsOfTable, b.table.Sanitize()).Scan(&have); err != nil {
+	have, err := collectRows(ctx, m.tx, scanText, columnsOfTable, b.table.Sanitize())
+	if err != nil {
 		return err
 	}
 	var lacks []string

@@ -2,8 +2,7 @@ package outbox
 
 import (
 	"context"
-
-	"github.com/jackc/pgx/v5"
+	"strings"
 )
 
 // laterObjects are the consumer's tables and functions that came after version 1. The schema is the
@@ -17,12 +16,12 @@ const (
 	laterSQL = `
 with later as (
   select c.oid, 'table' as kind, c.oid::regclass::text as name from pg_class c join pg_namespace n on n.oid = relnamespace
-   where nspname = $1 and relname = any ($2)
+   where nspname = $1 and relname = any (string_to_array($2, ','))
   union all
   select p.oid, 'routine', p.oid::regprocedure::text from pg_proc p join pg_namespace n on n.oid = pronamespace
-   where nspname = $1 and (proname = any ($2) or starts_with(proname, 'walpost_')))`
+   where nspname = $1 and (proname = any (string_to_array($2, ',')) or starts_with(proname, 'walpost_')))`
 
-	laterOIDs = laterSQL + ` select array(select oid from later)`
+	laterOIDs = laterSQL + ` select array(select oid from later)::text`
 
 	// laterGrants gives each role on a new table what it has on the tables that every consumer writes,
 	// and a role that inserts there EXECUTE on a new function.
@@ -33,7 +32,7 @@ held as (
    where nspname = $1 and relname in ('processed_events', 'consumer_positions', 'consumer_starts'))
 select format('grant %s on %s %s to %I', case kind when 'table' then privilege_type else 'execute' end, kind, name, role)
   from later, held
- where oid <> all ($3) and case kind
+ where oid <> all ($3::text::oid[]) and case kind
          when 'table' then privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
          else privilege_type = 'INSERT' and not has_function_privilege(role, oid, 'execute') end`
 )
@@ -44,18 +43,15 @@ func (m *migration) run(ctx context.Context, b object, step MigrateStep) error {
 	if b.part != Consumption || step.State == Created {
 		return m.exec(ctx, step.Statements)
 	}
-	var before []uint32
-	if err := m.tx.QueryRow(ctx, laterOIDs, b.table[0], laterObjects).Scan(&before); err != nil {
+	names := strings.Join(laterObjects, ",")
+	var before string
+	if err := m.tx.queryRow(ctx, laterOIDs, b.table[0], names).Scan(&before); err != nil {
 		return err
 	}
 	if err := m.exec(ctx, step.Statements); err != nil {
 		return err
 	}
-	rows, err := m.tx.Query(ctx, laterGrants, b.table[0], laterObjects, append([]uint32{}, before...))
-	if err != nil {
-		return err
-	}
-	grants, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	grants, err := collectRows(ctx, m.tx, scanText, laterGrants, b.table[0], names, before)
 	if err != nil {
 		return err
 	}
@@ -64,7 +60,7 @@ func (m *migration) run(ctx context.Context, b object, step MigrateStep) error {
 
 func (m *migration) exec(ctx context.Context, statements []string) error {
 	for _, s := range statements {
-		if _, err := m.tx.Exec(ctx, s); err != nil {
+		if err := m.tx.exec(ctx, s); err != nil {
 			return err
 		}
 	}

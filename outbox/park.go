@@ -7,103 +7,124 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 )
 
-// parkAlone parks in a transaction of its own: the one that failed is gone.
-func (c *Consumer) parkAlone(ctx context.Context, m *Message, reason Reason, why error, attempts int) error {
-	tx, err := c.db.Begin(ctx)
-	if err != nil {
-		return fmt.Errorf("begin: %w", err)
+const (
+	insertPositionSQL = `insert into {schema}consumer_positions (consumer, aggregate_type, aggregate_id, version) values ($1, $2, $3, $4)
+on conflict (consumer, aggregate_type, aggregate_id) do nothing`
+	lockPositionSQL = `select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 for update`
+	// lockOthersSQL locks and counts the aggregate's other parked events.
+	lockOthersSQL = `select count(*) from (
+  select from {schema}parked_events where consumer = $1 and aggregate_type = $2 and aggregate_id = $3
+     and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid for share) others`
+	insertParkedSQL = `insert into {schema}parked_events as p (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
+  occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers, reason, error, attempts)
+values ($1, $2::uuid, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18::jsonb, $19, $20, $21)
+on conflict (consumer, event_id) do update set reason = excluded.reason, error = excluded.error, attempts = excluded.attempts,
+  parked_at = now(), next_attempt_at = excluded.next_attempt_at, resolved_at = null, resolved_by = null, resolution = null, begun = 0
+ where p.resolved_at is not null and excluded.reason <> 'too_old'`
+	// deleteResolvedSQL makes room for an event that reuses the id of a resolved one.
+	deleteResolvedSQL = `delete from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is not null`
+	neverRetrySQL     = `update {schema}parked_events set next_attempt_at = 'infinity' where consumer = $1 and event_id = $2::uuid and resolved_at is null`
+)
+
+// park stores the message in parked_events, or returns errChanged if the reason no longer holds. It waits for
+// instances that are applying an event of the aggregate, so no event is parked to wait for one that was applied.
+func (c *Consumer) park(ctx context.Context, tx transaction, m *Message, reason Reason, cause error, attempts int) error {
+	reused := errors.Is(cause, errReused)
+	err := c.recheckID(ctx, tx, m, reused)
+	switch {
+	case err != nil || reason == Age:
+	case c.checksVersion(m):
+		err = c.recheckPosition(ctx, tx, m, reason)
+	case reason == Behind:
+		err = c.recheckOthers(ctx, tx, m)
 	}
-	defer rollback(ctx, tx)
-	if err := c.park(ctx, tx, m, reason, why, attempts); err != nil {
+	if err != nil {
 		return err
 	}
-	return tx.Commit(ctx)
+	if err := c.insertParked(ctx, tx, m, reason, cause, attempts); err != nil || !reused {
+		return err
+	}
+	return tx.exec(ctx, c.sql.fill(neverRetrySQL), c.opt.Name, m.ID.String())
 }
 
-// park keeps the message. If the reason to park it is gone meanwhile, it returns
-// errChanged. It waits for other instances that are applying the same event, or another
-// one of the aggregate. So no event is parked to wait for one that has been applied.
-func (c *Consumer) park(ctx context.Context, tx pgx.Tx, m *Message, reason Reason, why error, attempts int) error {
-	reused := errors.Is(why, errReused)
-	if c.byID(m) {
-		var got, none bool
-		if err := tx.QueryRow(ctx, c.sql.claimID, c.opt.Name, m.ID.String()).Scan(&got, &none, &none); err != nil {
-			return err
-		}
-		if got == reused {
-			return errChanged
-		}
-		sql := c.sql.unclaim
-		if reused {
-			sql = c.sql.forget
-		}
-		if _, err := tx.Exec(ctx, sql, c.opt.Name, m.ID.String()); err != nil {
-			return err
-		}
+// recheckID returns errChanged unless the id is stored exactly if it is a reused one.
+func (c *Consumer) recheckID(ctx context.Context, tx transaction, m *Message, reused bool) error {
+	if !c.storesID(m) {
+		return nil
 	}
+	var cl claim
+	err := tx.queryRow(ctx, c.sql.claimID, c.opt.Name, m.ID.String()).Scan(&cl.newID, &cl.advanced, &cl.newAggregate)
 	switch {
-	case reason == Age:
-	case c.versioned(m):
-		// The row is what a concurrent claim waits for. It also says where the
-		// aggregate stands when this event is the first one seen.
-		base := int64(0)
-		if c.opt.FirstVersion == FirstAny && reason != Gap {
-			base = m.Version - 1
-		}
-		if _, err := tx.Exec(ctx, c.sql.baseline, c.opt.Name, m.AggregateType, m.AggregateID, base); err != nil {
-			return err
-		}
-		var position int64
-		if err := tx.QueryRow(ctx, c.sql.lockPosition, c.opt.Name, m.AggregateType, m.AggregateID).Scan(&position); err != nil {
-			return err
-		}
-		if isNext := position == m.Version-1; position >= m.Version || isNext == (reason == Gap) {
-			return errChanged
-		}
-	case reason == Behind:
-		tag, err := tx.Exec(ctx, c.sql.lockHeads, c.opt.Name, m.AggregateType, m.AggregateID, m.ID.String())
-		if err != nil {
-			return err
-		}
-		if tag.RowsAffected() == 0 {
-			return errChanged
-		}
+	case err != nil:
+		return err
+	case cl.newID == reused:
+		return errChanged
+	case reused:
+		return tx.exec(ctx, c.sql.fill(deleteResolvedSQL), c.opt.Name, m.ID.String())
 	}
-	err := c.insertParked(ctx, tx, m, reason, why, attempts)
-	if err == nil && reused {
-		_, err = tx.Exec(ctx, c.sql.putOff, c.opt.Name, m.ID.String())
+	return c.unclaimID(ctx, tx, m)
+}
+
+// recheckPosition locks the aggregate's position, and returns errChanged if it contradicts the reason.
+// An unknown aggregate gets a position, so that its later versions wait.
+func (c *Consumer) recheckPosition(ctx context.Context, tx transaction, m *Message, reason Reason) error {
+	var position int64
+	if c.opt.FirstVersion == FirstAny && reason != Gap {
+		position = m.Version - 1
+	}
+	if err := tx.exec(ctx, c.sql.fill(insertPositionSQL), c.opt.Name, m.AggregateType, m.AggregateID, position); err != nil {
+		return err
+	}
+	if err := tx.queryRow(ctx, c.sql.fill(lockPositionSQL), c.opt.Name, m.AggregateType, m.AggregateID).Scan(&position); err != nil {
+		return err
+	}
+	hasGap := position < m.Version-1
+	if position >= m.Version || hasGap != (reason == Gap) {
+		return errChanged
+	}
+	return nil
+}
+
+// recheckOthers locks the aggregate's other parked events, and returns errChanged if there are none.
+func (c *Consumer) recheckOthers(ctx context.Context, tx transaction, m *Message) error {
+	var others int64
+	err := tx.queryRow(ctx, c.sql.fill(lockOthersSQL), c.opt.Name, m.AggregateType, m.AggregateID, m.ID.String()).Scan(&others)
+	if err == nil && others == 0 {
+		return errChanged
 	}
 	return err
 }
 
-func (c *Consumer) insertParked(ctx context.Context, tx pgx.Tx, m *Message, reason Reason, why error, attempts int) error {
-	headers, err := json.Marshal(m.Headers)
+func (c *Consumer) insertParked(ctx context.Context, tx transaction, m *Message, reason Reason, cause error, attempts int) error {
+	headers, err := json.Marshal(append([]Header{}, m.Headers...))
 	if err != nil {
 		return fmt.Errorf("encode the headers of %s: %w", m, err)
 	}
-	if m.Headers == nil {
-		headers = []byte("[]")
-	}
-	text := ""
-	if why != nil {
-		text = storable(why.Error())
+	var text string
+	if cause != nil {
+		text = storable(cause.Error())
 	}
 	var version *int64
 	if m.Version > 0 {
 		version = &m.Version
 	}
-	_, err = tx.Exec(ctx, c.sql.park, c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, version, m.Type, int32(m.SchemaVersion),
+	return tx.exec(ctx, c.sql.park, c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, version, m.Type, int32(m.SchemaVersion),
 		instant(m.OccurredAt), optional(m.TenantID), optional(m.Traceparent), optional(m.Tracestate),
-		m.Topic, m.Partition, m.Offset, instant(m.Time), m.Key, m.Value, string(headers), string(reason), text, int32(attempts))
-	return err
+		m.Topic, m.Partition, m.Offset, instant(m.Time), bytesOrNull(m.Key), bytesOrNull(m.Value),
+		string(headers), string(reason), text, int32(attempts))
 }
 
-// clean makes a text that PostgreSQL takes.
+// bytesOrNull turns a nil slice into NULL, which not every driver does.
+func bytesOrNull(b []byte) any {
+	if b == nil {
+		return nil
+	}
+	return b
+}
+
+// clean removes NULs and replaces invalid UTF-8, both of which PostgreSQL refuses.
 func clean(text string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", ""), "\ufffd")
 }
@@ -117,61 +138,10 @@ func storable(text string) string {
 	return text
 }
 
-// instant makes NULL of no time, and of one that PostgreSQL could not keep.
+// instant returns nil for the zero time, and for a time outside the years 1 to 9999.
 func instant(t time.Time) *time.Time {
 	if t.IsZero() || t.Year() < 1 || t.Year() > 9999 {
 		return nil
 	}
 	return &t
-}
-
-// ParkedEvent is one of parked_events.
-type ParkedEvent struct {
-	Message  Message
-	Reason   Reason
-	Err      string // of the last attempt
-	Attempts int
-	ParkedAt time.Time
-	begun    int // how often the process has not come out of the handler
-}
-
-func scanParked(row pgx.CollectableRow) (ParkedEvent, error) {
-	var p ParkedEvent
-	var id, headers, reason string
-	var version *int64
-	var occurred, record *time.Time
-	var tenant, parent, state *string
-	m := &p.Message
-	err := row.Scan(&id, &m.AggregateType, &m.AggregateID, &version, &m.Type, &m.SchemaVersion, &occurred, &tenant, &parent, &state,
-		&m.Topic, &m.Partition, &m.Offset, &record, &m.Key, &m.Value, &headers, &reason, &p.Err, &p.Attempts, &p.ParkedAt, &p.begun)
-	if err != nil {
-		return p, err
-	}
-	p.Reason = Reason(reason)
-	if m.ID, err = uuid.Parse(id); err != nil {
-		return p, err
-	}
-	if version != nil {
-		m.Version = *version
-	}
-	for _, t := range []struct {
-		from *time.Time
-		to   *time.Time
-	}{{occurred, &m.OccurredAt}, {record, &m.Time}} {
-		if t.from != nil {
-			*t.to = t.from.UTC()
-		}
-	}
-	for _, s := range []struct{ from, to *string }{{tenant, &m.TenantID}, {parent, &m.Traceparent}, {state, &m.Tracestate}} {
-		if s.from != nil {
-			*s.to = *s.from
-		}
-	}
-	if err := json.Unmarshal([]byte(headers), &m.Headers); err != nil {
-		return p, fmt.Errorf("headers of %s: %w", m, err)
-	}
-	if len(m.Headers) == 0 {
-		m.Headers = nil
-	}
-	return p, nil
 }

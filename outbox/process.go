@@ -1,380 +1,234 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 )
 
-// conflicts is how often a transaction is begun again because others got in its
-// way, before Process gives the error back. They are no attempts.
-const conflicts = 30
+const (
+	// quickAttempts is how often one call of Process runs a failing handler. Then the caller
+	// waits, since only the caller can stop or give up the partition.
+	quickAttempts = 5
+	// maxConflicts is how often one call repeats a transaction that conflicted with another.
+	maxConflicts = 30
+	// maxConcurrentConflicts replaces maxConflicts under Concurrent, and keeps the waits to milliseconds.
+	maxConcurrentConflicts = 3
+)
 
-// errChanged says that what a decision rested on is not so any more.
-var errChanged = errors.New("the aggregate was changed concurrently")
+var (
+	errChanged = errors.New("the aggregate was changed concurrently")
+	errReused  = errors.New("another event had this id, and was applied")
+)
 
-// Process takes the message's id, checks its version and runs h, in one
-// transaction of its own. A nil error means that the message has been dealt
-// with: commit the offset. An error means that nothing happened, or that the outcome
-// is not known: do not commit the offset, wait a little and call again.
+// Process stores the message's id, checks its version and runs h, all in one transaction. If it returns
+// no error, the message is finished: commit the offset. After an error, nothing has happened or
+// the outcome is unknown: do not commit the offset, wait, and call again.
 //
-// An error of h comes back after some quick attempts, because what h needs may be
-// away. The event is parked when h says that the error is Permanent, when PostgreSQL
-// refuses the event's data (SQLSTATE classes 22, 23 and 54), or after
-// ConsumerOptions.RetryFor.
+// An error of h is returned after a few quick attempts, because a dependency of h may be down. The event is
+// parked if the error is Permanent, if PostgreSQL refuses its data (SQLSTATE classes 22, 23 and 54), or
+// after ConsumerOptions.RetryFor.
 //
-// When the message was what parked events of its aggregate waited for, they are
-// applied too, each in its own transaction.
+// Parked events that waited for the message are applied too, each in its own transaction.
 func (c *Consumer) Process(ctx context.Context, m Message, h Handler) (Result, error) {
+	return c.process(ctx, m, h)
+}
+
+func (c *Consumer) process(ctx context.Context, m Message, h anyHandler) (Result, error) {
 	began := c.now()
-	if err := c.checkCall(h, m); err != nil {
-		return c.done(Result{Message: m, Err: err}, began), err
-	}
-	return c.single(ctx, m, h)
-}
-
-func (c *Consumer) checkCall(h Handler, ms ...Message) error {
-	if h == nil {
-		return withWay(&Error{Text: "consumer " + c.opt.Name + ": the handler is nil", HintText: "pass the function that applies an event"})
-	}
-	for i := range ms {
-		if err := ms[i].check(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *Consumer) single(ctx context.Context, m Message, h Handler) (Result, error) {
-	began := c.now()
-	r, err := c.guarded(ctx, m, h)
-	if err == nil && r.more {
-		err = c.drain(ctx, &m, h)
-	}
-	if err != nil {
-		r.Err = err
-	}
-	return c.done(r.Result, began), err
-}
-
-// guarded is settle, and the crash guard writes down before and after it where the message is.
-func (c *Consumer) guarded(ctx context.Context, m Message, h Handler) (settled, error) {
-	defer c.watch(ctx, &m)()
-	guard, err := c.enter(ctx, &m)
-	defer c.letGo(guard.alone) // also where a caller survives a panic of the handler
-	if err != nil {
-		return settled{Result: Result{Message: m}}, err
-	}
-	r, err := c.settle(ctx, m, h, guard.ended)
-	if err != nil && ctx.Err() == nil {
-		c.noteTrouble(ctx, &m)
-	}
-	if left := c.leave(ctx, &m, guard, err == nil); err == nil {
-		err = left
-	}
-	return r, err
-}
-
-// done completes a result and shows it.
-func (c *Consumer) done(r Result, began time.Time) Result {
-	r.Consumer, r.Took = c.opt.Name, c.now().Sub(began)
-	c.opt.Observe(r)
-	c.tell(&r)
-	return r
-}
-
-// settled is a Result, and whether parked events of the aggregate may be next.
-type settled struct {
-	Result
-	more bool
-}
-
-// settle repeats attempts until one of them decides. ended is how often the
-// process ended in the message: above 0 it is not tried once more.
-func (c *Consumer) settle(ctx context.Context, m Message, h Handler, ended int) (settled, error) {
-	if ended > 0 {
-		h = func(context.Context, pgx.Tx, Message) error { return errEnded }
-	}
-	r := settled{Result: Result{Message: m}}
-	retries, attempts := c.backoff(), c.backoff()
-	retries.least = min(retries.least, 5*time.Millisecond)
-	var gapSince time.Time
-	for turn := 0; ; {
-		if ctx.Err() != nil {
-			return r, context.Cause(ctx)
-		}
-		f, handlerErr, err := c.attempt(ctx, m, h)
-		r.Position, r.Since = max(f.position, 0), f.since
-		reason, all := Reason(""), 0
-		switch {
-		case handlerErr != nil && ctx.Err() != nil:
-			return r, context.Cause(ctx)
-		case handlerErr != nil && ended > 0:
-			r.Outcome, r.Attempts, all = Parked, ended, ended
-			r.Err = endedIn(ended)
-			reason = Crash
-		case handlerErr != nil:
-			r.Attempts++
-			r.Err = handlerErr
-			var then afterError
-			switch then, all = c.judge(m.ID, handlerErr, r.Attempts); then {
-			case tryAgain:
-				if err := c.sleep(ctx, attempts.next()); err != nil {
-					return r, err
-				}
-				continue
-			case comeBack:
-				return r, withWay(&Error{
-					Text: fmt.Sprintf("%s: its handler failed", &m), Err: handlerErr,
-					HintText: "the event is retried; if the event itself is invalid, return outbox.Permanent(err) from the handler so that other aggregates continue",
-				})
-			}
-			r.Outcome, reason = Parked, Failed
-		case err != nil:
-		case f.verdict == isGap && c.opt.Versions == RejectGaps:
-			return r, withWay(&Error{
-				Text:     fmt.Sprintf("%s: the aggregate is at version %d", &m, max(f.position, 0)),
-				HintText: "find the missing events and send them again, or change the consumer's version policy", Kind: ErrGap,
-			})
-		case f.verdict == isGap && c.opt.Versions == DeferGaps && (gapSince.IsZero() || c.now().Sub(gapSince) < c.opt.GapWait):
-			if gapSince.IsZero() {
-				gapSince = c.now()
-			}
-			if err := c.sleep(ctx, attempts.next()); err != nil {
-				return r, err
-			}
-			continue
-		default:
-			r.Outcome, reason = outcome(f)
-			if f.verdict == isReused {
-				r.Err = errReused
-			}
-		}
-		if err == nil && reason != "" && f.verdict != isParked {
-			err = c.parkAlone(ctx, &m, reason, r.Err, all)
-		}
-		if err == nil {
-			c.settledTrouble(m.ID)
-			r.Reason = reason
-			if r.Outcome == Applied {
-				r.Attempts, r.Err = r.Attempts+1, nil
-			}
-			// A duplicate may be the second delivery of what was applied by a process
-			// that ended before it came to the later ones.
-			r.more = r.Outcome == Applied && (f.waiting() || f.frozen) || f.waiting() && (r.Outcome == Duplicate || r.Outcome == Stale)
-			return r, nil
-		}
-		r.Outcome = 0
-		if !isConflict(err) && !errors.Is(err, errChanged) || turn == conflicts {
-			return r, missing(fmt.Sprintf("process %s", &m), err)
-		}
-		turn++
-		if err := c.sleep(ctx, retries.next()); err != nil {
-			return r, err
-		}
-	}
-}
-
-var errReused = errors.New("another event had this id, and was applied")
-
-var errEnded = Permanent(errors.New("not tried again"))
-
-func outcome(f finding) (Outcome, Reason) {
-	switch f.verdict {
-	case isDuplicate:
-		return Duplicate, ""
-	case isStale:
-		return Stale, ""
-	case isGap:
-		return Parked, Gap
-	case isHeld:
-		return Held, Behind
-	case isTooOld:
-		return TooOld, Age
-	case isReused:
-		return Parked, Failed
-	case isParked:
-		switch f.own {
-		case Behind:
-			return Held, f.own
-		case Age:
-			return TooOld, f.own
-		}
-		return Parked, f.own
-	}
-	return Applied, ""
-}
-
-// attempt is one transaction. handlerErr counts as an attempt of the handler; err
-// does not.
-func (c *Consumer) attempt(ctx context.Context, m Message, h Handler) (f finding, handlerErr, err error) {
-	found, known := c.peek(ctx, []Message{m})
-	if known {
-		return found[0], nil, nil
-	}
-	tx, found, err := c.open(ctx, []Message{m})
-	if tx != nil {
-		defer rollback(ctx, tx)
-	}
-	if err != nil {
-		return finding{}, nil, err
-	}
-	f = found[0]
-	c.repeating.Store(f.verdict == isDuplicate || f.verdict == isStale)
-	switch f.verdict {
-	case apply:
-		if err := c.run(ctx, tx, &m, h); err != nil {
-			if c.blames(ctx, &m, err, broken(tx, err)) {
-				return f, err, nil
-			}
-			return f, nil, err
-		}
-	case isStale:
-		if f.own == "" {
-			return f, nil, nil
-		}
-	default:
-		return f, nil, nil
-	}
-	out, _ := outcome(f)
-	handlerErr, err = c.commit(ctx, tx, &m, out, f.own != "")
-	return f, handlerErr, err
-}
-
-// commit ends an event's transaction; of a parked event it first says what became of it. What the
-// server refuses only now, as it does with a deferred constraint, is an error of the handler, too.
-func (c *Consumer) commit(ctx context.Context, tx pgx.Tx, m *Message, out Outcome, parked bool) (handlerErr, err error) {
-	if parked {
-		// 25P02: a statement of the handler failed, and it did not say so. Then commit ends in a rollback.
-		if err := c.resolve(ctx, tx, m, out); err != nil && sqlState(err) != "25P02" {
-			return nil, err
-		}
-	}
-	err = tx.Commit(ctx)
+	d := delivery{consumer: c, message: &m, handler: h, result: Result{Message: m}}
+	err := cmp.Or(h.check(c), m.check())
 	if err == nil {
-		return nil, nil
+		err = d.runGuarded(ctx)
 	}
-	if errors.Is(err, pgx.ErrTxCommitRollback) {
-		return fmt.Errorf("the handler kept an error of a statement to itself: %w", err), nil
+	if err == nil && d.unblocks {
+		err = c.releaseFollowers(ctx, &m, h)
 	}
-	if errors.Is(err, pgx.ErrTxClosed) {
-		err = fmt.Errorf("%w: a handler must not call Commit or Rollback of its tx", err)
+	if err != nil {
+		d.result.Err = err
 	}
-	err = fmt.Errorf("commit: %w", err)
-	if state := sqlState(err); c.blames(ctx, m, err, state == "" || cutOff(state)) {
-		return err, nil
-	}
-	return nil, err
+	return c.report(d.result, began), err
 }
 
-// resolve says what became of a parked event that tx has claimed. Only what was applied is a
-// duplicate when it comes again.
-func (c *Consumer) resolve(ctx context.Context, tx pgx.Tx, m *Message, out Outcome) error {
-	if out == Stale && c.byID(m) {
-		if _, err := tx.Exec(ctx, c.sql.unclaim, c.opt.Name, m.ID.String()); err != nil {
+// delivery is one call of Process.
+type delivery struct {
+	consumer *Consumer
+	message  *Message
+	handler  anyHandler
+	crashes  int // if not 0, the event is parked instead of being applied
+
+	result   Result
+	unblocks bool // parked events of the aggregate may be next
+}
+
+// nextStep is what a delivery does after an attempt.
+type nextStep int
+
+const (
+	finish      nextStep = iota // return, unless the error is a conflict
+	retrySoon                   // wait, and attempt again
+	returnError                 // leave the next attempt to the caller
+)
+
+// runGuarded runs the delivery under the crash guard. A panic skips guard.leave, and so counts as a crash.
+func (d *delivery) runGuarded(ctx context.Context) error {
+	c := d.consumer
+	defer c.logWhenSlow(ctx, d.message).Stop()
+	guard, err := c.guardOf(ctx, d.message)
+	if err != nil {
+		return err
+	}
+	if guard == nil {
+		return d.run(ctx)
+	}
+	entry, err := guard.enter(ctx, d.message)
+	defer entry.pass.release()
+	if err != nil {
+		return err
+	}
+	d.crashes = entry.crashes
+	err = d.run(ctx)
+	if err != nil && ctx.Err() == nil && !c.failures.get(d.message.ID).since.IsZero() {
+		guard.recordFailure(ctx, d.message)
+	}
+	return cmp.Or(err, guard.leave(ctx, d.message, entry, err == nil))
+}
+
+// run repeats attempts until the message is finished or the caller has to wait.
+func (d *delivery) run(ctx context.Context) error {
+	c := d.consumer
+	afterFailure := backoff{least: c.opt.BackoffMin, most: c.opt.BackoffMax}
+	afterConflict := backoff{least: min(c.opt.BackoffMin, 5*time.Millisecond), most: c.opt.BackoffMax}
+	conflictsLeft := maxConflicts
+	if c.opt.Concurrent {
+		conflictsLeft = maxConcurrentConflicts
+	}
+	for ctx.Err() == nil {
+		var wait time.Duration
+		switch next, err := d.attempt(ctx); {
+		case next == returnError, next == retrySoon && c.opt.Concurrent:
+			return err
+		case next == retrySoon:
+			wait = afterFailure.next()
+		case err == nil:
+			c.failures.forget(d.message.ID)
+			return nil
+		case conflictsLeft > 0 && (isConflict(err) || errors.Is(err, errChanged)):
+			conflictsLeft--
+			wait = afterConflict.next()
+		default:
+			return missing("process "+d.message.String(), err)
+		}
+		if err := c.sleep(ctx, wait); err != nil {
 			return err
 		}
 	}
-	_, err := tx.Exec(ctx, c.sql.resolve, c.opt.Name, m.ID.String(), out.String())
+	return context.Cause(ctx)
+}
+
+// attempt applies, skips or parks the message.
+func (d *delivery) attempt(ctx context.Context) (nextStep, error) {
+	c := d.consumer
+	cl, handlerErr, err := d.claimAndApply(ctx)
+	d.result.Position = cl.previousVersion()
+	d.result.Since = valueOrZero(cl.othersSince)
+	outcome, reason := cl.outcome()
+	switch {
+	case err != nil:
+		return finish, err
+	case handlerErr != nil:
+		return d.handleFailure(ctx, handlerErr)
+	case cl.verdict == isNext && d.crashes > 0:
+		d.result.Attempts = d.crashes
+		d.result.Err = crashError(d.crashes)
+		return finish, d.park(ctx, Crash, d.crashes)
+	case cl.verdict == isNext:
+		d.result.Attempts++
+		d.result.Err = nil
+	case cl.verdict == isGap && c.opt.Versions == RejectGaps:
+		return returnError, gapError(d.message, &cl)
+	case cl.verdict == isGap && c.opt.Versions == DeferGaps && c.failures.addGap(d.message.ID, c.now()) < c.opt.GapWait:
+		return retrySoon, gapError(d.message, &cl)
+	case cl.verdict == isReused:
+		d.result.Err = errReused
+		return finish, d.park(ctx, reason, 0)
+	case reason != "" && cl.verdict != isParked:
+		return finish, d.park(ctx, reason, 0)
+	}
+	d.result.Outcome = outcome
+	d.result.Reason = reason
+	d.unblocks = cl.mayUnblock()
+	return finish, nil
+}
+
+// claimAndApply runs the message's transaction. Its errors are those of applyClaimed.
+func (d *delivery) claimAndApply(ctx context.Context) (cl claim, handlerErr, err error) {
+	c := d.consumer
+	ms := []Message{*d.message}
+	if repeats := c.peekRepeats(ctx, ms); repeats != nil {
+		return repeats[0], nil, nil
+	}
+	tx, claims, err := c.beginAndClaim(ctx, ms)
+	if err != nil {
+		return claim{}, nil, err
+	}
+	defer tx.rollback(ctx)
+	cl = claims[0]
+	if !cl.needsCommit() || cl.verdict == isNext && d.crashes > 0 {
+		return cl, nil, nil
+	}
+	outcome, _ := cl.outcome()
+	handlerErr, err = c.applyClaimed(ctx, tx, d.message, d.handler, outcome, cl.wasParked())
+	return cl, handlerErr, err
+}
+
+// handleFailure counts a handler's error, and parks the event if further attempts are pointless.
+func (d *delivery) handleFailure(ctx context.Context, handlerErr error) (nextStep, error) {
+	if ctx.Err() != nil {
+		return returnError, context.Cause(ctx)
+	}
+	c := d.consumer
+	d.result.Attempts++
+	d.result.Err = handlerErr
+	history := c.failures.add(d.message.ID, c.now(), 1)
+	quick := d.result.Attempts < quickAttempts
+	if c.opt.Concurrent {
+		quick = history.attempts < quickAttempts // each call makes one attempt
+	}
+	exhausted := c.hasExpired(history) || c.opt.MaxAttempts > 0 && history.attempts >= c.opt.MaxAttempts
+	if exhausted || isPermanent(handlerErr) || !quick && isDataError(handlerErr) {
+		return finish, d.park(ctx, Failed, history.attempts)
+	}
+	err := withWay(&Error{
+		Text: d.message.String() + ": its handler failed",
+		Err:  handlerErr,
+		HintText: "the event is retried; if the event itself is invalid, " +
+			"return outbox.Permanent(err) from the handler so that other aggregates continue",
+	})
+	if quick {
+		return retrySoon, err
+	}
+	return returnError, err
+}
+
+// park parks the message in a new transaction, and sets the outcome.
+func (d *delivery) park(ctx context.Context, reason Reason, attempts int) error {
+	err := transact(ctx, d.consumer.db.begin, func(tx transaction) error {
+		return d.consumer.park(ctx, tx, d.message, reason, d.result.Err, attempts)
+	})
+	if err == nil {
+		d.result.Outcome = reason.outcome()
+		d.result.Reason = reason
+	}
 	return err
 }
 
-// broken says whether the connection is what failed, and not the handler.
-func broken(tx pgx.Tx, err error) bool {
-	state := sqlState(err)
-	if state == "25P03" || state == "25P04" {
-		return false // the server closes it because the handler is slower than a limit for transactions allows
-	}
-	conn := tx.Conn()
-	return conn != nil && conn.IsClosed() || cutOff(state)
-}
-
-func cutOff(state string) bool {
-	return strings.HasPrefix(state, "08") || strings.HasPrefix(state, "57P")
-}
-
-// ProcessTx is Process inside of the caller's transaction: the message counts as
-// dealt with when that commits. An error of h is returned, and the caller must
-// roll back, so it cannot be parked; neither can DeferGaps wait: it parks. What
-// waited for the message stays parked until the next message of the aggregate,
-// or Resume.
-func (c *Consumer) ProcessTx(ctx context.Context, tx pgx.Tx, m Message, h Handler) (Result, error) {
-	began := c.now()
-	r := Result{Message: m}
-	err := c.checkCall(h, m)
-	if err == nil && tx == nil {
-		err = noTransaction("nil")
-	}
-	for turn := 0; err == nil; turn++ {
-		r, err = c.processIn(ctx, tx, m, h)
-		if !errors.Is(err, errChanged) || turn == conflicts {
-			break
-		}
-		err = nil
-	}
-	r.Err = errors.Join(r.Err, err)
-	return c.done(r, began), err
-}
-
-func (c *Consumer) processIn(ctx context.Context, tx pgx.Tx, m Message, h Handler) (Result, error) {
-	r := Result{Message: m}
-	// What the claim did is undone when the message is parked.
-	inner, err := tx.Begin(ctx)
-	if err != nil {
-		return r, missing(fmt.Sprintf("process %s", &m), err)
-	}
-	defer rollback(ctx, inner)
-	found, err := c.claim(ctx, inner, []Message{m}, false)
-	if err != nil {
-		return r, missing(fmt.Sprintf("process %s", &m), err)
-	}
-	f := found[0]
-	r.Position, r.Since = max(f.position, 0), f.since
-	out, reason := outcome(f)
-	if out == Applied || out == Stale {
-		if err := inner.Commit(ctx); err != nil {
-			return r, err
-		}
-		if out == Applied {
-			r.Attempts = 1
-			if err := h(ctx, tx, m); err != nil {
-				return r, err
-			}
-		}
-		if f.own != "" || out == Stale {
-			if err := c.resolve(ctx, tx, &m, out); err != nil {
-				return r, err
-			}
-		}
-		r.Outcome = out
-		return r, nil
-	}
-	if err := inner.Rollback(ctx); err != nil {
-		return r, err
-	}
-	if f.verdict == isGap && c.opt.Versions == RejectGaps {
-		return r, withWay(&Error{Text: fmt.Sprintf("%s: the aggregate is at version %d", &m, r.Position), HintText: "find the missing events and send them again", Kind: ErrGap})
-	}
-	if f.verdict == isReused {
-		r.Err = errReused
-	}
-	if reason != "" && f.verdict != isParked {
-		park, err := tx.Begin(ctx) // what it locked is let go when it changes its mind
-		if err != nil {
-			return r, err
-		}
-		defer rollback(ctx, park)
-		if err := c.park(ctx, park, &m, reason, r.Err, 0); err != nil {
-			return r, err
-		}
-		if err := park.Commit(ctx); err != nil {
-			return r, err
-		}
-	}
-	r.Outcome, r.Reason = out, reason
-	return r, nil
+func gapError(m *Message, cl *claim) error {
+	return withWay(&Error{
+		Text:     fmt.Sprintf("%s: the aggregate is at version %d", m, cl.previousVersion()),
+		HintText: "find the missing events and send them again, or change the consumer's version policy",
+		Kind:     ErrGap,
+	})
 }

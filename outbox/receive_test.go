@@ -54,7 +54,7 @@ func receive(ctx context.Context, tx pgx.Tx, c *Consumer, m Message, h Handler) 
 
 // bySQL is a consumer in another language.
 var bySQL = variant{name: "receive_event", deliver: func(b *bench, c *Consumer, ctx context.Context, m Message, h Handler) error {
-	tx, err := c.db.Begin(ctx)
+	tx, err := c.db.(pgxDatabase).Begin(ctx)
 	if err != nil {
 		return err
 	}

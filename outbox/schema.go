@@ -155,6 +155,7 @@ func consumerObject(processed pgx.Identifier, fill *strings.Replacer) object {
 	addVersion("consumer_starts.failing", "consumer_7")
 	addVersion("park_event", "consumer_8")
 	addVersion("consumer_health.oldest_seconds", "consumer_9_read", "consumer_9_receive", "consumer_9_upkeep")
+	addVersion("consumer_starts.workers", "consumer_10")
 	return b
 }
 

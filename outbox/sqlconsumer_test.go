@@ -74,7 +74,7 @@ func (c sqlConsumer) call(ctx context.Context, function string, h Handler, recor
 	for {
 		var rows []sqlRow
 		var last sqlRow
-		err := c.inTx(ctx, function, func(tx pgx.Tx) (err error) {
+		err := pgx.BeginFunc(ctx, c.db.(pgxDatabase), func(tx pgx.Tx) (err error) {
 			args := append([]any{c.opt.Name}, record...)
 			result, _ := tx.Query(ctx, c.sql.fill(selectSQLRows+function+placeholders(args)), args...) // result has the error
 			rows, err = pgx.CollectRows(result, scanSQLRow)
@@ -90,7 +90,7 @@ func (c sqlConsumer) call(ctx context.Context, function string, h Handler, recor
 			return rows, err
 		}
 		args := append([]any{c.opt.Name, last.ID.String(), err.Error()}, record...)
-		err = c.inTx(ctx, "park_record", func(tx pgx.Tx) error {
+		err = pgx.BeginFunc(ctx, c.db.(pgxDatabase), func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, c.sql.fill("select {schema}park_record"+placeholders(args)), args...)
 			return err
 		})

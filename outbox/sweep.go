@@ -2,11 +2,8 @@ package outbox
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 )
 
 // sweepMargin is how much longer a row is kept than events are refused: for
@@ -69,7 +66,7 @@ type sweeping struct {
 // renews. For such events, the outbox's retention must be set, and shorter than the policy's.
 func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepReport, error) {
 	report := SweepReport{DryRun: dry}
-	if err := c.checkSweep(p); err != nil {
+	if err := p.Check(c.opt); err != nil {
 		return report, err
 	}
 	if p.Batch == 0 {
@@ -77,8 +74,8 @@ func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepRep
 	}
 	// The cutoffs are fixed before the floor is raised, so that a long sweep cannot overtake the floor.
 	var start time.Time
-	if err := c.row(ctx, "select now()").Scan(&start); err != nil {
-		return report, missing("sweep consumer "+c.opt.Name, err)
+	if err := c.queryRow(ctx, "sweep consumer "+c.opt.Name, "select now()", nil, &start); err != nil {
+		return report, err
 	}
 	if p.Processed > 0 || p.Positions > 0 {
 		// Who ignores versions knows events with versions by their ids, too.
@@ -87,7 +84,7 @@ func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepRep
 			sql, args = wouldRaise, args[:2]
 		}
 		var floor *time.Time
-		err := c.sweepTx(ctx, dry, &report, func(tx pgx.Tx) error { return tx.QueryRow(ctx, c.sql.fill(sql), args...).Scan(&floor) })
+		err := c.sweepTx(ctx, dry, &report, func(tx transaction) error { return tx.queryRow(ctx, c.sql.fill(sql), args...).Scan(&floor) })
 		if err != nil || report.Busy {
 			return report, err
 		}
@@ -122,23 +119,24 @@ func floorAge(kept time.Duration) *float64 {
 	return &age
 }
 
-func (c *Consumer) checkSweep(p SweepPolicy) error {
+// Check returns the error with which Sweep would refuse the policy, for a consumer with these options.
+func (p SweepPolicy) Check(o ConsumerOptions) error {
 	wrong := func(text, hint string) error {
-		return withWay(&Error{Text: "sweep consumer " + c.opt.Name + ": " + text, HintText: hint})
+		return withWay(&Error{Text: "sweep consumer " + o.Name + ": " + text, HintText: hint})
 	}
 	if p.Processed < 0 || p.Positions < 0 || p.Resolved < 0 || p.Batch < 0 {
 		return wrong("a numeric option is negative", "leave it 0 to keep the rows indefinitely")
 	}
-	if (p.Processed > 0 || p.Positions > 0) && c.opt.Floor == 0 {
+	if (p.Processed > 0 || p.Positions > 0) && o.Floor == 0 {
 		return wrong("the consumer has no floor, so swept events could be applied again", "set ConsumerOptions.Floor on every instance first")
 	}
-	least := c.opt.Floor + sweepMargin
+	least := o.Floor + sweepMargin
 	for _, age := range []time.Duration{p.Processed, p.Positions} {
 		if age > 0 && age < least {
 			return wrong(fmt.Sprintf("%s is less than %s (the floor plus one hour)", age, least), "keep the rows longer, or lower the floor")
 		}
 	}
-	if p.Positions > 0 && c.opt.FirstVersion == FirstOne {
+	if p.Positions > 0 && o.FirstVersion == FirstOne {
 		return wrong("cannot delete the positions of a consumer that requires version 1 first", "leave Positions 0: there is one row for each aggregate")
 	}
 	return nil
@@ -162,13 +160,13 @@ select count(*), coalesce(max(ctid)::text, '') from batch`
 // sweepTable deletes the table's rows from before the cutoff. It walks the table once, by block ranges.
 func (c *Consumer) sweepTable(ctx context.Context, s sweeping, cutoff time.Time, batch int, report *SweepReport) error {
 	if report.DryRun {
-		return c.sweepTx(ctx, true, report, func(tx pgx.Tx) error {
-			return tx.QueryRow(ctx, c.sql.fill("select count(*) from {schema}"+s.table+" t where "+s.where), c.opt.Name, cutoff).Scan(s.count)
+		return c.sweepTx(ctx, true, report, func(tx transaction) error {
+			return tx.queryRow(ctx, c.sql.fill("select count(*) from {schema}"+s.table+" t where "+s.where), c.opt.Name, cutoff).Scan(s.count)
 		})
 	}
 	var blocks int64
-	if err := c.row(ctx, countBlocksSQL, c.sql.fill("{schema}"+s.table)).Scan(&blocks); err != nil {
-		return missing("sweep consumer "+c.opt.Name, err)
+	if err := c.queryRow(ctx, "sweep consumer "+c.opt.Name, countBlocksSQL, []any{c.sql.fill("{schema}" + s.table)}, &blocks); err != nil {
+		return err
 	}
 	lock := "for update skip locked"
 	if s.table == "processed_events" {
@@ -180,8 +178,8 @@ func (c *Consumer) sweepTable(ctx context.Context, s sweeping, cutoff time.Time,
 		var deleted int64
 		end := fmt.Sprintf("(%d,0)", block+sweepBlocks)
 		began := c.now()
-		err := c.sweepTx(ctx, false, report, func(tx pgx.Tx) error {
-			return tx.QueryRow(ctx, sql, c.opt.Name, cutoff, after, end, batch).Scan(&deleted, &after)
+		err := c.sweepTx(ctx, false, report, func(tx transaction) error {
+			return tx.queryRow(ctx, sql, c.opt.Name, cutoff, after, end, batch).Scan(&deleted, &after)
 		})
 		if err != nil || report.Busy {
 			return err
@@ -199,11 +197,11 @@ func (c *Consumer) sweepTable(ctx context.Context, s sweeping, cutoff time.Time,
 	return nil
 }
 
-func (c *Consumer) sweepTx(ctx context.Context, dry bool, report *SweepReport, f func(pgx.Tx) error) error {
-	return c.inTx(ctx, "sweep consumer "+c.opt.Name, func(tx pgx.Tx) error {
+func (c *Consumer) sweepTx(ctx context.Context, dry bool, report *SweepReport, f func(transaction) error) error {
+	return c.inTx(ctx, "sweep consumer "+c.opt.Name, func(tx transaction) error {
 		if !dry {
 			var got bool
-			if err := tx.QueryRow(ctx, sweepLock, "walpost.sweep."+c.opt.Schema+"."+c.opt.Name).Scan(&got); err != nil {
+			if err := tx.queryRow(ctx, sweepLock, "walpost.sweep."+c.opt.Schema+"."+c.opt.Name).Scan(&got); err != nil {
 				return err
 			}
 			if !got {
@@ -213,40 +211,4 @@ func (c *Consumer) sweepTx(ctx context.Context, dry bool, report *SweepReport, f
 		}
 		return f(tx)
 	})
-}
-
-// Stats is what a consumer's tables hold, for metrics.
-type Stats struct {
-	Parked    map[Reason]int64
-	OldestGap time.Duration // since the longest parked gap was found
-	Processed int64         // rows of processed_events, as the planner estimates them, of all consumers
-	Floor     time.Time     // zero: nothing has been forgotten
-}
-
-const stats = `select
-  coalesce((select jsonb_object_agg(reason, n) from (select reason, count(*) as n from {schema}parked_events
-             where consumer = $1 and resolved_at is null group by 1) r), '{}')::text,
-  coalesce((select extract(epoch from max(now() - parked_at))::float8 from {schema}parked_events
-             where consumer = $1 and resolved_at is null and reason = 'gap'), 0),
-  greatest((select reltuples from pg_class where oid = to_regclass($2)), 0)::bigint,
-  (select nullif(floor, '-infinity') from {schema}consumer_floors where consumer = $1)`
-
-// Stats reads what there is. It costs a scan of what is parked.
-func (c *Consumer) Stats(ctx context.Context) (Stats, error) {
-	var s Stats
-	var parked string
-	var seconds float64
-	var floor *time.Time
-	err := c.row(ctx, stats, c.opt.Name, c.sql.fill("{schema}processed_events")).Scan(&parked, &seconds, &s.Processed, &floor)
-	if err == nil {
-		err = json.Unmarshal([]byte(parked), &s.Parked)
-	}
-	if err != nil {
-		return s, missing("read the state of consumer "+c.opt.Name, err)
-	}
-	s.OldestGap = time.Duration(seconds * float64(time.Second))
-	if floor != nil {
-		s.Floor = *floor
-	}
-	return s, nil
 }

@@ -37,7 +37,7 @@ func TestAnOutageParksNothing(t *testing.T) {
 	c := b.consumer(ConsumerOptions{})
 	failures := 0
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
-		if failures++; failures < 10*quick {
+		if failures++; failures < 10*quickAttempts {
 			return errors.New("dial tcp 10.0.0.7:443: connect: connection refused")
 		}
 		return effect("billing")(ctx, tx, m)
@@ -49,8 +49,8 @@ func TestAnOutageParksNothing(t *testing.T) {
 	}
 	b.expect("0", `select count(*)::text from parked_events`)
 	b.expect("1 2 3", `select string_agg(version::text, ' ' order by n) from effects`)
-	if len(c.troubles) != 0 {
-		t.Errorf("%d events are remembered as troubles", len(c.troubles))
+	if len(c.failures.events) != 0 {
+		t.Errorf("%d events are remembered as troubles", len(c.failures.events))
 	}
 }
 
@@ -62,10 +62,10 @@ func TestWhatIsParked(t *testing.T) {
 		calls    int
 		attempts int
 	}{
-		"data that does not fit": {"select 'x'::int", 1, quick},
-		"data without an index":  {"insert into consumer_positions select 'a', 'b', string_agg(md5(n::text), ''), 1 from generate_series(1, 999) n", 1, quick},
-		"a deferred constraint":  {"insert into parts values (1)", 1, quick},
-		"a constraint":           {"insert into processed_events values (null, null)", 1, quick},
+		"data that does not fit": {"select 'x'::int", 1, quickAttempts},
+		"data without an index":  {"insert into consumer_positions select 'a', 'b', string_agg(md5(n::text), ''), 1 from generate_series(1, 999) n", 1, quickAttempts},
+		"a deferred constraint":  {"insert into parts values (1)", 1, quickAttempts},
+		"a constraint":           {"insert into processed_events values (null, null)", 1, quickAttempts},
 		"a table that is away":   {"select * from nowhere", 13, 61},
 		"an error of its own":    {"", 13, 61},
 		"a conflict each time":   {"do $$ begin raise sqlstate '40P01'; end $$", 2, 1},

@@ -2,6 +2,7 @@ package outboxotel
 
 import (
 	"context"
+	"database/sql"
 	"slices"
 	"strconv"
 
@@ -107,7 +108,16 @@ func (t *Tracing) extract(ctx context.Context, m *outbox.Message) context.Contex
 
 // Handler is next inside of a span that is linked to the event's.
 func (t *Tracing) Handler(next outbox.Handler) outbox.Handler {
-	return func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+	return traced[pgx.Tx](t, next)
+}
+
+// SQLHandler is Handler for database/sql.
+func (t *Tracing) SQLHandler(next outbox.SQLHandler) outbox.SQLHandler {
+	return traced[*sql.Tx](t, next)
+}
+
+func traced[Tx any](t *Tracing, next func(context.Context, Tx, outbox.Message) error) func(context.Context, Tx, outbox.Message) error {
+	return func(ctx context.Context, tx Tx, m outbox.Message) error {
 		ctx, span := t.start(ctx, &m)
 		defer span.End() // runs when next panics, too
 		err := next(ctx, tx, m)

@@ -11,7 +11,7 @@
 // needs away for a while, the process killed
 // between the handler's work and its commit, and everything once more from the
 // start; and then the test's own check runs. A handler whose work is not all in
-// its transaction fails it.
+// its transaction fails it. StormSQL does the same for a handler on database/sql.
 //
 // The package is for tests only and imports testing. It starts no server.
 package outboxtest

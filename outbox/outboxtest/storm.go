@@ -2,6 +2,7 @@ package outboxtest
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"sync"
@@ -44,10 +45,34 @@ func Storm(t testing.TB, c *outbox.Consumer, h outbox.Handler, events []outbox.M
 // StormWithOutage is Storm in which what the handler needs is away for at least so long. It takes that time.
 func StormWithOutage(t testing.TB, outage time.Duration, c *outbox.Consumer, h outbox.Handler, events []outbox.Message, check func()) {
 	t.Helper()
-	if c == nil || h == nil || check == nil || len(events) == 0 {
+	s := &storm{consumer: c, back: time.Now().Add(outage)}
+	if h != nil {
+		handler := disturb(s, h, closeConnection)
+		s.process = func(ctx context.Context, m outbox.Message) (outbox.Result, error) { return c.Process(ctx, m, handler) }
+	}
+	s.run(t, events, check)
+}
+
+// StormSQL is Storm for a consumer from outbox.NewSQLConsumer. Open its *sql.DB with Database.DSN.
+func StormSQL(t testing.TB, c *outbox.Consumer, h outbox.SQLHandler, events []outbox.Message, check func()) {
+	t.Helper()
+	s := &storm{consumer: c}
+	if h != nil {
+		handler := disturb(s, h, terminateSession)
+		s.process = func(ctx context.Context, m outbox.Message) (outbox.Result, error) {
+			return c.ProcessSQL(ctx, m, handler)
+		}
+	}
+	s.run(t, events, check)
+}
+
+func (s *storm) run(t testing.TB, events []outbox.Message, check func()) {
+	t.Helper()
+	if s.consumer == nil || s.process == nil || check == nil || len(events) == 0 {
 		t.Fatalf("outboxtest: Storm needs a consumer, a handler, events and a check")
 	}
-	s := &storm{consumer: c, handler: h, back: time.Now().Add(outage), applied: map[uuid.UUID]int{}, killed: map[uuid.UUID]bool{}}
+	s.applied = map[uuid.UUID]int{}
+	s.killed = map[uuid.UUID]bool{}
 	// The first one comes alone: a consumer without a pool is found out before
 	// anything uses its one connection at the same time.
 	s.note(s.deliver(t.Context(), events[0]))
@@ -69,7 +94,7 @@ func StormWithOutage(t testing.TB, outage time.Duration, c *outbox.Consumer, h o
 
 type storm struct {
 	consumer *outbox.Consumer
-	handler  outbox.Handler
+	process  func(context.Context, outbox.Message) (outbox.Result, error)
 	back     time.Time // the outage does not end before
 
 	mu         sync.Mutex
@@ -164,7 +189,7 @@ const tries = 12
 func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 	wait := 5 * time.Millisecond
 	for try := 1; ; try++ {
-		r, err := s.consumer.Process(ctx, m, s.killing)
+		r, err := s.process(ctx, m)
 		s.mu.Lock()
 		s.deliveries++
 		if err == nil && r.Outcome == outbox.Applied {
@@ -196,33 +221,49 @@ func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 // delivery.
 const failedCalls = 7
 
-// killing is the handler in a process that is killed, once per event, when the
-// work is done and not committed.
-func (s *storm) killing(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	s.mu.Lock()
-	s.calls++
-	away := s.calls <= failedCalls || time.Now().Before(s.back)
-	s.mu.Unlock()
-	if away {
-		return errors.New("outboxtest: simulated outage of a handler dependency")
+// handlerOf is a handler whose transaction has the type Tx.
+type handlerOf[Tx any] = func(context.Context, Tx, outbox.Message) error
+
+// disturb wraps a handler with the outage, and calls kill once for each event, between the work and its commit.
+func disturb[Tx any](s *storm, h handlerOf[Tx], kill func(context.Context, Tx) error) handlerOf[Tx] {
+	return func(ctx context.Context, tx Tx, m outbox.Message) error {
+		s.mu.Lock()
+		s.calls++
+		away := s.calls <= failedCalls || time.Now().Before(s.back)
+		s.mu.Unlock()
+		if away {
+			return errors.New("outboxtest: simulated outage of a handler dependency")
+		}
+		if err := h(ctx, tx, m); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		before := s.killed[m.ID]
+		s.killed[m.ID] = true
+		s.mu.Unlock()
+		if before {
+			return nil
+		}
+		return kill(ctx, tx)
 	}
-	if err := s.handler(ctx, tx, m); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	before := s.killed[m.ID]
-	s.killed[m.ID] = true
-	s.mu.Unlock()
-	if before {
-		return nil
-	}
+}
+
+var errKilled = errors.New("outboxtest: the process is killed before the commit")
+
+// terminateSession has the server end the transaction's own session, since database/sql hides the connection.
+func terminateSession(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, "select pg_terminate_backend(pg_backend_pid())")
+	return errors.Join(errKilled, err)
+}
+
+func closeConnection(ctx context.Context, tx pgx.Tx) error {
 	conn := tx.Conn()
 	if conn == nil {
 		return outbox.Permanent(errors.New("outboxtest: the transaction exposes no connection to close; use a pgx pool"))
 	}
 	_ = conn.PgConn().Conn().Close() // the server sees a client that has died
 	_ = conn.Close(ctx)              // pgx learns that the connection is gone
-	return errors.New("outboxtest: the process is killed before the commit")
+	return errKilled
 }
 
 // reset delivers everything once more, in order.

@@ -1,0 +1,119 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// sqlDatabase is the driver for database/sql.
+type sqlDatabase struct {
+	db        *sql.DB
+	isolation sql.IsolationLevel
+}
+
+func (d sqlDatabase) begin(ctx context.Context) (transaction, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	tx, err := d.db.BeginTx(ctx, &sql.TxOptions{Isolation: d.isolation})
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return &sqlTransaction{tx: tx, cancel: cancel, checksCommit: isPgxType(d.db.Driver())}, nil
+}
+
+type sqlTransaction struct {
+	tx *sql.Tx
+	// cancel makes database/sql roll back. It is nil for a caller's transaction, which the consumer never ends.
+	cancel context.CancelFunc
+	// checksCommit is set if the driver returns pgx.ErrTxCommitRollback by itself.
+	checksCommit bool
+}
+
+func (t *sqlTransaction) exec(ctx context.Context, query string, args ...any) error {
+	_, err := t.tx.ExecContext(ctx, query, args...)
+	return err
+}
+
+func (t *sqlTransaction) queryRow(ctx context.Context, query string, args ...any) scanner {
+	return t.tx.QueryRowContext(ctx, query, args...)
+}
+
+func (t *sqlTransaction) queryRows(ctx context.Context, query string, args []any, scan func(scanner) error) error {
+	rows, err := t.tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }() // Err reports the failure
+	for rows.Next() {
+		if err := scan(rows); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+func (t *sqlTransaction) queryBatch(ctx context.Context, queries []rowQuery) error {
+	for _, q := range queries {
+		if err := t.queryRow(ctx, q.sql, q.args...).Scan(q.dest...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *sqlTransaction) savepoint(ctx context.Context) (transaction, error) {
+	if err := t.exec(ctx, "savepoint walpost"); err != nil {
+		return nil, err
+	}
+	return &sqlSavepoint{sqlTransaction: t}, nil
+}
+
+func (t *sqlTransaction) commit(ctx context.Context) error {
+	defer t.rollback(ctx)
+	if !t.checksCommit {
+		// PostgreSQL answers the COMMIT of a failed transaction without an error, and not every driver notices.
+		err := t.exec(ctx, "select 1")
+		if sqlState(err) == inFailedTransaction {
+			return pgx.ErrTxCommitRollback
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.tx.Commit()
+}
+
+func (t *sqlTransaction) rollback(ctx context.Context) { t.rollbackFailed(ctx) }
+
+func (t *sqlTransaction) rollbackFailed(context.Context) bool {
+	defer t.cancel()
+	err := t.tx.Rollback()
+	return err != nil && !errors.Is(err, sql.ErrTxDone)
+}
+
+func (t *sqlTransaction) abort() { t.cancel() }
+
+// sqlSavepoint is a savepoint, for which database/sql has no API.
+type sqlSavepoint struct {
+	*sqlTransaction
+	ended bool
+}
+
+func (s *sqlSavepoint) commit(ctx context.Context) error {
+	s.ended = true
+	return s.exec(ctx, "release savepoint walpost")
+}
+
+func (s *sqlSavepoint) rollback(ctx context.Context) {
+	if s.ended {
+		return
+	}
+	ctx, cancel := cleanupContext(ctx)
+	defer cancel()
+	// If either statement fails, the enclosing transaction cannot commit.
+	_ = s.exec(ctx, "rollback to savepoint walpost")
+	_ = s.commit(ctx)
+}

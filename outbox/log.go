@@ -1,0 +1,70 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+)
+
+func (c *Consumer) eventLog(m *Message) *slog.Logger {
+	return c.opt.Log.With("consumer", c.opt.Name, "event_id", m.ID.String(), "event_type", m.Type,
+		"aggregate", m.AggregateType+" "+m.AggregateID, "version", m.Version)
+}
+
+// logResult logs an event that was parked, released, or skipped because another event had its version.
+func (c *Consumer) logResult(r *Result) {
+	m := &r.Message
+	switch {
+	case r.Outcome == Applied && r.Released:
+		c.eventLog(m).Info("parked event applied")
+	case r.Outcome == Stale && c.storesID(m):
+		c.eventLog(m).Warn("event skipped: its aggregate is already at this version or a later one", "aggregate_at", r.Position,
+			"hint", splitHint+"; otherwise give each event of an aggregate a unique version, or none; "+
+				"if two databases have aggregates with the same id, each needs its own topic, group and consumer name")
+	case r.Outcome == Parked || r.Outcome == Held || r.Outcome == TooOld:
+		c.logParked(r)
+	}
+}
+
+func (c *Consumer) logParked(r *Result) {
+	log := c.eventLog(&r.Message)
+	if r.Reason == Gap {
+		log = log.With("awaits_version", r.Position+1)
+	}
+	if !r.Since.IsZero() {
+		log = log.With("since", r.Since)
+	}
+	if r.Err != nil {
+		log = log.With("err", r.Err)
+	}
+	hint := parkedHints[r.Reason]
+	if errors.Is(r.Err, errReused) {
+		hint = "the writer repeated a command or reused an event id: " +
+			"compare the two events, and call Consumer.Resume if this one is not a duplicate"
+	}
+	log.Warn("event parked", "reason", string(r.Reason), "hint", hint)
+}
+
+// logWhenSlow logs the event after slowAfter, unless the returned timer is stopped first.
+func (c *Consumer) logWhenSlow(ctx context.Context, m *Message) *time.Timer {
+	return time.AfterFunc(c.slowAfter, func() {
+		c.eventLog(m).WarnContext(ctx, "event processing is taking a long time",
+			"topic", m.Topic, "partition", m.Partition, "offset", m.Offset, "after", c.slowAfter,
+			"hint", "the handler has not returned or is waiting for a lock: check pg_blocking_pids(pid). "+
+				"A handler that queries the consumer's own pool can deadlock, so use tx or a second pool")
+	})
+}
+
+// splitHint names a cause of both stale events and version gaps.
+const splitHint = "if an aggregate's events are spread over topics, as with a topic for each event type, " +
+	"they have no order: route them to one topic, or use IgnoreVersions"
+
+var parkedHints = map[Reason]string{
+	Gap: "the event is applied automatically when the missing version arrives; " +
+		"if that version was lost, publish it again (see ContinueAt for the last resort); " + splitHint,
+	Failed: "fix the handler; the event is retried automatically",
+	Crash:  "fix the handler, then call Consumer.Resume; the event is not retried automatically",
+	Behind: "the event is applied automatically after the earlier events of its aggregate",
+	Age:    "the event is too old to deduplicate: call Consumer.Resume if it has not been applied yet",
+}

@@ -1,0 +1,78 @@
+package outbox
+
+import "strings"
+
+// statements are a consumer's frequent statements, with the schema filled in.
+type statements struct {
+	claimBoth, claimVersion, claimID, claimUnordered string
+	state, peek, park                                string
+	// fill turns any other template into a statement.
+	fill func(string) string
+}
+
+// A claim is one statement that stores the event's id and advances its aggregate's position. It returns whether the id
+// was new, whether the position advanced, and whether the aggregate was unknown. For a duplicate it writes
+// nothing. A second transaction with the same event waits in the claim until the first one ends.
+const (
+	insertIDSQL = `with claimed as (
+  insert into {schema}processed_events (consumer, event_id) values ($1, $2::uuid)
+  on conflict (consumer, event_id) do nothing returning 1)`
+	skipIDSQL  = `with claimed as (select where $2::uuid is not null)`
+	advanceSQL = `, moved as (
+  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+  select $1, $3::text, $4::text, $5::bigint from claimed
+   where $6::boolean or $5::bigint = 1 or exists (
+         select from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4)
+  on conflict (consumer, aggregate_type, aggregate_id) do update
+     set version = excluded.version, updated_at = now() where p.version = excluded.version - 1
+  returning xmax = 0 as fresh)
+select exists (select from claimed), exists (select from moved), exists (select from moved where fresh)`
+	claimIDSQL = insertIDSQL + ` select exists (select from claimed), false, true`
+
+	// claimUnorderedSQL is the claim under IgnoreVersions. It keeps an existing position current, in case the policy
+	// is changed back. With FirstOne it also creates one, because an aggregate without a position counts as new.
+	claimUnorderedSQL = insertIDSQL + `, passed as (
+  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+  select $1, $3::text, $4::text, $5::bigint from claimed
+   where $6::boolean and $5::bigint = 1 or exists (
+         select from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4)
+  on conflict (consumer, aggregate_type, aggregate_id) do update
+     set version = excluded.version, updated_at = now() where p.version < excluded.version)
+select exists (select from claimed), false, true`
+
+	// stateSQL reads the state of an event and its aggregate. It is a separate statement, so that it sees what was committed
+	// while the claim waited. The floor is also checked by the clock, which is the same in every isolation level.
+	stateSQL = `select
+  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
+  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
+      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
+  coalesce((select reason from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is null), ''),
+  coalesce($5::timestamptz, '-infinity') < greatest(
+      case when $6::float8 > 0 then clock_timestamp() - make_interval(secs => $6::float8) end,
+      (select case when $7::boolean then positions else floor end from {schema}consumer_floors where consumer = $1), '-infinity'),
+  current_setting('transaction_isolation') <> 'read committed'`
+
+	// peekSQL precedes the columns of stateSQL with whether the id is stored.
+	peekSQL = `select exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),`
+
+	unclaimSQL = `delete from {schema}processed_events where consumer = $1 and event_id = $2::uuid`
+)
+
+// newStatements fills in the templates. A consumer that ignores versions sees its parked events without them.
+func newStatements(schema string, ignoreVersions bool) statements {
+	version := "aggregate_version"
+	if ignoreVersions {
+		version = "null::bigint"
+	}
+	fill := strings.NewReplacer("{schema}", schema, "{parked}", parkedColumns, "{version}", version).Replace
+	return statements{
+		claimBoth:      fill(insertIDSQL + advanceSQL),
+		claimVersion:   fill(skipIDSQL + advanceSQL),
+		claimID:        fill(claimIDSQL),
+		claimUnordered: fill(claimUnorderedSQL),
+		state:          fill(stateSQL),
+		peek:           fill(peekSQL + strings.TrimPrefix(stateSQL, "select")),
+		park:           fill(insertParkedSQL),
+		fill:           fill,
+	}
+}
