@@ -6,26 +6,23 @@ import (
 	"time"
 )
 
-// backoff is how long to wait before the next attempt: doubling, with full
-// jitter, from 50 ms to 15 s.
-type backoff struct{ bound time.Duration }
+// backoff yields waits that double up to a limit, with full jitter.
+type backoff struct{ bound, limit time.Duration }
 
-const (
-	leastWait = 50 * time.Millisecond
-	mostWait  = 15 * time.Second
-)
+func newBackoff() backoff { return backoff{50 * time.Millisecond, 15 * time.Second} }
 
-func newBackoff() *backoff { return &backoff{leastWait} }
+func (b *backoff) next() time.Duration {
+	wait := rand.N(b.bound) + time.Millisecond
+	b.bound = min(2*b.bound, b.limit)
+	return wait
+}
 
-// wait says whether it is worth going on.
-func (b *backoff) wait(ctx context.Context) bool {
-	timer := time.NewTimer(rand.N(b.bound) + time.Millisecond)
-	defer timer.Stop()
-	b.bound = min(2*b.bound, mostWait)
+// sleep waits for d, and returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	}
 }

@@ -101,7 +101,7 @@ func TestDrain(t *testing.T) {
 func TestHandlerIgnoresItsContext(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
-	r.leaveAfter = time.Millisecond
+	r.abandonAfter = time.Millisecond
 	r.publish(r.some(1, 1)...)
 	hung, back := make(chan struct{}), make(chan struct{})
 	defer close(back)

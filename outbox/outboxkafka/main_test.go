@@ -2,6 +2,7 @@ package outboxkafka
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,13 +26,13 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // rig is a topic, a database, and what the handler has done.
 type rig struct {
 	*testing.T
-	brokers    []string
-	topic      string
-	group      string
-	partitions int
-	leaveAfter time.Duration // of the members; 0 is the default
-	db         *outboxtest.Database
-	client     *kafka.Client
+	brokers      []string
+	topic        string
+	group        string
+	partitions   int
+	abandonAfter time.Duration // of the members; 0 is the default
+	db           *outboxtest.Database
+	client       *kafka.Client
 }
 
 func setup(t *testing.T, partitions int) *rig {
@@ -173,15 +174,15 @@ func (r *rig) startOn(db outbox.Beginner, o Options) *member {
 	if o.Handler == nil {
 		o.Handler = effect
 	}
-	o.CommitEvery = or(o.CommitEvery, 20*time.Millisecond)
-	o.SessionTimeout = or(o.SessionTimeout, 6*time.Second)
+	o.CommitEvery = cmp.Or(o.CommitEvery, 20*time.Millisecond)
+	o.SessionTimeout = cmp.Or(o.SessionTimeout, 6*time.Second)
 	o.Log = m.log.logger()
 	runner, err := New(db, o)
 	if err != nil {
 		r.Fatal(err)
 	}
 	runner.retryEvery = 50 * time.Millisecond
-	runner.leaveAfter = or(r.leaveAfter, runner.leaveAfter)
+	runner.abandonAfter = cmp.Or(r.abandonAfter, runner.abandonAfter)
 	m.Runner = runner
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/fetch"
 
+	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
 
@@ -90,7 +91,7 @@ func TestAnswersWithoutRecords(t *testing.T) {
 	r.publish(r.some(1, 3)...)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	l, s, lines := scripted(t, Options{}, func(offset int64) error {
+	l, s, lines := scripted(t, Options{Consumer: outbox.ConsumerOptions{SharedName: true}}, func(offset int64) error {
 		if offset == 2 {
 			cancel()
 		}
@@ -99,8 +100,8 @@ func TestAnswersWithoutRecords(t *testing.T) {
 	broker := &slow{RoundTripper: r.client.Transport}
 	broker.left.Store(2)
 	l.runner.client = &kafka.Client{Addr: r.client.Addr, Transport: broker}
-	l.topic, l.fetchBytes = r.topic, maxFetch
-	l.run(ctx, t.Context())
+	l.topic = r.topic
+	l.run(ctx, serialDispatcher{l, t.Context()}, maxFetch)
 	if !slices.Equal(s.seen, []int64{0, 1, 2}) {
 		t.Errorf("saw %v, want the events at 0, 1 and 2", s.seen)
 	}

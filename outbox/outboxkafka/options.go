@@ -1,6 +1,7 @@
 package outboxkafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -12,60 +13,61 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// Options of Run and New. Brokers, Group, Topics and Handler are needed; the rest is
-// optional.
+// Options configure a Runner. Brokers, Group, Topics and a handler are required.
 type Options struct {
 	Brokers []string
-	// Group is the consumer group, and the name by which the database knows what it has
-	// applied.
+	// Group is the consumer group, and by default the consumer's name in the database.
 	Group  string
 	Topics []string
-	// Handler applies an event in a transaction of db.
+	// Handler applies an event in a pgx transaction. RunSQL and NewSQL take their handler as an argument instead.
 	Handler outbox.Handler
 
-	// Consumer says how events are known again and what is done about gaps, and takes
-	// metrics. Its Name is Group if empty. CrashGuard is on, unless SharedName is.
+	// Consumer has the policies for duplicates, version gaps, failures, time-outs and panics. The runner
+	// sets CrashGuard (on unless SharedName is set), Concurrent and Progress.
 	Consumer outbox.ConsumerOptions
 
-	// Dialer carries TLS, SASL, the client id and how to dial, for all
-	// connections; nil is plain TCP. Its Resolver is not used.
+	// Dialer has the TLS, SASL and client id of all connections. The default is plain TCP. Its Resolver is not used.
 	Dialer *kafka.Dialer
-	// Start is where a partition is read from for which the group has no offset:
-	// kafka.FirstOffset (the default) or kafka.LastOffset, which passes over the records
-	// from before the group: a partition that was added later is read from its first one.
+	// Start is where a partition is read from if the group has no offset: kafka.FirstOffset (the default), or
+	// kafka.LastOffset, which skips the records that are older than the group.
 	Start int64
-	// Batch is how many events are applied in one transaction; 1. More is faster,
-	// and when one of them fails the others' handlers run again.
+	// Batch is how many events are applied in one transaction. The default is 1. More is faster,
+	// but when one of them fails, the others' handlers run again.
 	Batch int
-	// MaxBytes bounds what was fetched and is not processed yet, over all
-	// partitions; 64 MiB.
+	// Workers is how many handlers run at once, over all partitions. The records of one key keep their order, and a slow or
+	// failing event blocks only its key until MaxBytes is full. The default, 0, processes each partition in order, with
+	// one handler for each. The pool needs Workers + 2 connections. Workers cannot be combined with Batch.
+	Workers int
+	// MaxBytes bounds the fetched, unfinished records of all partitions. The default is 64 MiB. Kafka returns
+	// a whole record batch even if it is larger, and a compressed one grows when it is read.
 	MaxBytes int64
-	// CommitEvery is how long an offset may wait for its commit; 1 s. It is also
-	// about what comes again after a crash.
+	// CommitEvery is the interval between offset commits. The default is 1 s.
 	CommitEvery time.Duration
-	// Drain is how long the event under way may take when a partition is taken away
-	// or the runner stops; 5 s. Then the context of its handler ends, and its
-	// transaction is rolled back. A handler that does not heed that loses its connection 5 s later, and
-	// after 5 s more the runner does not wait for it. Drain has to be shorter than both timeouts below.
+	// Drain is how long running handlers may continue at a rebalance or shutdown. The default is 5 s. Then
+	// their context ends and their transactions are rolled back. A handler that ignores its context loses its transaction
+	// within 5 s, and is abandoned after 10 s. Drain must be shorter than both timeouts below.
 	Drain time.Duration
-	// SessionTimeout is after how long without a heartbeat a member counts as gone,
-	// RebalanceTimeout how long the group waits for one to join again; 30 s.
+	// SessionTimeout is how long the group waits for a member's heartbeat, and RebalanceTimeout
+	// how long it waits for a member to rejoin. Both default to 30 s.
 	SessionTimeout, RebalanceTimeout time.Duration
-	// WatchEvery is how often to look for new partitions; 30 s.
+	// WatchEvery is the interval between checks for new topics and partitions. The default is 30 s.
 	WatchEvery time.Duration
-	// Balancers in order of preference; range, then round robin. Members of a group
-	// need one in common.
+	// Balancers are in order of preference. The default is range, then round robin. A group's members need one in common.
 	Balancers []kafka.GroupBalancer
+
+	// Sweep makes the runner delete old rows with outbox.Consumer.Sweep, 10 s after its start and then
+	// at the interval SweepEvery, by default 6 h. The zero policy deletes nothing.
+	Sweep      outbox.SweepPolicy
+	SweepEvery time.Duration
 
 	// AnyID accepts event ids that are not UUIDs: see outbox.ParseOptions.
 	AnyID bool
 
-	// NotAnEvent is asked about a record that outbox.Parse refuses; nil lets the
-	// record be skipped. Without it, and as long as it gives an error, the
-	// partition stands still: nothing is skipped unless the application says so.
+	// NotAnEvent is called for a record that outbox.Parse refuses, and returns nil to skip it. Without
+	// it, or while it returns an error, the record blocks its partition, or with Workers its key.
 	NotAnEvent func(ctx context.Context, record kafka.Message, why error) error
 
-	// Log receives what an operator wants to know; nil is slog.Default.
+	// Log defaults to slog.Default.
 	Log *slog.Logger
 }
 
@@ -73,62 +75,66 @@ const (
 	defaultMaxBytes = 64 << 20
 	maxFetch        = 1 << 20 // a larger fetch is not cheaper
 	minFetch        = 1 << 10
+	maxWorkers      = 10_000
 )
 
-func (o *Options) check() error {
-	wrong := func(text, hint string) error {
-		return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint})
-	}
+func (o *Options) invalid(text, hint string) error {
+	return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint})
+}
+
+func (o *Options) setDefaults() {
+	o.Topics = slices.Compact(slices.Sorted(slices.Values(o.Topics)))
+	o.Start = cmp.Or(o.Start, kafka.FirstOffset)
+	o.Batch = cmp.Or(o.Batch, 1)
+	o.MaxBytes = cmp.Or(o.MaxBytes, defaultMaxBytes)
+	o.CommitEvery = cmp.Or(o.CommitEvery, time.Second)
+	o.Drain = cmp.Or(o.Drain, 5*time.Second)
+	o.SessionTimeout = cmp.Or(o.SessionTimeout, 30*time.Second)
+	o.RebalanceTimeout = cmp.Or(o.RebalanceTimeout, 30*time.Second)
+	o.WatchEvery = cmp.Or(o.WatchEvery, 30*time.Second)
+	o.SweepEvery = cmp.Or(o.SweepEvery, 6*time.Hour)
+	o.Dialer = cmp.Or(o.Dialer, &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true})
+	o.Log = cmp.Or(o.Log, slog.Default())
+	o.Consumer.Name = cmp.Or(o.Consumer.Name, o.Group)
+	o.Consumer.Log = cmp.Or(o.Consumer.Log, o.Log)
+	o.Consumer.CrashGuard = !o.Consumer.SharedName // the groups would overwrite each other's records
+	o.Consumer.Concurrent = o.Workers > 0
+}
+
+// validate checks options whose defaults are set.
+func (o *Options) validate(hasHandler bool) error {
 	switch {
 	case len(o.Brokers) == 0 || slices.Contains(o.Brokers, ""):
-		return wrong("the broker list is empty or has an empty entry", "specify at least one broker as host:port")
+		return o.invalid("the broker list is empty or has an empty entry", "specify at least one broker as host:port")
 	case o.Group == "":
-		return wrong("the group has no name", "set Group, for example to the service's name")
+		return o.invalid("the group has no name", "set Group, for example to the service's name")
 	case len(o.Topics) == 0 || slices.Contains(o.Topics, ""):
-		return wrong("the topic list is empty or has an empty entry", "specify at least one topic, such as outbox.event.order")
-	case o.Handler == nil:
-		return wrong("the handler is nil", "pass the function that applies an event")
-	case o.Start != 0 && o.Start != kafka.FirstOffset && o.Start != kafka.LastOffset:
-		return wrong(fmt.Sprintf("invalid start offset %d", o.Start), "use kafka.FirstOffset or kafka.LastOffset")
-	case o.Batch < 0 || o.MaxBytes < 0 || o.CommitEvery < 0 || o.Drain < 0 || o.SessionTimeout < 0 || o.RebalanceTimeout < 0 || o.WatchEvery < 0:
-		return wrong("a numeric option is negative", "leave it 0 for the default")
-	}
-	o.Topics = slices.Compact(slices.Sorted(slices.Values(o.Topics)))
-	o.Start = or(o.Start, kafka.FirstOffset)
-	o.Batch = or(o.Batch, 1)
-	o.MaxBytes = or(o.MaxBytes, defaultMaxBytes)
-	o.CommitEvery = or(o.CommitEvery, time.Second)
-	o.Drain = or(o.Drain, 5*time.Second)
-	o.SessionTimeout = or(o.SessionTimeout, 30*time.Second)
-	o.RebalanceTimeout = or(o.RebalanceTimeout, 30*time.Second)
-	o.WatchEvery = or(o.WatchEvery, 30*time.Second)
-	if o.Drain >= min(o.SessionTimeout, o.RebalanceTimeout) {
-		return wrong(fmt.Sprintf("drain %v is not shorter than the session timeout %v and the rebalance timeout %v", o.Drain, o.SessionTimeout, o.RebalanceTimeout),
+		return o.invalid("the topic list is empty or has an empty entry", "specify at least one topic, such as outbox.event.order")
+	case !hasHandler:
+		return o.invalid("the handler is nil", "pass the function that applies an event")
+	case o.Start != kafka.FirstOffset && o.Start != kafka.LastOffset:
+		return o.invalid(fmt.Sprintf("invalid start offset %d", o.Start), "use kafka.FirstOffset or kafka.LastOffset")
+	case o.Batch < 0 || o.Workers < 0 || o.MaxBytes < 0,
+		min(o.CommitEvery, o.Drain, o.SessionTimeout, o.RebalanceTimeout, o.WatchEvery, o.SweepEvery) < 0:
+		return o.invalid("a numeric option is negative", "leave it 0 for the default")
+	case o.Workers > maxWorkers:
+		return o.invalid(fmt.Sprintf("%d workers exceed the limit of %d", o.Workers, maxWorkers), "each worker needs a database connection")
+	case o.Workers > 0 && o.Batch > 1:
+		return o.invalid("Workers cannot be combined with Batch", "use Workers for handlers that wait, and Batch for quick ones")
+	case o.Drain >= min(o.SessionTimeout, o.RebalanceTimeout):
+		return o.invalid(
+			fmt.Sprintf("drain %v is not shorter than the session timeout %v and the rebalance timeout %v", o.Drain, o.SessionTimeout, o.RebalanceTimeout),
 			"reduce Drain, otherwise the group reassigns the partitions before draining finishes")
 	}
-	if o.Dialer == nil {
-		o.Dialer = &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true}
-	}
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
-	o.Consumer.Name = or(o.Consumer.Name, o.Group)
-	o.Consumer.CrashGuard = !o.Consumer.SharedName // groups would take each other's starts for their own
-	if o.Consumer.Log == nil {
-		o.Consumer.Log = o.Log
-	}
-	return nil
+	return o.Sweep.Check(o.Consumer)
 }
 
-func or[T comparable](v, otherwise T) T {
-	if v == *new(T) {
-		return otherwise
+// fetchBytes returns the size of a fetch. Each partition holds two fetches at a time. With
+// workers they are smaller, which leaves most of MaxBytes to the queues of blocked keys.
+func (o *Options) fetchBytes(partitions int) int64 {
+	shares := 2
+	if o.Workers > 0 {
+		shares = 16
 	}
-	return v
-}
-
-// fetchBytes is what one lane of so many asks for at once: two fetches of each
-// are held at a time.
-func (o *Options) fetchBytes(lanes int) int64 {
-	return min(max(o.MaxBytes/int64(2*max(lanes, 1)), minFetch), maxFetch)
+	return min(max(o.MaxBytes/int64(shares*max(partitions, 1)), minFetch), maxFetch)
 }

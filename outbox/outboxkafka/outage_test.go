@@ -55,11 +55,11 @@ func TestPanicLeavesTheLane(t *testing.T) {
 	}
 	runner.client = r.client
 	// The test runs the lane itself, so that it can survive the panic.
-	l := &lane{runner: runner, log: runner.log, topic: r.topic, fetchBytes: 1 << 20, marks: newMarks()}
+	a := newAssignment(runner, r.topic, 0, 0)
 	var left atomic.Bool
 	go func() {
 		defer func() { left.Store(recover() == "bug") }()
-		l.run(t.Context(), t.Context())
+		a.run(t.Context(), serialDispatcher{a, t.Context()}, maxFetch)
 	}()
 	testkit.Await(t, "the panic", left.Load)
 }

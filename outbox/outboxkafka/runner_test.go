@@ -233,6 +233,9 @@ func TestOptions(t *testing.T) {
 		"invalid name":         func(o *Options) { o.Consumer.Name = "\x00" },
 		"handler is nil":       func(o *Options) { o.Handler = nil },
 		"start offset 7":       func(o *Options) { o.Start = 7 },
+		"with Batch":           func(o *Options) { o.Workers, o.Batch = 2, 2 },
+		"exceed the limit":     func(o *Options) { o.Workers = maxWorkers + 1 },
+		"has no floor":         func(o *Options) { o.Sweep.Processed = 1 << 50 },
 		"negative":             func(o *Options) { o.Batch = -1 },
 		"drain":                func(o *Options) { o.Drain = o.SessionTimeout + 1<<40 },
 		"is not shorter":       func(o *Options) { o.SessionTimeout = 1 << 30 },
@@ -258,36 +261,19 @@ func TestI7FetchBytes(t *testing.T) {
 	}
 }
 
-func TestMarks(t *testing.T) {
-	t.Parallel()
-	m := newMarks()
-	m.set("t", 0, 5)
-	m.set("t", 0, 3)
-	m.set("t", 1, 1)
-	first := m.take()
-	if first["t"][0] != 5 || first["t"][1] != 1 || len(m.take()) != 0 {
-		t.Errorf("took %v", first)
-	}
-	m.set("t", 0, 7)
-	m.giveBack(first)
-	if got := m.take(); got["t"][0] != 7 || got["t"][1] != 1 {
-		t.Errorf("after giving back: %v", got)
-	}
-}
-
 // A member with another Kafka client in the group is named as the cause.
 func TestAnotherClientIsExplained(t *testing.T) {
 	t.Parallel()
 	other := errors.New("unable to read metadata for member, rdkafka-1: %!w(<nil>)") // as kafka-go 0.4.51 says it
-	for _, err := range []error{explained(other), (&Runner{}).refused("join", kafka.InconsistentGroupProtocol)} {
-		if args := hinted(err); len(args) != 4 || !strings.Contains(args[3].(string), "stop all members") {
+	for _, err := range []error{explainJoinError(other), (&Runner{}).refusal("join", kafka.InconsistentGroupProtocol)} {
+		if args := errorAttrs(err); len(args) != 4 || !strings.Contains(args[3].(string), "stop all members") {
 			t.Errorf("%v: %v", err, args)
 		}
 	}
-	if text := explained(other).Error(); strings.Contains(text, "%!") || !strings.Contains(text, "rdkafka-1") {
+	if text := explainJoinError(other).Error(); strings.Contains(text, "%!") || !strings.Contains(text, "rdkafka-1") {
 		t.Errorf("the error says %q", text)
 	}
-	if explained(errDown) != errDown {
+	if explainJoinError(errDown) != errDown {
 		t.Error("any error is one of another client")
 	}
 }

@@ -17,36 +17,33 @@ import (
 // script answers for a consumer: it is asked at each event, and looks at what is
 // marked by then.
 type script struct {
-	marks *marks
-	seen  []int64 // the offsets of the events, in the order of the calls
-	at    []int64 // what was marked when each was begun
-	do    func(offset int64) error
+	processor  // nil: retry is not called
+	assignment *assignment
+	seen       []int64 // the offsets of the events, in the order of the calls
+	at         []int64 // what was marked when each was begun
+	do         func(offset int64) error
 }
 
-func (s *script) Process(_ context.Context, m outbox.Message, _ outbox.Handler) (outbox.Result, error) {
-	s.seen = append(s.seen, m.Offset)
-	s.marks.mu.Lock()
-	s.at = append(s.at, s.marks.offsets["t"][0])
-	s.marks.mu.Unlock()
-	if err := s.do(m.Offset); err != nil {
-		return outbox.Result{}, err
-	}
-	return outbox.Result{Message: m, Outcome: outbox.Applied}, nil
-}
+func (s *script) marked() int64 { return s.assignment.bookmarks().finished.Next }
 
-func (s *script) ProcessBatch(ctx context.Context, ms []outbox.Message, h outbox.Handler) ([]outbox.Result, error) {
+func (s *script) process(_ context.Context, ms []outbox.Message) ([]outbox.Result, error) {
 	var results []outbox.Result
 	for _, m := range ms {
-		r, err := s.Process(ctx, m, h)
-		if err != nil {
+		s.seen = append(s.seen, m.Offset)
+		s.at = append(s.at, s.marked())
+		if err := s.do(m.Offset); err != nil {
 			return results, err
 		}
-		results = append(results, r)
+		results = append(results, outbox.Result{Message: m, Outcome: outbox.Applied})
 	}
 	return results, nil
 }
 
-func scripted(t *testing.T, o Options, do func(int64) error) (*lane, *script, *log) {
+func (a *assignment) process(intake, handlers context.Context, b batch) {
+	serialDispatcher{a, handlers}.dispatch(intake, b.records, b.next)
+}
+
+func scripted(t *testing.T, o Options, do func(int64) error) (*assignment, *script, *log) {
 	t.Helper()
 	lines := &log{}
 	o.Brokers, o.Group, o.Topics, o.Handler = []string{"localhost:1"}, "g", []string{"t"}, effect
@@ -54,10 +51,10 @@ func scripted(t *testing.T, o Options, do func(int64) error) (*lane, *script, *l
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &script{marks: newMarks(), do: do}
-	r.consumer = s
 	r.log = lines.logger()
-	return &lane{runner: r, log: r.log, topic: "t", marks: s.marks}, s, lines
+	s := &script{assignment: newAssignment(r, "t", 0, 0), do: do}
+	r.processor = s
+	return s.assignment, s, lines
 }
 
 func queue(n int) batch {
@@ -84,7 +81,7 @@ func TestO8MarkAfterEffect(t *testing.T) {
 				t.Errorf("batches of %d: %d was marked when the event at offset %d was begun", size, marked, s.seen[i])
 			}
 		}
-		if got := s.marks.take()["t"][0]; got != 6 {
+		if got := s.marked(); got != 6 {
 			t.Errorf("batches of %d: marked %d in the end, want 6", size, got)
 		}
 	}
@@ -94,7 +91,7 @@ func TestO8MarkAfterEffect(t *testing.T) {
 func TestHangingHandlerIsNotHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, _ := scripted(t, Options{}, func(int64) error { time.Sleep(time.Hour); return nil })
-		l.runner.lanes = []*lane{l}
+		l.runner.assignments = []*assignment{l}
 		go l.process(t.Context(), t.Context(), queue(1))
 		for _, look := range []struct {
 			after   time.Duration
@@ -123,7 +120,7 @@ func TestLostPartition(t *testing.T) {
 	if !slices.Equal(s.seen, []int64{0, 1, 2}) {
 		t.Errorf("saw %v, want what was begun before the partition was lost", s.seen)
 	}
-	if got := s.marks.take()["t"][0]; got != 3 {
+	if got := s.marked(); got != 3 {
 		t.Errorf("marked %d, want 3", got)
 	}
 }
@@ -141,7 +138,7 @@ func TestGivenUp(t *testing.T) {
 		return errRevoked
 	})
 	l.process(ctx, t.Context(), queue(5))
-	if got := s.marks.take()["t"][0]; got != 2 {
+	if got := s.marked(); got != 2 {
 		t.Errorf("marked %d, want 2", got)
 	}
 	if lines.count("left for the partition's next owner") != 1 || lines.count("partition is blocked") != 0 {
@@ -160,7 +157,7 @@ func TestSameErrorIsLoggedOnce(t *testing.T) {
 		return nil
 	})
 	l.process(t.Context(), t.Context(), queue(3))
-	if got := s.marks.take()["t"][0]; got != 3 {
+	if got := s.marked(); got != 3 {
 		t.Errorf("marked %d, want 3", got)
 	}
 	if lines.count("partition is blocked") != 1 || lines.count("partition resumed") != 1 {
@@ -179,11 +176,11 @@ func TestStranger(t *testing.T) {
 	b.records[3].Headers = nil
 	asked := 0
 	refuse := errors.New("not yet")
-	var l *lane
+	var l *assignment
 	var s *script
 	l, s, _ = scripted(t, Options{Batch: 10, NotAnEvent: func(_ context.Context, m kafka.Message, _ error) error {
 		if asked++; asked == 1 {
-			if got := s.marks.offsets["t"][0]; got != 3 {
+			if got := s.marked(); got != 3 {
 				t.Errorf("marked %d when the stranger's turn came, want 3", got)
 			}
 			return refuse
@@ -194,7 +191,7 @@ func TestStranger(t *testing.T) {
 	if !slices.Equal(s.seen, []int64{0, 1, 2, 4, 5}) || asked != 2 {
 		t.Errorf("saw %v, asked %d times", s.seen, asked)
 	}
-	if got := s.marks.take()["t"][0]; got != 6 {
+	if got := s.marked(); got != 6 {
 		t.Errorf("marked %d, want 6", got)
 	}
 }

@@ -1,0 +1,104 @@
+package outboxkafka
+
+import (
+	"context"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+// processor is a consumer that is bound to its handler.
+type processor interface {
+	// process returns the results of the leading messages that it finished.
+	process(context.Context, []outbox.Message) ([]outbox.Result, error)
+	retry(context.Context) (outbox.ResumeReport, error)
+}
+
+type pgxProcessor struct {
+	consumer *outbox.Consumer
+	handler  outbox.Handler
+}
+
+func (p pgxProcessor) process(ctx context.Context, ms []outbox.Message) ([]outbox.Result, error) {
+	return p.consumer.ProcessBatch(ctx, ms, p.handler)
+}
+
+func (p pgxProcessor) retry(ctx context.Context) (outbox.ResumeReport, error) {
+	return p.consumer.Retry(ctx, p.handler)
+}
+
+type sqlProcessor struct {
+	consumer *outbox.Consumer
+	handler  outbox.SQLHandler
+}
+
+func (p sqlProcessor) process(ctx context.Context, ms []outbox.Message) ([]outbox.Result, error) {
+	return p.consumer.ProcessBatchSQL(ctx, ms, p.handler)
+}
+
+func (p sqlProcessor) retry(ctx context.Context) (outbox.ResumeReport, error) {
+	return p.consumer.RetrySQL(ctx, p.handler)
+}
+
+// processRecords processes up to Batch of the records, and returns how many leading ones it finished.
+func (r *Runner) processRecords(ctx context.Context, records []kafka.Message) (int, error) {
+	var ms []outbox.Message
+	for i := range min(len(records), r.opt.Batch) {
+		m, err := r.opt.parse(&records[i])
+		if err != nil && i == 0 {
+			return r.skipNonEvent(ctx, records[0], err)
+		}
+		if err != nil {
+			break // the events before it come first
+		}
+		ms = append(ms, m)
+	}
+	results, err := r.processor.process(ctx, ms)
+	return len(results), err
+}
+
+// skipNonEvent returns 1 if the application lets the record be skipped.
+func (r *Runner) skipNonEvent(ctx context.Context, record kafka.Message, why error) (int, error) {
+	if r.opt.NotAnEvent == nil {
+		return 0, why
+	}
+	if err := r.opt.NotAnEvent(ctx, record, why); err != nil {
+		return 0, err
+	}
+	return 1, nil
+}
+
+func (o *Options) parse(record *kafka.Message) (outbox.Message, error) {
+	headers := func(yield func(string, []byte) bool) {
+		for _, h := range record.Headers {
+			if !yield(h.Key, h.Value) {
+				return
+			}
+		}
+	}
+	return outbox.ParseWith(outbox.Record{
+		Topic: record.Topic, Partition: int32(record.Partition), Offset: record.Offset,
+		Key: record.Key, Value: record.Value, Time: record.Time,
+	}, headers, outbox.ParseOptions{AnyID: o.AnyID})
+}
+
+// withSlot calls f once fewer than Workers handlers are running, unless intake ends first.
+// The slot is also freed when the handlers' context ends, because f may then be abandoned.
+func (r *Runner) withSlot(intake, handlers context.Context, f func() error) error {
+	if r.slots == nil {
+		return f()
+	}
+	select {
+	case r.slots <- struct{}{}:
+	case <-intake.Done():
+		return intake.Err()
+	}
+	stop := context.AfterFunc(handlers, func() { <-r.slots })
+	defer func() {
+		if stop() {
+			<-r.slots
+		}
+	}()
+	return f()
+}

@@ -1,0 +1,40 @@
+package outboxkafka
+
+import (
+	"context"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+// retryParked applies the parked events that are due, until ctx ends.
+func (r *Runner) retryParked(ctx context.Context) {
+	var last lastError
+	for sleep(ctx, r.retryEvery) {
+		err := r.withSlot(ctx, ctx, func() error {
+			_, err := r.processor.retry(ctx)
+			return err
+		})
+		if ctx.Err() == nil && last.update(err) {
+			r.log.WarnContext(ctx, "cannot check parked events", errorAttrs(err)...)
+		}
+	}
+}
+
+// sweep applies the sweep policy, if there is one, until ctx ends. The first sweep comes
+// early, so that a service which restarts often sweeps too.
+func (r *Runner) sweep(ctx context.Context) {
+	if r.opt.Sweep == (outbox.SweepPolicy{}) {
+		return
+	}
+	for wait := min(r.retryEvery, r.opt.SweepEvery); sleep(ctx, wait); wait = r.opt.SweepEvery {
+		report, err := r.consumer.Sweep(ctx, r.opt.Sweep, false)
+		switch {
+		case ctx.Err() != nil || report.Busy:
+		case err != nil:
+			r.log.WarnContext(ctx, "cannot sweep the consumer's tables", errorAttrs(err)...)
+		default:
+			r.log.InfoContext(ctx, "swept the consumer's tables",
+				"processed", report.Processed, "positions", report.Positions, "resolved", report.Resolved)
+		}
+	}
+}
