@@ -1,5 +1,6 @@
 // Package consumer runs package outboxkafka against what only this repository's test kit
-// can give: TLS and SASL, removed records, and transactions.
+// can give: TLS and SASL, removed records, transactions and kills. It also tests the
+// drivers of database/sql, on which the library must not depend.
 package consumer
 
 import (
