@@ -1,10 +1,15 @@
 // Package outboxprom has Prometheus metrics for an outbox.Consumer.
 //
-// What the consumer does is counted as it happens: pass Metrics.Observe as
-// ConsumerOptions.Observe. What its tables hold is read by Metrics.Poll, now and
-// then and never during a scrape. All series have the label consumer, so several
+// Pass Metrics.Observe as ConsumerOptions.Observe, and run Metrics.Poll on every instance:
+//
+//	go metrics.Poll(ctx, "billing", runner.Consumer(), 0)
+//
+// A scrape never queries the database. All series have the label consumer, so several
 // consumers share one Metrics.
 //
+//	walpost_consumer_lag_records{consumer}              records from the first unfinished offset to the end, in this instance's partitions
+//	walpost_consumer_blocked_seconds{consumer}          how long one event has been running or failing, or reading has failed
+//	walpost_consumer_lost_records_total{consumer}       records that Kafka removed before they were read
 //	walpost_consumer_messages_total{consumer,outcome}   events dealt with
 //	walpost_consumer_attempts_total{consumer,class}     runs of the handler: applied, failed, crashed
 //	walpost_consumer_released_total{consumer}           parked events that were applied after another one
@@ -19,8 +24,7 @@
 //	walpost_consumer_poll_errors_total{consumer}        failed polls of the tables
 //
 // A value that is not known has no series: after a failed poll those of the
-// tables are gone. Alert on walpost_consumer_gap_oldest_seconds and on parked
-// events with the reasons failed and crash.
+// tables are gone. The repository's deploy/consumer-alerts.yaml has alerting rules.
 //
 // The package registers nothing by itself and has no global state.
 package outboxprom

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +19,8 @@ type Metrics struct {
 	seconds, age                         *prometheus.HistogramVec
 	parked                               *prometheus.GaugeVec
 	gapOpen, gapOldest, processed, floor *prometheus.GaugeVec
+	lag, blocked                         *prometheus.GaugeVec
+	lost                                 *prometheus.CounterVec
 	now                                  func() time.Time
 }
 
@@ -65,6 +68,9 @@ func newMetrics() *Metrics {
 		gapOldest:  gauge("gap_oldest_seconds", "Time since the oldest event that waits for an earlier version was parked."),
 		processed:  gauge("processed_rows", "Estimated rows in processed_events, across all consumers."),
 		floor:      gauge("dedup_floor_seconds", "Maximum age at which an event can be deduplicated; older events are refused."),
+		lag:        gauge("lag_records", "Records from the first unfinished offset to the end, over this instance's partitions."),
+		blocked:    gauge("blocked_seconds", "Longest time for which one event has been running or failing, or the instance has been unable to read."),
+		lost:       counter("lost_records_total", "Records that Kafka removed before they were read."),
 		now:        time.Now,
 	}
 }
@@ -72,7 +78,7 @@ func newMetrics() *Metrics {
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.messages, m.attempts, m.released, m.errors, m.pollErrors, m.seconds, m.age,
-		m.parked, m.gapOpen, m.gapOldest, m.processed, m.floor,
+		m.parked, m.gapOpen, m.gapOldest, m.processed, m.floor, m.lag, m.blocked, m.lost,
 	}
 }
 
@@ -114,14 +120,21 @@ type Stater interface {
 }
 
 // Poll reads the tables of a consumer every so often, 30 s if 0, until ctx ends.
-// consumer is ConsumerOptions.Name. It costs a scan of what is parked, so one
-// instance of a service is enough.
+// consumer is ConsumerOptions.Name. It costs a scan of what is parked.
+//
+// If s is an *outbox.Consumer with a Progress, as that of a runner is, Poll also updates the lag, the blocked
+// time and the lost records every second. These describe one instance, so call Poll on each.
 func (m *Metrics) Poll(ctx context.Context, consumer string, s Stater, every time.Duration) error {
 	if consumer == "" || s == nil || every < 0 {
 		return withWay(&outbox.Error{Text: fmt.Sprintf("metrics: poll %q every %v", consumer, every), HintText: "pass the consumer, its name, and an interval of 0 or more"})
 	}
 	if every == 0 {
 		every = 30 * time.Second
+	}
+	var following sync.WaitGroup
+	defer following.Wait()
+	if c, ok := s.(*outbox.Consumer); ok {
+		following.Go(func() { m.followProgress(ctx, consumer, c, min(every, time.Second)) })
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()

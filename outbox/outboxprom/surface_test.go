@@ -12,11 +12,14 @@ import (
 // released are the metrics with their labels. Dashboards depend on them: add lines, and never change one.
 var released = []string{
 	"walpost_consumer_attempts_total {consumer,class}",
+	"walpost_consumer_blocked_seconds {consumer}",
 	"walpost_consumer_dedup_floor_seconds {consumer}",
 	"walpost_consumer_errors_total {consumer}",
 	"walpost_consumer_event_age_seconds {consumer}",
 	"walpost_consumer_gap_oldest_seconds {consumer}",
 	"walpost_consumer_gap_open {consumer}",
+	"walpost_consumer_lag_records {consumer}",
+	"walpost_consumer_lost_records_total {consumer}",
 	"walpost_consumer_messages_total {consumer,outcome}",
 	"walpost_consumer_parked {consumer,reason}",
 	"walpost_consumer_poll_errors_total {consumer}",
