@@ -2,6 +2,7 @@ package outbox_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"iter"
@@ -189,6 +190,36 @@ func delivered(version string) outbox.Message {
 func invoice(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 	_, err := tx.Exec(ctx, `insert into invoices (order_id, version) values ($1, $2)`, m.AggregateID, m.Version)
 	return err
+}
+
+// A typed handler selects one event type and decodes its payload. A payload that does not decode is parked.
+func ExampleHandler_typed() {
+	type OrderMoved struct{ Warehouse string }
+	onMoved := func(_ context.Context, _ pgx.Tx, order string, e OrderMoved) error {
+		fmt.Println(order, "moved to", e.Warehouse)
+		return nil
+	}
+	handler := func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+		switch m.Type {
+		case "OrderMoved":
+			var e OrderMoved
+			if err := json.Unmarshal(m.Value, &e); err != nil {
+				return outbox.Permanent(err)
+			}
+			return onMoved(ctx, tx, m.AggregateID, e)
+		default:
+			return nil // other types only advance the aggregate's version
+		}
+	}
+
+	consumer, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "tracking"})
+	check(err)
+	m := delivered("1")
+	m.Value = []byte(`{"warehouse": "north"}`)
+	_, err = consumer.Process(context.Background(), m, handler)
+	check(err)
+	// Prints:
+	// o-1 moved to north
 }
 
 func ExampleParse() {

@@ -144,9 +144,16 @@ func TestUpkeepAfterVersion8(t *testing.T) {
 	if err := errors.Join(joinErr, processErr, sweepErr); err != nil || result.Outcome != Applied {
 		t.Errorf("with version 8: %s, %v", result.Outcome, err)
 	}
+	must(0, c.ClosePartition(b.ctx, must(c.OpenPartition(b.ctx, "orders", 0, 0))))
+	workers := b.consumer(ConsumerOptions{Name: "go", Schema: o.Schema, Concurrent: true, CrashGuard: true})
+	if err := workers.Join(b.ctx, "go"); !isOutdated(err) {
+		t.Errorf("workers with version 8: %v", err)
+	}
 
 	must(Migrate(b.ctx, testkit.Connect(t, dsn), o))
 	checkUpkeep(b, o.Schema)
+	must(0, workers.Join(b.ctx, "go"))
+	must(0, workers.ClosePartition(b.ctx, must(workers.OpenPartition(b.ctx, "orders", 0, 0))))
 }
 
 // TestRetryBesideDeliveries has several instances receive, fail and retry the same events at once.

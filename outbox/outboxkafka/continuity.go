@@ -15,9 +15,9 @@ var noSample = sample{offset: -1}
 
 // sampleOf returns a record's sample. The checksum is stored in the database, so its input must not change.
 func sampleOf(record *kafka.Message) sample {
-	input := fmt.Appendf(nil, "%d %q", record.Time.UnixMilli(), record.Key)
+	input := fmt.Appendf(nil, "%d %x", record.Time.UnixMilli(), record.Key)
 	for _, h := range record.Headers {
-		input = fmt.Appendf(input, " %q %q", h.Key, h.Value)
+		input = fmt.Appendf(input, " %x %x", h.Key, h.Value)
 	}
 	hash := fnv.New64a()
 	_, _ = hash.Write(input) // never fails

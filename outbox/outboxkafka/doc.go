@@ -1,5 +1,5 @@
-// Package outboxkafka applies the events of Kafka topics with a consumer group, by
-// kafka-go. One call is a whole service:
+// Package outboxkafka consumes outbox events from Kafka, and applies each one once in PostgreSQL.
+// Package [outbox] writes them. One call is a complete consumer:
 //
 //	err := outboxkafka.Run(ctx, pool, outboxkafka.Options{
 //		Brokers:  []string{"kafka:9092"},
@@ -9,64 +9,50 @@
 //		Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne},
 //	})
 //
-// The handler gets each event once, in the order of its aggregate, with a
-// transaction: what it does there is committed together with the note that the event
-// has been applied. The tables for these notes are made if they are not there.
+// [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. Omit FirstOne if
+// the topics no longer have the first event of each aggregate.
 //
-// FirstOne is for a new group whose topics still have the first event of each aggregate. Then no
-// beginning is passed over when partitions are added. Leave it out where they have lost some.
+// The handler gets each aggregate's events in order, with a transaction that also records the event as applied.
+// An offset is committed only after its event is applied, skipped or parked, so crashes and rebalances neither lose
+// nor repeat an effect. The runner creates its tables, but no topics.
 //
-// # When something fails
+// Use only that transaction in a handler. A query on the same pool can deadlock, because handlers may hold all its connections.
 //
-// An error of the handler says that something which it needs is away. Its partition
-// waits, the event comes again with back-off, and the other partitions go on; nothing
-// is lost, however long it takes. An error that is the event's own fault is wrapped in
-// outbox.Permanent: then the event is parked, later events of its aggregate wait
-// behind it, and everything else goes on. Parked events are tried again by
-// themselves, at first after a minute, later every hour, and are logged each time.
-// Runner.Consumer lists them and discards one, and so does SQL:
+// # Workers
 //
-//	select * from parked_events where resolved_at is null;
+// By default each partition runs one handler at a time. If handlers wait for the network, set Options.Workers, and
+// allow the pool two more connections than that: pgxpool's default can be as low as 4, and database/sql keeps only 2 idle.
+// Each key keeps its order, but different keys of a partition no longer do. Records without a key share one order.
 //
-// A panic of the handler ends the process, as in any goroutine. Nothing of its event is committed.
-// An event that has ended the process several times is parked, unless Consumer.SharedName is set.
-// Such an event is not tried again by itself: call Resume of Runner.Consumer when the handler is mended.
+// After a crash or a kill, the unfinished events that may have been running, and up to 500 more of each
+// partition, run one at a time. That identifies an event that crashes the process.
 //
-// Each partition holds a connection of the pool while its handler runs. So a handler must not query
-// that pool: all connections may be held by handlers that wait for one. Use tx, or a second pool.
+// # What can go wrong
 //
-// # How it works
+//   - A handler returns an error. The event is retried with backoff for four hours, and then parked. Meanwhile it blocks its
+//     partition; with Workers only its key, until Options.MaxBytes is full.
+//   - The event is invalid. Return [outbox.Permanent], which parks it at once. Later events of its aggregate wait
+//     for it. It is retried after a minute and then at least hourly, so deploying a fix is enough.
+//   - A handler hangs. It is logged after a minute. Set Consumer.HandlerTimeout, and pass the handler's context to every
+//     blocking call. Only the server can end a frozen process's transaction: see docs/contract.md.
+//   - A handler panics. With Consumer.ParkPanics the event is parked like an invalid one. Otherwise the process exits, and after
+//     several exits the event is parked until you resume it through [Runner.Consumer].
+//   - Records expire unread. The runner logs and counts them, even if the group's offsets have expired too.
+//     Publish them again with "walpost replay". After a crash, the count can include the last seconds' applied events.
+//   - A topic is recreated. The runner logs that, finishes what it has fetched, and reads the new topic from its start.
+//   - The consumer's tables grow. Set Options.Sweep.
 //
-// Each partition that the group assigns has a lane of its own: fetch, process,
-// and then mark the offset, which is committed a little later for all lanes
-// together. So an offset is never committed before its event has been dealt with
-// durably (applied, skipped, or parked), and whatever ends a process, its
-// events come again and are known again.
+// Consumer.SharedName turns off the crash guard, and the copy of the offsets in the database that reveals expired offsets.
 //
-// When partitions are taken away, or Run's context ends, each lane finishes what
-// it has under way within Options.Drain, drops what it had fetched, and commits;
-// only then the member joins again or leaves. A member that lost its partitions
-// without noticing may work on an event at the same time as the new owner: the
-// database lets one of them wait for the other, and the event is applied once.
+// # Monitoring
 //
-// A handler that does not end with its context loses its connection some seconds later, and the
-// member goes on without it. An event that is under way for a minute is logged. Where a whole process is frozen, or
-// its machine is gone, only the server can end the transaction: docs/contract.md has the settings.
+// Create the runner with [New] or [NewSQL]. [Runner.Partitions] serves health checks. Package outboxprom exports
+// the lag, the blocked time, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
 //
-// Memory is bounded by Options.MaxBytes over all lanes: each has one fetch in
-// work and one waiting. Kafka returns a whole batch even when it is larger, and
-// compressed batches grow when they are read; a topic's max.message.bytes bounds
-// the former.
+// # Kafka clients
 //
-// Records of transactions that were aborted are read, too: an event is committed
-// in PostgreSQL before it is published, whatever becomes of the publisher.
+// The runner uses kafka-go, with one connection for each partition. kafka-go cannot read the subscriptions of other clients,
+// so in a mixed group either nobody or only the other client gets partitions. To switch clients, stop all members first.
 //
-// All members of a group use this package, or kafka-go: it cannot read the subscriptions of other
-// clients. With such a member, the result depends on which member leads the group. Either no member gets
-// partitions, or the other client gets them, and this package never sees the events that it reads. To
-// change the client of a group, stop all its members, and then start the new ones: they go on at the
-// group's offsets.
-//
-// What it does not do: create topics, or publish. Each partition uses one connection
-// to its leader.
+// Records of aborted Kafka transactions are read too, because an event is committed in PostgreSQL before it is published.
 package outboxkafka

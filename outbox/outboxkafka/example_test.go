@@ -3,6 +3,7 @@ package outboxkafka_test
 import (
 	"context"
 	"crypto/tls"
+	"database/sql"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -35,6 +36,33 @@ func ExampleRun() {
 		Handler: reserveStock,
 	})
 	if err != nil { // before SIGTERM
+		slog.Error("stock", "err", err)
+	}
+}
+
+// A service on database/sql with 16 workers, which also deletes its old rows.
+func ExampleRunSQL() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL")) // import _ "github.com/jackc/pgx/v5/stdlib"
+	if err != nil {
+		slog.Error("stock", "err", err)
+		return
+	}
+	const workers, day = 16, 24 * time.Hour
+	db.SetMaxIdleConns(workers + 2)
+	err = outboxkafka.RunSQL(ctx, db, outboxkafka.Options{
+		Brokers:  []string{"kafka:9092"},
+		Group:    "stock",
+		Topics:   []string{"outbox.event.order"},
+		Workers:  workers,
+		Consumer: outbox.ConsumerOptions{HandlerTimeout: 30 * time.Second, ParkPanics: true, Floor: 29 * day},
+		Sweep:    outbox.SweepPolicy{Processed: 30 * day, Resolved: 30 * day},
+	}, func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
+		_, err := tx.ExecContext(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
+		return err
+	})
+	if err != nil {
 		slog.Error("stock", "err", err)
 	}
 }

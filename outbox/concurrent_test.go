@@ -1,0 +1,132 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// restart returns a new process's consumer for workers, which has opened the tests' partition and must not sleep.
+func (b *bench) restart(o ConsumerOptions) *Consumer {
+	o.Concurrent = true
+	o.CrashGuard = true
+	c := b.consumer(o)
+	c.sleep = func(context.Context, time.Duration) error {
+		b.Error("Process waited, and so occupied a worker")
+		return nil
+	}
+	must(c.OpenPartition(b.ctx, "outbox.event.order", 0, 1<<40))
+	return c
+}
+
+func failEvent(context.Context, pgx.Tx, Message) error { return io.EOF }
+
+func TestWorkerGuardBlamesOnlyTheCrash(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	failing := message("a", 1)
+	crashing := message("b", 1)
+	crashing.Offset = 1_000_000
+	crashes := 0
+	for range 6 {
+		c := b.restart(ConsumerOptions{})
+		if _, err := c.Process(b.ctx, failing, failEvent); !errors.Is(err, io.EOF) {
+			t.Errorf("the failing event: %v", err)
+		}
+		func() {
+			defer func() { _ = recover() }()
+			_, _ = c.Process(b.ctx, crashing, func(context.Context, pgx.Tx, Message) error {
+				crashes++
+				panic("out of memory")
+			})
+		}()
+	}
+	b.expect("b crash", `select string_agg(aggregate_id || ' ' || reason, ', ') from parked_events`)
+	if crashes != 1+maxCrashes {
+		t.Errorf("%d crashes", crashes)
+	}
+}
+
+func TestWorkerGuardSuspectsOnlyAfterACrash(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	m := message("a", 1)
+	for i, life := range []struct{ alone, closes bool }{{false, true}, {false, false}, {true, true}, {true, true}} {
+		c := b.restart(ConsumerOptions{})
+		var alone []bool
+		for range failuresToAcquit + 1 {
+			_, _ = c.Process(b.ctx, m, func(context.Context, pgx.Tx, Message) error {
+				alone = append(alone, c.gate.suspects > 0)
+				return io.EOF
+			})
+		}
+		if !slices.Equal(alone, []bool{life.alone, life.alone, false}) {
+			t.Errorf("start %d: the attempts ran alone: %v", i, alone)
+		}
+		if life.closes {
+			must(0, c.ClosePartition(b.ctx, Bookmark{Topic: m.Topic}))
+		}
+	}
+}
+
+// TestConcurrentLimitsSpanCalls checks the limits that one call of Process otherwise counts, and RetryFor across a restart.
+func TestConcurrentLimitsSpanCalls(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	later := func() time.Time { return time.Now().Add(5 * time.Hour) }
+	expectParked := func(c *Consumer, m Message, h Handler, wantCalls int) {
+		t.Helper()
+		if r, calls := b.deliver(c, m, h); r.Outcome != Parked || calls != wantCalls {
+			t.Errorf("%s: %s after %d calls, want it parked after %d", &m, r.Outcome, calls, wantCalls)
+		}
+	}
+	c := b.restart(ConsumerOptions{Versions: DeferGaps, FirstVersion: FirstOne})
+	expectParked(c, message("invalid", 1), func(ctx context.Context, tx pgx.Tx, _ Message) error {
+		_, err := tx.Exec(ctx, "select 1/0")
+		return err
+	}, quickAttempts)
+	waiting := []Message{message("gap", 2), message("a", 1), message("b", 1)}
+	for _, m := range waiting {
+		if r, err := c.Process(b.ctx, m, failEvent); err == nil {
+			t.Errorf("%s: %s at once", &m, r.Outcome)
+		}
+	}
+	c.now = later
+	expectParked(c, waiting[0], failEvent, 1)
+	c = b.restart(ConsumerOptions{})
+	c.now = later
+	expectParked(c, waiting[1], failEvent, 2)
+	expectParked(c, waiting[2], failEvent, 2)
+}
+
+func TestGate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g gate
+		began := time.Now()
+		var all sync.WaitGroup
+		// Each caller holds the gate for a minute, and never releases it: its context ends.
+		for i, caller := range []struct {
+			alone  bool
+			minute time.Duration
+		}{{false, 0}, {false, 0}, {true, 1}, {false, 2}, {false, 2}} {
+			all.Go(func() {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				must(g.enter(ctx, caller.alone))
+				if waited := time.Since(began); waited != caller.minute*time.Minute {
+					t.Errorf("caller %d entered after %v", i, waited)
+				}
+				time.Sleep(time.Minute)
+			})
+			synctest.Wait()
+		}
+		all.Wait()
+	})
+}

@@ -1,0 +1,84 @@
+package outboxkafka
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/outbox"
+	"github.com/walpost/walpost/outbox/internal/testkit"
+)
+
+func (r *rig) recreateTopic() {
+	r.Helper()
+	response, err := r.client.DeleteTopics(r.Context(), &kafka.DeleteTopicsRequest{Topics: []string{r.topic}})
+	if err != nil || response.Errors[r.topic] != nil {
+		r.Fatal(response, err)
+	}
+	testkit.Await(r.T, "the topic's deletion", func() bool {
+		answer, err := r.client.Metadata(r.Context(), &kafka.MetadataRequest{Topics: []string{r.topic}})
+		return err == nil && answer.Topics[0].Error != nil
+	})
+	r.createTopic(r.topic, r.partitions)
+}
+
+// TestTopicRecreatedWhileBlocked also checks that the lag follows the broker while fetching is paused.
+func TestTopicRecreatedWhileBlocked(t *testing.T) {
+	t.Parallel()
+	for _, workers := range []int{0, 2} {
+		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
+			t.Parallel()
+			r := setup(t, 1)
+			var repaired atomic.Bool
+			m := r.start(Options{Workers: workers, Handler: func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+				if !repaired.Load() {
+					return errDown
+				}
+				return effect(ctx, tx, m)
+			}})
+			r.publish(r.some(1, 2)...)
+			m.awaitLog("is blocked")
+			r.publish(r.some(3, 3)...)
+			testkit.Await(t, "the second fetch", func() bool { return m.progress().Lag == 3 })
+			r.recreateTopic()
+			r.publish(r.some(4, 13)...)
+			testkit.Await(t, "the new topic's end", func() bool { return m.progress().Lag == 10 })
+			repaired.Store(true)
+			r.awaitEffects(13)
+			m.stop()
+			r.check(13)
+			if got := r.committed()[0]; got != 10 {
+				t.Errorf("committed %d, want 10", got)
+			}
+		})
+	}
+}
+
+// TestOldOffsetInRecreatedTopic starts a member after another has committed an offset of the deleted topic.
+func TestOldOffsetInRecreatedTopic(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 3)...)
+	m := r.start(Options{})
+	r.awaitEffects(3)
+	m.stop()
+	r.recreateTopic()
+	r.publish(r.some(4, 13)...)
+	r.setOffsets(3)
+	r.start(Options{})
+	r.awaitEffects(13)
+	r.check(13)
+}
+
+func TestSampleIsFrozen(t *testing.T) {
+	t.Parallel()
+	record := kafka.Message{Offset: 7, Time: time.UnixMilli(5), Key: []byte("k"), Headers: []kafka.Header{{Key: "id", Value: []byte{0xff}}}}
+	if got := sampleOf(&record); got != (sample{7, -2992713569073812271}) {
+		t.Errorf("got %+v: stored bookmarks would look like recreated topics", got)
+	}
+}
