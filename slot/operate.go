@@ -48,15 +48,12 @@ type User struct {
 
 // The relay's connections have the slot and the instance in their names; those of commands
 // have a word in its place. A name with a dot is that of a cursor, and each database has its own.
-// Any session can give itself such a name, and would keep an operator from dropping the slot. So its role must have
-// a relay's rights: to read a slot (rds_replication gives that on Amazon RDS), or to write the checkpoint.
+// Any session can give itself such a name, and would keep an operator from dropping the slot. So its role is checked.
 // One of a relay's connections has "@HOST" appended to its name.
 var usersSQL = `
 select min(pid), split_part(application_name, '@', 1), coalesce(host(min(client_addr)), ''), max(split_part(application_name, '@', 2)) from pg_stat_activity
  where application_name ~ ('^walpost/' || $1 || '/[0-9a-f]{12}(@|$)') and (not ` + stored.IsCursorSQL("$1") + ` or datname = current_database())
-   and exists (select from pg_roles r where pg_has_role(usesysid, r.oid, 'member') and (r.rolsuper or r.rolreplication or r.rolname = 'rds_replication'
-         or datname = current_database() and coalesce((select has_table_privilege(r.oid, c.oid, 'update') from pg_class c join pg_namespace n on n.oid = c.relnamespace
-                                                        where n.nspname = 'walpost' and c.relname = 'checkpoint'), ` + stored.IsCursorSQL("$1") + `)))
+   and ` + stored.MayRelaySQL("$1") + `
  group by 2 order by 1`
 
 // Users are the relays of a slot that are connected to this server.

@@ -23,7 +23,7 @@ const modulePath = "github.com/walpost/walpost/"
 var folderOrder = []string{
 	"outbox", "decoder", "internal/base", "internal/pg", "internal/kafka", "slot", "sink", "checkpoint",
 	"internal/config", "internal/record", "internal/debezium", "internal/relay", "internal/observe",
-	"internal/source", "internal/diagnose", "internal/wire", "internal/command",
+	"internal/source", "internal/diagnose", "internal/wire", "internal/command", "internal/daemon",
 }
 
 // mayImport says which of our packages a package may import. A package that is
@@ -111,6 +111,13 @@ var mayImport = map[string][]string{
 	"internal/config/cloudlogin": {"internal/config"},
 	"internal/config/connection": {"internal/config", "internal/config/cloudlogin", "internal/kafka/client", "internal/pg", "sink"},
 	"internal/config/template":   {},
+
+	"internal/daemon": {
+		"internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/command/takeovercmd", "internal/config",
+		"internal/config/connection", "internal/debezium", "internal/diagnose/page", "internal/diagnose/status", "internal/observe/admin",
+		"internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
+		"internal/wire", "slot",
+	},
 
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/daemon"
 	"github.com/walpost/walpost/internal/diagnose/page"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -104,7 +105,6 @@ func (d *demonstration) run(ctx context.Context) (err error) {
 		stop()
 		return relay.Wait()
 	}
-	d.say("status page: http://%s/", instance.Addr())
 	switch {
 	case d.opt.events == 0:
 		err = d.watch(work, instance)
@@ -165,10 +165,20 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 		return nil, err
 	}
 	d.atEnd(func(context.Context) error { logging.Flush(log); return nil })
-	return wire.New(wire.Options{
-		Config: cfg, Outbox: tables.Own(cfg), Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log,
-		Page: page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile, Outbox: tables.Own(cfg)}, "demo", nil),
-	})
+	opt := wire.Options{Config: cfg, Outbox: tables.Own(cfg), Metrics: wire.NewMetrics(cfg, "demo", ""), Stdout: d.stdout, ReadFile: os.ReadFile, Log: log}
+	instance, err := wire.New(opt)
+	if err != nil {
+		return nil, err
+	}
+	statusPage := page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile, Outbox: tables.Own(cfg)}, "demo", nil)
+	endpoint := daemon.NewEndpoint(opt, statusPage, func(error) {}) // Close returns the error
+	endpoint.Attach(instance)
+	if err := endpoint.Listen(); err != nil {
+		return nil, err
+	}
+	d.atEnd(func(context.Context) error { return endpoint.Close() })
+	d.say("status page: http://%s/", endpoint.Addr())
+	return instance, nil
 }
 
 // check lets the service commit its events, waits for the relay, and compares.

@@ -11,14 +11,13 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source"
 )
 
-// app adds the command line and the relay's process to what the commands share.
+// app adds the command line to what the commands share.
 type app struct {
 	command.App
 	stdin io.Reader
@@ -26,8 +25,6 @@ type app struct {
 	warned bool // load has said the warnings
 	waits  *waits
 	owners pg.OwnerCheck
-
-	page admin.Page // of the relay that this process runs; nil: none
 }
 
 // bind names the command that runs.

@@ -314,6 +314,7 @@ func (a *app) drillRelay(intake, hard context.Context, cfg *config.Config, spec 
 	defer logging.Flush(log)
 	instance, err := wire.New(wire.Options{
 		Config: cfg, Outbox: tables.Own(cfg), Stdout: a.Stdout, ReadFile: a.ReadFile, Dial: drill.Via(spec.Proxy), Log: log,
+		Metrics: wire.NewMetrics(cfg, "", ""),
 	})
 	if err != nil {
 		return err

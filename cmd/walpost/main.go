@@ -2,7 +2,7 @@
 //
 // A command has a file of its name, such as replay.go. A large one has more files that begin with its name, such as
 // status_text.go. These files hold flags, help and printing; the packages in internal/command do the work. root.go lists the commands, and app.go
-// loads their configuration. Package wire makes a relay from the options.
+// loads their configuration. Package daemon runs the relay.
 package main
 
 // "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.

@@ -12,10 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
-	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -234,10 +231,5 @@ func TestAddressIsTaken(t *testing.T) {
 	got := execute(t, []string{"WALPOST_DSN=postgres://u@127.0.0.1:1/d", "WALPOST_BROKERS=127.0.0.1:1"}, "run", "--admin-listen", taken.Addr().String())
 	if got.code != 1 || !strings.Contains(got.stderr, "hint: set admin.listen") {
 		t.Errorf("got %+v", got)
-	}
-	cfg := &config.Config{}
-	cfg.Admin.Listen = taken.Addr().String()
-	if _, err := newWaiting(t.Context(), cfg, zap.NewNop(), nil, nil, "", nil); cli.ExitCode(err) != 1 {
-		t.Errorf("while PostgreSQL is away: exit code %d, for %v", cli.ExitCode(err), err)
 	}
 }

@@ -42,6 +42,11 @@ type kind struct {
 	setup  bool        // before the first session it is a fault of the set-up
 }
 
+// isRefusal reports whether only an operator can remove the cause.
+func (k kind) isRefusal() bool {
+	return k.action == giveUp || k.action == hold || k.action == awaitAnnouncement
+}
+
 // classify says what the end of a session means. What the connection does is
 // passing; what a person has to change is held, because a restart would not
 // mend it; a slot that is not what it was ends the process.

@@ -32,16 +32,52 @@ type CopyDetector interface {
 	// an answer in vain. serving says that the other server answers, and that both are primaries.
 	Join(ctx context.Context, systemID, databaseID, installation string, inVain bool) (elsewhere string, serving bool)
 	Leave()
+	// Find looks for such a relay without becoming visible to it.
+	Find(ctx context.Context, saved *checkpoint.Checkpoint) (OtherRelay, error)
 	// Off says why relays of copies do not see each other, and whether Join has waited for that.
 	Off() (why string, inVain bool)
 	// Doubt notes in the database that no relay may start.
 	Doubt(ctx context.Context, why string) error
 }
 
-// ClonePatience is how long another relay may be there before this one calls the database a copy. The
+// clonePatience is how long another relay may be there before this one calls the database a copy. The
 // other relay may have lost its server, and notices that after about thirty seconds. Or this
 // server was promoted, and the old one is stopped a moment later.
-const ClonePatience = 45 * time.Second
+const clonePatience = 45 * time.Second
+
+// OtherRelay is a relay of this database that streams from another server.
+type OtherRelay struct {
+	Server   string // empty: there is no such relay
+	Serving  bool   // both servers are running primaries
+	Promoted bool   // see IsPromoted
+}
+
+// IsPromoted reports whether this server may have replaced the one that wrote the checkpoint, which may be nil.
+func IsPromoted(saved *checkpoint.Checkpoint, systemID string, timeline int32) bool {
+	if saved == nil {
+		return true
+	}
+	used := saved.Timeline != 0
+	return saved.SystemID != "" && (saved.SystemID != systemID || used && saved.Timeline != timeline)
+}
+
+// CloneJudge decides whether a database is a clone, with or without a slot.
+type CloneJudge struct {
+	since time.Time // when the other relay was first seen
+}
+
+// Judge returns an error if there is another relay. It is final, and must be recorded, once a failover cannot explain it.
+func (j *CloneJudge) Judge(now time.Time, other OtherRelay) (final bool, err error) {
+	if other.Server == "" {
+		j.since = time.Time{}
+		return false, nil
+	}
+	if j.since.IsZero() {
+		j.since = now
+	}
+	final = other.Serving && !other.Promoted || now.Sub(j.since) > clonePatience
+	return final, &elsewhereError{streamsFrom(other.Server), final}
+}
 
 // InDoubt says why no relay starts on a database that may be a copy; nil: that is not so. c may be nil.
 func InDoubt(c *checkpoint.Checkpoint) error {
@@ -80,7 +116,7 @@ func TransactionalID(systemID, slotName string, c *checkpoint.Checkpoint) string
 // copyCheck keeps the relay of a copy from publishing.
 type copyCheck struct {
 	*env
-	elsewhereSince time.Time // since when another relay streams from another server
+	judge CloneJudge
 }
 
 // check is called at the beginning of each session, before the relay fences others off.
@@ -91,53 +127,50 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, saved *checkpoint
 	if c.opt.CopyDetector == nil {
 		return nil
 	}
-	promoted := saved == nil || saved.SystemID != "" && (saved.SystemID != h.SystemID || saved.Timeline != 0 && saved.Timeline != h.Timeline) // 0: no relay has used this slot
+	promoted := IsPromoted(saved, h.SystemID, h.Timeline)
 	if saved == nil {
 		saved = &checkpoint.Checkpoint{}
 	}
 	server, serving := c.opt.CopyDetector.Join(ctx, h.SystemID, saved.DatabaseID, saved.Installation, stored.ParseInVain(saved.InVain).GroupCoordinator)
-	if server == "" {
-		c.elsewhereSince = time.Time{}
-		return nil
-	}
-	if c.elsewhereSince.IsZero() {
-		c.elsewhereSince = c.now()
-	}
-	err := &elsewhereError{streamsFrom(server), false}
-	if serving && !promoted || c.now().Sub(c.elsewhereSince) > ClonePatience {
-		err.final = true
-		if doubt := c.opt.CopyDetector.Doubt(ctx, err.text); doubt != nil {
-			c.log.Warn("cannot record that this database may be a clone", zap.Error(doubt))
-		}
-	}
-	return err
+	return c.refuse(ctx, OtherRelay{Server: server, Serving: serving, Promoted: promoted})
 }
 
-// explainMissingSlot returns the error of a clone in place of cause, if that is why the slot is missing: a backup
-// contains no slot, and "walpost recover" would be the wrong advice. An automatic recovery has a stricter check.
-func (r *Relay) explainMissingSlot(ctx context.Context, cause error) error {
-	if r.opt.LogRecovery != nil || r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
-		return cause
+// refuse returns the judge's error, and records a final one in the database.
+func (c *copyCheck) refuse(ctx context.Context, other OtherRelay) error {
+	final, clone := c.judge.Judge(c.now(), other)
+	if final {
+		if err := c.opt.CopyDetector.Doubt(ctx, clone.Error()); err != nil {
+			c.log.Warn("cannot record that this database may be a clone", zap.Error(err))
+		}
+	}
+	return clone
+}
+
+// findClone returns the error of a clone, or nil, for a relay that was refused before a session could check that. The
+// refusal's advice would be wrong for a clone, and its cause may go away while the original's relay is not streaming.
+func (r *Relay) findClone(ctx context.Context) error {
+	if r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	stored, err := r.opt.Store.Load(ctx)
-	if err != nil || stored == nil {
-		return cause
+	saved, err := r.opt.Store.Load(ctx)
+	if err != nil || saved == nil {
+		return nil
 	}
-	if err := InDoubt(stored); err != nil {
+	if err := InDoubt(saved); err != nil {
 		return err
 	}
-	reach, cancel := context.WithTimeout(ctx, 2*time.Second) // Join would wait for a Kafka that is down
+	reach, cancel := context.WithTimeout(ctx, 2*time.Second) // Find would wait for a Kafka that is down
 	defer cancel()
 	if _, err := r.kafka.ClusterID(reach); err != nil {
-		return cause
+		return nil
 	}
-	defer r.copies.leave()
-	if server, serving := r.opt.CopyDetector.Join(ctx, stored.SystemID, stored.DatabaseID, stored.Installation, true); serving {
-		return StreamsFrom(server)
+	other, err := r.opt.CopyDetector.Find(ctx, saved)
+	if err != nil || !other.Serving { // with a standby on either side, the DSN may merely name the wrong host
+		return nil
 	}
-	return cause
+	return r.copies.refuse(ctx, other)
 }
 
 func (c *copyCheck) off() (why string, inVain bool) {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"testing"
+	"time"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -38,6 +39,27 @@ func TestCopySeesRelayDuringAMigration(t *testing.T) {
 		(&copyCheck{env: &env{opt: Options{CopyDetector: d}}}).sessionEnded(err)
 		if d.left != want {
 			t.Errorf("after %v it has left the group: %t", err, d.left)
+		}
+	}
+}
+
+func TestCloneJudge(t *testing.T) {
+	t.Parallel()
+	promoted := OtherRelay{Server: "old", Serving: true, Promoted: true}
+	var judge CloneJudge
+	for _, step := range []struct {
+		second int64
+		other  OtherRelay
+		final  bool
+	}{
+		{0, promoted, false}, {45, promoted, false}, {46, promoted, true},
+		{50, OtherRelay{}, false},
+		{100, OtherRelay{Server: "silent"}, false},
+		{101, OtherRelay{Server: "original", Serving: true}, true},
+	} {
+		final, err := judge.Judge(time.Unix(step.second, 0), step.other)
+		if final != step.final || NeedsDecision(err) != final || (err == nil) != (step.other.Server == "") {
+			t.Errorf("%+v: got %t, %v", step, final, err)
 		}
 	}
 }

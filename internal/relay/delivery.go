@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -85,6 +86,31 @@ func (r *Relay) drain(delivery context.Context, t *term, stream Stream) (complet
 		case <-deadline.Done():
 			return false
 		}
+	}
+}
+
+// drainWithoutStream delivers the events that the last stream has left in flight. It cannot confirm them, so the next
+// relay's deduplication scan finds them in Kafka.
+func (r *Relay) drainWithoutStream(ctx context.Context) error {
+	t := r.current()
+	if t.pending() && ctx.Err() == nil {
+		r.status.set(r.now(), Draining, health.Code{}, nil)
+		t.endReleases()
+		t.quarantine.Drain()
+		_ = t.awaitSettled(ctx) // undelivered reports a timeout
+	}
+	return t.undelivered()
+}
+
+// withDrainTimeout returns a context that ends with delivery, or DrainTimeout after intake.
+func (e *env) withDrainTimeout(intake, delivery context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(delivery)
+	stop := context.AfterFunc(intake, func() {
+		time.AfterFunc(e.opt.DrainTimeout, func() { cancel(ErrDrainIncomplete) })
+	})
+	return ctx, func() {
+		stop()
+		cancel(nil)
 	}
 }
 

@@ -4,7 +4,7 @@
 //
 // State has one of three lifetimes, and none is reset by hand:
 //
-//   - The process (parts.go): the sink, the monitor, the confirmer, the checkpointer, the gap book, status.
+//   - The instance (parts.go): the sink, the monitor, the confirmer, the checkpointer, the gap book, status.
 //   - A term (term.go): one claim of the checkpoint, one fence, one deduplication scan. It owns the tracker,
 //     the pump and its view of the quarantine. An initial snapshot and each backfill have a term of their own.
 //   - A session (session.go): one replication connection. A term outlives a reconnect, and its pump skips

@@ -53,7 +53,7 @@ func callStore(ctx context.Context, call func(context.Context) error) error {
 	return call(ctx)
 }
 
-// parts live as long as the process. Everything that belongs to one claim of the slot is in term.
+// parts live as long as the instance. Everything that belongs to one claim of the slot is in term.
 type parts struct {
 	*env
 	sink    sink.Sink

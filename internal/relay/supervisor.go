@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -59,6 +60,8 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 		costly:    retry.Backoff{Min: 10 * time.Minute, Max: time.Hour},
 	}
 	defer r.copies.leave()
+	draining, cancel := r.withDrainTimeout(intake, delivery)
+	defer cancel()
 	var mark pglogrepl.LSN
 	for intake.Err() == nil {
 		began := r.now()
@@ -82,7 +85,7 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 			return nil
 		}
 		if intake.Err() != nil || delivery.Err() != nil {
-			if NeedsDecision(err) || IsFenced(err) || errors.Is(err, ErrDrainIncomplete) {
+			if NeedsDecision(err) || IsFenced(err) || errors.Is(err, ErrDrainIncomplete) && !r.current().pending() {
 				return err
 			}
 			break // a stream that ends with us is no fault
@@ -95,7 +98,7 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 			break
 		}
 	}
-	return r.current().undelivered()
+	return r.drainWithoutStream(draining)
 }
 
 // attempt publishes the initial snapshot and the due backfill, each in a term of its own, and then streams.
@@ -226,8 +229,13 @@ func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.St
 
 // fail shows why there is no stream, and decides between waiting and exiting.
 func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (wait time.Duration, err error) {
-	cause = r.explainMissingSlot(ctx, cause)
+	if !r.streamed && classify(cause).isRefusal() {
+		cause = cmp.Or(r.findClone(ctx), cause)
+	}
 	kind := classify(cause)
+	if kind.reason != health.Clone {
+		r.copies.judge = CloneJudge{} // the next failover gets the whole patience again
+	}
 	pace.noTable = pace.noTable || errors.Is(cause, tables.ErrNoTable)
 	if r.publication.current() == nil && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
@@ -275,7 +283,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 			if wait, warn = pace.outage.next(r.now()); !warn {
 				break
 			}
-		} else if wait = pace.passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
+		} else if wait = pace.passing.Next(); kind.reason == health.Clone || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
 			wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
 		}
 		r.log.Warn("no replication stream", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"io"
 	"syscall"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // TestReconnectBackoff: after ten minutes without a primary, events resume at once. Other failures back off,
@@ -58,6 +60,39 @@ func TestReconnectBackoff(t *testing.T) {
 					t.Errorf("Kafka has %q after %v", got, test.resumesIn)
 				}
 			})
+		})
+	}
+}
+
+// TestStopWithoutStreamDrains loses the stream before or after the signal, while an event is in flight.
+func TestStopWithoutStreamDrains(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct{ signalFirst, acked bool }{{false, true}, {false, false}, {true, true}, {true, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			b := setup(t)
+			b.start()
+			b.commit(row{"1", "a", "one"})
+			b.awaitRecords(1)
+			b.refuse(io.ErrUnexpectedEOF)
+			timeout := b.relay.opt.DrainTimeout
+			began := time.Now()
+			if test.signalFirst {
+				b.stop(nil)
+				time.Sleep(timeout / 4)
+			}
+			b.cut()
+			synctest.Wait()
+			b.stop(nil)
+			time.Sleep(timeout / 4)
+			if state := b.relay.Snapshot().State; state != Draining {
+				t.Errorf("%+v: the state is %s", test, state)
+			}
+			if test.acked {
+				b.kafka.ack(0)
+				must.OK(t, b.result())
+			} else if err := b.result(); !errors.Is(err, ErrDrainIncomplete) || time.Since(began).Round(time.Second) != timeout {
+				t.Errorf("%+v: got %v after %s", test, err, time.Since(began))
+			}
 		})
 	}
 }

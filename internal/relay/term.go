@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -180,11 +179,13 @@ func (t *term) settle(intake, delivery context.Context) error {
 		t.kafka.Settling(true)
 		defer t.kafka.Settling(false)
 	}
-	ctx, cancel := context.WithCancelCause(delivery)
-	defer cancel(nil)
-	defer context.AfterFunc(intake, func() {
-		time.AfterFunc(t.opt.DrainTimeout, func() { cancel(ErrDrainIncomplete) })
-	})()
+	ctx, cancel := t.withDrainTimeout(intake, delivery)
+	defer cancel()
+	return t.awaitSettled(ctx)
+}
+
+// awaitSettled waits until nothing is in flight. No session may be running.
+func (t *term) awaitSettled(ctx context.Context) error {
 	for t.pending() {
 		select {
 		case <-ctx.Done():

@@ -7,8 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source/shares"
@@ -18,25 +16,19 @@ import (
 func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 	cfg, instance := opt.Config, newInstanceID()
 	names := checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)
-	metricsOf := make(map[string]*metrics.Metrics)
 	newRelay := func(share string) (*relay.Relay, func(intake, hard context.Context) error, error) {
 		own := opt
 		own.Config, own.Log = cfg.ForShare(share), opt.Log.With(zap.String("share", share))
 		own.Outbox = tables.Own(own.Config)
-		w, err := newWiring(own, at, instance, metricsOf[share])
+		w, err := newWiring(own, at, instance, opt.Metrics[share])
 		if err != nil {
 			return nil, nil, err
 		}
 		return w.relay, w.run, nil
 	}
 	worker, snapshots := shares.NewWorker(shares.Options{Config: cfg, Log: opt.Log, NewRelay: newRelay}, at, instance, names)
-	for _, name := range names {
-		metricsOf[name] = newMetrics(opt, name, metricsOf[names[0]])
-		admin.Observe(metricsOf[name], snapshots[name])
-	}
 	if _, _, err := newRelay(names[0]); err != nil { // faults of the configuration show now
 		return nil, err
 	}
-	i := &Instance{run: worker.Run, snapshot: worker.Snapshot, spans: opt.Spans}
-	return i.withAdmin(opt, admin.Options{Shares: snapshots, Live: worker.Live, Metrics: metricsOf[names[0]]})
+	return &Instance{Snapshot: worker.Snapshot, Live: worker.Live, Shares: snapshots, run: worker.Run, spans: opt.Spans}, nil
 }

@@ -47,9 +47,8 @@ type Options struct {
 	OutOfRoom func()
 
 	Config   *config.Config
-	Version  string
-	Revision string
-	Stdout   io.Writer // of the stdout sink
+	Metrics  map[string]*metrics.Metrics // from NewMetrics; they outlive the instance
+	Stdout   io.Writer                   // of the stdout sink
 	ReadFile func(path string) ([]byte, error)
 	Outbox   *tables.Outbox
 	// Dial takes the place of the dialer to the brokers; nil: it does not.
@@ -57,7 +56,6 @@ type Options struct {
 	Log  *zap.Logger
 	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
 	CompleteHint func(hint string) string
-	Page         admin.Page // the status page; nil: there is none
 	// Gatherer surveys the relay and announces its stalls, which needs CompleteHint; nil: neither is done.
 	Gatherer *status.Gatherer
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
@@ -66,12 +64,15 @@ type Options struct {
 	InCommand bool
 }
 
-// Instance is a relay with its admin listener, ready to run.
+// Instance is a relay, or the relays of several shares, ready to run once. Its exported fields supply its state.
 type Instance struct {
-	run      func(intake, hard context.Context) error
-	snapshot func() relay.Snapshot
-	admin    *admin.Server     // nil: off
-	spans    *tracing.Exporter // nil: off
+	Snapshot func() relay.Snapshot
+	Live     func() error
+	WALGuard func() *admin.WALGuard           // nil with shares
+	Shares   map[string]func() relay.Snapshot // nil without shares
+
+	run   func(intake, hard context.Context) error
+	spans *tracing.Exporter // nil: off
 }
 
 // New builds an instance. It connects to nothing; its errors are faults of the
@@ -87,28 +88,23 @@ func New(opt Options) (*Instance, error) {
 	if cfg.Postgres.Shares > 1 {
 		return newWorker(opt, conn)
 	}
-	w, err := newWiring(opt, conn, newInstanceID(), newMetrics(opt, cfg.Postgres.Slot, nil))
+	w, err := newWiring(opt, conn, newInstanceID(), opt.Metrics[cfg.Postgres.Slot])
 	if err != nil {
 		return nil, err
 	}
-	i := &Instance{run: w.run, snapshot: w.relay.Snapshot, spans: opt.Spans}
-	return i.withAdmin(opt, admin.Options{Live: w.relay.Live, Metrics: w.metrics, WALGuard: w.guard.Status})
-}
-
-// withAdmin adds the admin listener, unless it is turned off.
-func (i *Instance) withAdmin(opt Options, a admin.Options) (_ *Instance, err error) {
-	a.Listen, a.TrustLoopback = opt.Config.Admin.Listen, opt.Config.Admin.TrustLoopback
-	a.Snapshot, a.Log, a.CompleteHint, a.Page = i.snapshot, opt.Log, opt.CompleteHint, opt.Page
-	if a.Listen != "" {
-		i.admin, err = admin.New(a)
-	}
-	return i, err
+	return &Instance{Snapshot: w.relay.Snapshot, Live: w.relay.Live, WALGuard: w.guard.Status, run: w.run, spans: opt.Spans}, nil
 }
 
 func newInstanceID() string { return strings.ReplaceAll(uuid.NewString(), "-", "")[:12] }
 
-func newMetrics(opt Options, slot string, beside *metrics.Metrics) *metrics.Metrics {
-	return metrics.New(metrics.Options{Slot: slot, Version: opt.Version, Revision: opt.Revision, NoTopics: !opt.Config.Admin.TopicNames, Beside: beside})
+// NewMetrics returns the metrics of the slot, the cursor or each share, by name. They share one registry.
+func NewMetrics(cfg *config.Config, version, revision string) map[string]*metrics.Metrics {
+	all := make(map[string]*metrics.Metrics)
+	names := checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)
+	for _, name := range names {
+		all[name] = metrics.New(metrics.Options{Slot: name, Version: version, Revision: revision, NoTopics: !cfg.Admin.TopicNames, Beside: all[names[0]]})
+	}
+	return all
 }
 
 // newWiring builds one relay.
@@ -197,8 +193,6 @@ func (i *Instance) Run(intake, hard context.Context) error {
 	process.CollectEarly()
 	var group errgroup.Group
 	hard, stop := context.WithCancel(hard)
-	intake, stopIntake := context.WithCancelCause(intake)
-	defer stopIntake(nil)
 	group.Go(func() error { process.Processors(hard); return nil })
 	if i.spans != nil {
 		group.Go(func() error { i.spans.Run(hard); return nil })
@@ -207,29 +201,8 @@ func (i *Instance) Run(intake, hard context.Context) error {
 		defer stop()
 		return i.run(intake, hard)
 	})
-	if i.admin != nil {
-		group.Go(func() error {
-			err := i.admin.Run(hard)
-			if err != nil {
-				stopIntake(err)
-				stop()
-			}
-			return err
-		})
-	}
 	return group.Wait()
 }
-
-// Addr is where the admin listener listens; empty: it is off.
-func (i *Instance) Addr() string {
-	if i.admin == nil {
-		return ""
-	}
-	return i.admin.Addr()
-}
-
-// Snapshot tells how things are.
-func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
 
 // wiring makes the parts when the relay asks for them.
 type wiring struct {

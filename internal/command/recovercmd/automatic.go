@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
@@ -36,7 +37,7 @@ type Automatic struct {
 	Config *config.Config
 	Log    *zap.Logger
 
-	otherRelaySince time.Time // when a relay was first seen on another server that does not respond
+	clones relay.CloneJudge
 }
 
 // Postponed is the error of an attempt that should be repeated.
@@ -63,7 +64,11 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 	}
 	err := app.Run(ctx, &cfg, command.Spec{Purpose: "recover", Server: command.SlotAndPrimary}, func(s *command.Session) error {
 		r := &recovering{Session: s}
-		return r.withSlotLock(ctx, func() error { return a.recreateSlot(ctx, r) })
+		err := r.withSlotLock(ctx, func() error { return a.recreateSlot(ctx, r) })
+		if err != nil && r.lostPrimary() {
+			return &Postponed{health.PostgresUnreachable, err}
+		}
+		return err
 	})
 	if _, postponed := errors.AsType[*Postponed](err); postponed || errors.Is(err, pg.ErrTwoPrimaries) {
 		return err
@@ -79,6 +84,13 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 		return &Postponed{health.PostgresUnreachable, err}
 	}
 	return err
+}
+
+// lostPrimary reports whether the session's connection has broken, or leads to a standby that may be promoted next.
+// A refusal then proves nothing. A standby that has lost its own slot is no such case.
+func (r *recovering) lostPrimary() bool {
+	onStandby := r.Conn.PgConn().ParameterStatus("in_hot_standby") == "on"
+	return r.Conn.IsClosed() || onStandby && !errors.Is(slot.CheckSlot(r.SlotInfo, r.ConnConfig.Database), slot.ErrLost)
 }
 
 // recreateSlot runs under the slot's lock.
@@ -189,6 +201,7 @@ func (r *recovering) refuseRepeatedLoss(ctx context.Context) error {
 	if err != nil {
 		return pg.Describe(err)
 	}
+	recent = slices.DeleteFunc(recent, func(attempt status.Recovery) bool { return !attempt.Completed })
 	if len(recent) >= maxHourlyRecoveries {
 		return problem.New(fmt.Sprintf("the slot was already recreated %d times within the last hour", len(recent)),
 			`find out why the slot keeps getting lost, then run "walpost recover"`)

@@ -45,16 +45,12 @@ func (a *Automatic) ruleOutClone(ctx context.Context, r *recovering, last *check
 	if err := relay.InDoubt(last); err != nil {
 		return err
 	}
-	server, serving, err := r.findOtherRelay(ctx, last)
-	if err != nil || server == "" {
-		a.otherRelaySince = time.Time{}
+	other, err := r.findOtherRelay(ctx, last)
+	final, clone := a.clones.Judge(time.Now(), other)
+	if clone == nil {
 		return err
 	}
-	if a.otherRelaySince.IsZero() {
-		a.otherRelaySince = time.Now()
-	}
-	clone := relay.StreamsFrom(server)
-	if !serving && time.Since(a.otherRelaySince) < relay.ClonePatience { // that relay may not have noticed the failover yet
+	if !final {
 		return &Postponed{health.Clone, clone}
 	}
 	store := checkpoint.NewStore(r.Conn.Config(), r.Config.Postgres.Slot, r.Application)
@@ -66,28 +62,29 @@ func (a *Automatic) ruleOutClone(ctx context.Context, r *recovering, last *check
 }
 
 // findOtherRelay is topology.FindOtherRelay for the slot's server. Its error is *Postponed while Kafka is unreachable.
-func (r *recovering) findOtherRelay(ctx context.Context, last *checkpoint.Checkpoint) (server string, serving bool, err error) {
+func (r *recovering) findOtherRelay(ctx context.Context, last *checkpoint.Checkpoint) (relay.OtherRelay, error) {
 	here, err := pg.Identify(ctx, r.SlotConn.PgConn())
 	if err != nil {
-		return "", false, err
+		return relay.OtherRelay{}, err
 	}
 	if here == nil || here.Started == "" {
-		return "", false, errors.New("cannot check for a clone: PostgreSQL does not report its start time")
+		return relay.OtherRelay{}, errors.New("cannot check for a clone: PostgreSQL does not report its start time")
 	}
 	kafka, err := r.KafkaReader()
 	if err != nil {
-		return "", false, err
+		return relay.OtherRelay{}, err
 	}
 	defer kafka.CloseIdle()
 	name := r.Config.Postgres.Slot
 	group := topology.Group(last.SystemID, last.DatabaseID, last.Installation, name)
-	if server, serving, err = topology.FindOtherRelay(ctx, kafka, group, here, name); err == nil {
-		return server, serving, nil
+	server, serving, err := topology.FindOtherRelay(ctx, kafka, group, here, name)
+	if err == nil {
+		return relay.OtherRelay{Server: server, Serving: serving, Promoted: relay.IsPromoted(last, r.info.SystemID, here.Timeline)}, nil
 	}
 	cause, hint := kafka.ExplainGroupError(ctx, group, err)
 	failed := problem.New("Kafka has not answered the check for clones: "+cause, hint)
 	if sink.IsPassing(err) {
-		return "", false, &Postponed{health.KafkaUnreachable, failed}
+		return relay.OtherRelay{}, &Postponed{health.KafkaUnreachable, failed}
 	}
-	return "", false, failed
+	return relay.OtherRelay{}, failed
 }

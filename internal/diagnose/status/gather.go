@@ -73,6 +73,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	}
 	if !g.surveying { // each instance has its own gauge
 		f.Announced = readOthers(ctx, conn, f)
+		f.Waiters = readWaiters(ctx, conn, f.Name)
 	}
 	if f.Older && f.Unstarted && g.peerCoversOlderRows(ctx, conn, f) {
 		f.Older = false

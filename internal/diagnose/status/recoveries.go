@@ -16,13 +16,15 @@ const recoveryTicketAge = 24 * time.Hour
 // Recovery is a relay's automatic recovery from a lost slot.
 type Recovery struct {
 	At           time.Time
+	Completed    bool // false: the attempt was interrupted, or is still waiting
 	Acknowledged bool
 }
 
 // recoveriesSQL includes a recovery without an outcome, because its relay may have been killed after it created the slot.
 const recoveriesSQL = `
-select min(at), min(id) < (select coalesce(max(id), 0) from walpost.operator_log
-                            where slot = $1 and command = 'walpost maintenance acknowledge' and not starts_with(outcome, $3))
+select min(at), count(outcome) > 0,
+       min(id) < (select coalesce(max(id), 0) from walpost.operator_log
+                   where slot = $1 and command = 'walpost maintenance acknowledge' and not starts_with(outcome, $3))
   from walpost.operator_log where slot = $1 and reason = any($2) and at > now() - $4 * interval '1 second'
  group by run having bool_or(starts_with(outcome, $3)) is not true order by min(id) desc`
 

@@ -41,12 +41,19 @@ var unannounced = []health.Code{health.Publication, health.Recovering, health.Ka
 
 // StallJob returns the job that announces the relay's findings in pg_stat_activity, once one has lasted for stallAfter.
 func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(string) string) job.Job {
+	return g.announceJob("announce stalls", completeHint, func() (string, []health.Finding) {
+		s := snapshot()
+		return stallPrefix + url.QueryEscape(s.Instance) + "/", findingsToAnnounce(&s)
+	})
+}
+
+// announceJob returns a job that announces the findings of current, under an application_name with its prefix.
+func (g *Gatherer) announceJob(name string, completeHint func(string) string, current func() (prefix string, found []health.Finding)) job.Job {
 	db := &job.Conn{Dial: g.connect}
 	var announced string // the connection's last query; empty: there is no connection
 	var announcedAt time.Time
 	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
-		s := snapshot()
-		found := findingsToAnnounce(&s)
+		prefix, found := current()
 		if !slices.ContainsFunc(found, func(f health.Finding) bool { return announced != "" || time.Since(f.Since) >= stallAfter }) {
 			announced = ""
 			db.Close(ctx)
@@ -56,7 +63,7 @@ func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(st
 			found[i].Hint = completeHint(found[i].Hint)
 		}
 		conn, err := db.Open(ctx)
-		if sql := stallQuery(s.Instance, found); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
+		if sql := stallQuery(prefix, found); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
 			_, err = conn.PgConn().Exec(ctx, sql).ReadAll()
 			announced, announcedAt = sql, time.Now()
 		}
@@ -68,7 +75,7 @@ func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(st
 		turn.Next = stallTick
 		return nil, nil
 	}
-	return job.Job{Name: "announce stalls", When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: db, Run: run}
+	return job.Job{Name: name, When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: db, Run: run}
 }
 
 // findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.
@@ -90,8 +97,8 @@ func findingsToAnnounce(s *relay.Snapshot) []health.Finding {
 
 // stallQuery returns the statement that announces findings. It leaves out the fields that do not fit, texts before
 // codes. Percent-encoding keeps them from being SQL.
-func stallQuery(instance string, found []health.Finding) string {
-	name := stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(found[0].Code.String())
+func stallQuery(prefix string, found []health.Finding) string {
+	name := prefix + url.QueryEscape(found[0].Code.String())
 	for _, f := range found[1:] {
 		more := "," + url.QueryEscape(f.Code.String())
 		if len(name)+len(more) > longestName {

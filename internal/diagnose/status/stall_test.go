@@ -17,7 +17,7 @@ func TestStallRoundTrip(t *testing.T) {
 		sent = append(sent, *health.Stall("abc", code, "", "text", "hint", health.Attention, time.Time{}))
 	}
 	sent[4].Subject = "survey"
-	sql := stallQuery("abc", sent)
+	sql := stallQuery(stallPrefix+"abc/", sent)
 	name := strings.Split(sql, "'")[1]
 	if strings.Count(sql, "'") != 2 || strings.ContainsAny(sql, "\n;") || len(name) > longestName {
 		t.Errorf("the texts became SQL, or the name is too long: %s", sql)
@@ -27,7 +27,7 @@ func TestStallRoundTrip(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, sent)
 	}
 	sent[0].Text = strings.Repeat("x", 2000)
-	sql = stallQuery("abc", sent)
+	sql = stallQuery(stallPrefix+"abc/", sent)
 	got := parseStall("abc", codes, sql)
 	if len(sql) > longestQuery || got[0].Hint != sent[0].Hint || !strings.Contains(got[0].Text, "instance abc") || !slices.Equal(got[1:], sent[1:]) {
 		t.Errorf("with a long text, %d bytes give %+v", len(sql), got)

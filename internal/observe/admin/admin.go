@@ -102,7 +102,7 @@ func New(opt Options) (*Server, error) {
 			zap.String("hint", `"ss -xlp" shows the process: stop it and restart walpost, or set admin.listen to another port`))
 	}
 	s.http = &http.Server{
-		Handler:           s.handler(),
+		Handler:           s.Handler(),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
 		WriteTimeout:      30 * time.Second,
@@ -166,7 +166,8 @@ func (s *Server) Close() error {
 	return s.listener.Close()
 }
 
-func (s *Server) handler() http.Handler {
+// Handler returns the routes that Run serves.
+func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for path, p := range map[string]probe{
 		"/livez":       s.live,

@@ -117,6 +117,13 @@ func New(opt Options) *Metrics {
 // Observe sets where the gauges come from.
 func (m *Metrics) Observe(source func() Values) { m.source.Store(&source) }
 
+// ClearJobGauges removes the gauges that the jobs of an instance have set, after that instance's end.
+func (m *Metrics) ClearJobGauges() {
+	m.cleanup.Store(nil)
+	m.guard.Store(nil)
+	m.standbys.Store(nil)
+}
+
 // Handler serves the text format. A source that hangs fails the scrape, so that
 // Prometheus sees the target down, and does not pile up scrapes. errorLog may be
 // nil.

@@ -50,3 +50,12 @@ func ShareCursorSQL(source string) string {
 func SameRelaySQL(a, b string) string {
 	return `(regexp_replace(` + a + `, '[.][0-9]+of', '.') = regexp_replace(` + b + `, '[.][0-9]+of', '.'))`
 }
+
+// MayRelaySQL is the condition that a row of pg_stat_activity has a role with a relay's privileges: to read a slot
+// (rds_replication grants that on Amazon RDS), or to write the checkpoint.
+func MayRelaySQL(source string) string {
+	return `exists (select from pg_roles r where pg_has_role(usesysid, r.oid, 'member')
+   and (r.rolsuper or r.rolreplication or r.rolname = 'rds_replication' or datname = current_database() and coalesce(
+         (select has_table_privilege(r.oid, c.oid, 'update') from pg_class c join pg_namespace n on n.oid = c.relnamespace
+           where n.nspname = 'walpost' and c.relname = 'checkpoint'), ` + IsCursorSQL(source) + `)))`
+}

@@ -73,6 +73,7 @@ type Facts struct {
 	RelayCluster string      // the Kafka cluster that the slot's relay has recorded
 	OfActive     []Finding   // what the active relay announces in PostgreSQL, unless it is the local one
 	Announced    []Finding   // what other instances announce there
+	Waiters      []Waiter    // the processes that announce a wait between two instances
 
 	Relay *Instance // nil: none answered at Listen
 	Kafka Probe

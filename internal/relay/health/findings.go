@@ -108,6 +108,7 @@ func (f *Facts) reported() []Finding {
 			found = append(found, a)
 		}
 	}
+	found = append(found, f.waiterFindings(found)...)
 	if i := slices.IndexFunc(found, func(x Finding) bool { return x.Code == RoutingDiffers }); i >= 0 && !f.active() && !f.backfills() && f.Snapshot != SnapshotRunning {
 		found[i].Cause = "the relay would route events differently"
 		found[i].rate(Stops)

@@ -293,9 +293,11 @@ func (f *Facts) relayState() PartState {
 		return PartState{Relay, Pass, "elsewhere", "instance " + f.InstanceName(id) + " is active; " + unasked}
 	case f.Snapshot == SnapshotRunning:
 		return PartState{Relay, Pass, "elsewhere", "an instance is running the initial snapshot; " + unasked}
+	case f.waiter() != nil:
+		return PartState{Relay, Fail, "waiting", "instance " + f.waiter().ID + " is " + f.waiter().activity() + "; " + unasked}
 	case len(f.Instances) > 0:
 		return PartState{Relay, Fail, "not streaming", Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
-	case f.SlotErr != nil && f.HadSlot: // a relay that waits for a new slot keeps no connection
+	case f.SlotErr != nil && f.HadSlot: // a relay may not have announced its wait yet
 		return PartState{Relay, Fail, "not streaming", unasked}
 	}
 	return PartState{Relay, Fail, "not running", unasked}

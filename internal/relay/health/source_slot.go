@@ -65,7 +65,9 @@ func (f *Facts) slotFault() Finding {
 			found.Cause, found.Text = found.Cause+because, found.Text+because
 		}
 	}
-	switch {
+	switch w := f.waiter(); {
+	case w.recovers():
+		return w.finding()
 	case f.Dropped != nil && len(f.Gaps) == 0:
 		found.advise(`no action is needed unless you want to publish again: "walpost init" creates a new slot`)
 		found.Role = byOwner
@@ -81,7 +83,7 @@ func (f *Facts) slotFault() Finding {
 		if !f.Messages {
 			found.run("walpost recover")
 		}
-		if f.Relay == nil {
+		if f.Relay == nil && w == nil {
 			found.Hint += `. A relay exits without its slot: restart it while recover is waiting, or use --offline, which needs no relay`
 			if !f.Messages {
 				found.run("walpost recover --offline")

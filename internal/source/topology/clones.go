@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
 
 // CopyDetector returns the detector of relays that stream from a copy of this database. kafka returns the relay's
@@ -85,6 +86,28 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 		<-gone
 	}
 	return "", false
+}
+
+// Find implements relay.CopyDetector.
+func (h *copyDetector) Find(ctx context.Context, saved *checkpoint.Checkpoint) (other relay.OtherRelay, err error) {
+	conn, err := pg.Connect(ctx, h.Hosts.Config(), h.Application)
+	if err != nil {
+		return other, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	name := h.Config.Postgres.Slot
+	here, err := pg.Identify(ctx, conn.PgConn())
+	if here == nil || here.Started == "" {
+		return other, err
+	}
+	info, err := slot.Inspect(ctx, conn, name)
+	if err != nil {
+		return other, err
+	}
+	group := Group(saved.SystemID, saved.DatabaseID, saved.Installation, name)
+	other.Promoted = relay.IsPromoted(saved, info.SystemID, here.Timeline)
+	other.Server, other.Serving, err = FindOtherRelay(ctx, client.Of(h.kafka()), group, here, name)
+	return other, err
 }
 
 // memberCaller is the relay's sink or a command's client.
