@@ -48,6 +48,7 @@ func parseChanges(args []string) (changes.Options, error) {
 	flags.IntVar(&o.Major, "pg", 0, "PostgreSQL major `version`; 0 takes what is installed")
 	flags.DurationVar(&o.Patience, "patience", 90*time.Second, "how long the operator tries to reach a healthy status")
 	flags.DurationVar(&o.Slack, "slack", 10*time.Second, "how much longer than a backfill's pause an untouched table may wait")
+	flags.BoolVar(&o.SecondFaults, "second-faults", false, "draw only rounds with a second fault during an automatic recovery")
 	flags.BoolVar(&o.Keep, "keep", false, "also keep the logs of rounds that pass")
 	if err := flags.Parse(args); err != nil {
 		return o, err

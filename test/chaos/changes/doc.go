@@ -5,6 +5,7 @@
 // Each round has its own PostgreSQL, topic and relay, so rounds run side by side and a failure affects no other.
 // The seed and the round's number determine the relay's role, its configuration, and three changes, but not their
 // exact timing. The relay may be stopped or killed before each change. An application writes to every table throughout.
+// While a relay recovers from a lost slot by itself, a second fault can strike; with -second-faults, every round has one.
 //
 // After some changes, and after the last one, an operator runs "walpost status" and takes the next step of its first
 // finding, until there is none. The judge then compares the application's commits with the topic:

@@ -52,6 +52,7 @@ type step struct {
 	tenant   int           // selects the tenant; 0 is the one that was changed last
 	downtime string        // "stop" or "kill" if the relay is down during the change
 	pause    time.Duration // after the change
+	second   string        // one of secondFaults, or empty
 	attended bool          // the operator resolves all findings before the next change
 }
 
@@ -65,6 +66,9 @@ func (s step) String() string {
 	text := strings.TrimSuffix(s.name+":"+s.variant, ":")
 	if s.downtime != "" {
 		text = s.downtime + "+" + text
+	}
+	if s.second != "" {
+		text += " then " + s.second
 	}
 	if s.attended {
 		text += ", operator"
@@ -87,8 +91,17 @@ const stepsPerRound = 3
 func pick[T any](dice *rand.Rand, from ...T) T { return from[dice.IntN(len(from))] }
 
 // drawPlan returns the plan of a round, which depends on no other round.
-func drawPlan(seed uint64, number int) plan {
+func drawPlan(seed uint64, number int, needsSecondFault bool) plan {
 	dice := rand.New(rand.NewPCG(seed, uint64(number)))
+	for {
+		p := drawFrom(dice, number)
+		if !needsSecondFault || slices.ContainsFunc(p.steps, func(s step) bool { return s.second != "" }) {
+			return p
+		}
+	}
+}
+
+func drawFrom(dice *rand.Rand, number int) plan {
 	p := plan{
 		number:   number,
 		layout:   pick(dice, pattern, pattern, connector, connector, singleTable),
@@ -117,6 +130,11 @@ func drawPlan(seed uint64, number int) plan {
 		p.steps = append(p.steps, s)
 	}
 	p.recovers = pick(dice, true, false) // drawn last, so that a seed keeps its steps
+	for i, s := range p.steps {
+		if p.recovers && s.name == "lose-slot" && pick(dice, true, true, false) {
+			p.steps[i].second = pick(dice, secondFaults...)
+		}
+	}
 	return p
 }
 

@@ -202,6 +202,9 @@ func (r *round) takeStep(ctx context.Context, s step, healthy bool) error {
 	if err == nil && s.downtime != "" {
 		err = r.startRelay()
 	}
+	if err == nil && s.second != "" {
+		err = r.disturbRecovery(ctx, s)
+	}
 	r.interrupt(began)
 	if err != nil || !s.attended {
 		return err

@@ -29,7 +29,9 @@ type Options struct {
 	Patience time.Duration // how long the operator tries to reach a healthy status
 	Slack    time.Duration // how much longer than a backfill's pause an event may take
 	Keep     bool          // keep the logs of rounds that pass
-	Out      io.Writer
+	// SecondFaults draws only rounds with a second fault during a recovery.
+	SecondFaults bool
+	Out          io.Writer
 }
 
 // Run plays the rounds, and prints the result of each and a summary. If rounds fail, the error has the command that repeats them.
@@ -65,7 +67,7 @@ func Run(ctx context.Context, o Options) (err error) {
 				return context.Cause(ctx)
 			}
 			began := time.Now()
-			r := &round{opt: o, plan: drawPlan(o.Seed, number), dir: filepath.Join(dir, fmt.Sprint(number))}
+			r := &round{opt: o, plan: drawPlan(o.Seed, number, o.SecondFaults), dir: filepath.Join(dir, fmt.Sprint(number))}
 			v := r.run(ctx)
 			if ctx.Err() != nil { // an interrupted round has no verdict
 				return context.Cause(ctx)
