@@ -140,15 +140,19 @@ func (a *arena) killed() error {
 
 var longOutage = flag.Duration("outage", 0, "how long what the effect needs stays away after the first attempts")
 
-// outage lets every effect fail for some attempts, with a deadlock and a lost connection in turns.
-// The consumer is not restarted, and must park nothing.
-func (a *arena) outage() error {
+// beginOutage lets every effect fail, with a deadlock and a lost connection in turns.
+func (a *arena) beginOutage() {
 	a.exec(`create sequence attempts`)
 	a.exec(`create or replace function work() returns trigger language plpgsql as $$ begin
 		if nextval('attempts') % 2 = 0 then
 			perform pg_terminate_backend(pg_backend_pid()), pg_sleep(10);
 		end if;
 		raise deadlock_detected; end $$`)
+}
+
+// outage starts a consumer during an outage. The consumer is not restarted, and must park nothing.
+func (a *arena) outage() error {
+	a.beginOutage()
 	consumer := a.start("consume")
 	if err := consumer.await("it tries again, and says why", func() bool {
 		return a.number(`select case when is_called then last_value else 0 end from attempts`) >= 3 && consumer.output() != ""

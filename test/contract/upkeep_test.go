@@ -23,8 +23,8 @@ const (
 		where reason = 'failed' and error <> '' and resolved_at is null order by aggregate_id collate "C"`
 )
 
-// TestExamplesParkRetryAndSweep takes one process of each consumer through poison events, a fixed handler, a sweep,
-// and a record that is not an event. All records are in one partition.
+// TestExamplesParkRetryAndSweep takes one process of each consumer through an outage, poison events, a fixed handler,
+// a sweep, and a record that is not an event. All records are in one partition.
 func TestExamplesParkRetryAndSweep(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
@@ -36,12 +36,28 @@ func TestExamplesParkRetryAndSweep(t *testing.T) {
 			t.Parallel()
 			a := newArena(t, e.prepare(t))
 			consumer := a.consumeWith("SWEEP_SECONDS=1")
+			a.checkOutage(consumer)
 			a.checkParking(consumer)
 			a.checkRetries(consumer)
 			a.checkSweep(consumer)
 			a.checkForeignRecord(consumer)
 		})
 	}
+}
+
+// checkOutage requires that an event is neither parked nor skipped during an outage, and is applied afterwards.
+func (a *arena) checkOutage(consumer *process) {
+	const attempts = 12 // Spring Kafka's default error handler skips a record after ten
+	a.beginOutage()
+	a.repeat([]topic.Record{deposit("delayed", 1, oneDeposit)})
+	must.OK(a.t, consumer.await("it keeps trying", func() bool {
+		return a.committed() > 0 || a.number(`select last_value from attempts`) >= attempts
+	}))
+	a.exec(atWork)
+	must.OK(a.t, consumer.await("the offset is committed", a.allCommitted))
+	a.requireLines(`select aggregate_id from parked_events`)
+	a.requireLines(viewSQL, "delayed 1")
+	a.exec(`delete from account_view`)
 }
 
 // checkParking sends unreadable payloads, and an event that fails only when its predecessor releases it.
