@@ -68,6 +68,9 @@
 // transaction, new ones and duplicates, with durable commits and without. It needs
 // PostgreSQL alone.
 //
+// -workers measures package outboxkafka with 1, 16 and 64 workers on one partition, with durable
+// commits and a handler that waits 10 ms and inserts a row. It builds no relay.
+//
 // -far puts a proxy that adds a round-trip time (-rtt) before each broker. -only selects
 // its parts: backlog, hot (one partition, 100 ms), secure (three brokers, TLS, SCRAM and
 // zstd, 20 ms), postgres (single rows, with the proxy before PostgreSQL, 2 and 20 ms), latency

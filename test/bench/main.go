@@ -51,7 +51,7 @@ type options struct {
 	ownReader, quick, growth          bool
 	away                              time.Duration
 	application, far, busy, size      bool
-	receive                           bool
+	receive, workers                  bool
 	sizes                             []int  // of -size, in rows, ascending
 	binary                            string // of -size
 	rtts                              []int  // of -far, in milliseconds
@@ -158,6 +158,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
+	flags.BoolVar(&opt.workers, "workers", false, "measure only package outboxkafka with 1, 16 and 64 workers; -runs sets the rounds")
 	flags.BoolVar(&opt.receive, "receive", false, "measure only the part of -application that compares receive_record with receive_event")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
@@ -206,6 +207,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	if opt.events%rowsPerTx != 0 || opt.warmUp%rowsPerTx != 0 {
 		return opt, fmt.Errorf("-events and -warm-up must be multiples of %d", rowsPerTx)
+	}
+	if opt.workers {
+		return opt, opt.restrict(flags, "workers", 0)
 	}
 	for name := range strings.SplitSeq(against, ",") {
 		switch name {
@@ -349,6 +353,9 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		fmt.Fprintf(stderr, "%5.1f s  %s\n", time.Since(begun).Seconds(), fmt.Sprintf(format, args...))
 	}
 	machine := describeMachine()
+	if opt.workers {
+		return benchWorkers(ctx, opt, machine, say)
+	}
 	var application *Application
 	if opt.application {
 		if application, machine.Postgres, err = benchApplication(ctx, opt, say); err != nil {

@@ -27,6 +27,8 @@ type Report struct {
 	Polled   *Polled   `json:"poll,omitempty"`
 	// Sheets are the results of -far, -busy and -size.
 	Sheets []*Sheet `json:"tables,omitempty"`
+	// Workers has the results of -workers.
+	Workers WorkerRates `json:"consumer_workers,omitempty"`
 	// Application is there when package outbox was measured.
 	Application *Application `json:"application,omitempty"`
 	Ratios      Ratios       `json:"ratios"`

@@ -146,6 +146,11 @@ func (r *Report) print(w io.Writer) error {
 			return err
 		}
 	}
+	if r.Workers != nil {
+		if err := r.Workers.print(w); err != nil {
+			return err
+		}
+	}
 	if r.Application != nil {
 		if err := r.Application.print(w); err != nil {
 			return err
