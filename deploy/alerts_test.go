@@ -24,19 +24,31 @@ func read(t *testing.T, name string) string {
 	return string(text)
 }
 
-// TestAlerts runs alerts_test.yaml with Prometheus' own program.
+// TestAlerts runs the rules' tests with Prometheus' own program.
 func TestAlerts(t *testing.T) {
 	tier.Long(t, tier.Builds)
 	t.Parallel()
-	_, _ = read(t, "alerts.yaml"), read(t, "alerts_test.yaml") // "go test" notices a change of files that the test reads itself
 	cache, err := fetch.Open(proc.Self(), t.Logf)
 	must.OK(t, err)
 	promtool, err := cache.Promtool(testkit.Context(t))
 	if err != nil {
 		t.Skipf("the alerts were not tried, because there is no promtool: %v", err)
 	}
-	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "alerts_test.yaml").CombinedOutput(); err != nil {
-		t.Errorf("promtool test rules alerts_test.yaml: %v\n%s", err, out)
+	for _, rules := range []string{"alerts", "consumer-alerts"} {
+		_, _ = read(t, rules+".yaml"), read(t, rules+"_test.yaml") // "go test" notices a change of files that the test reads itself
+		if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", rules+"_test.yaml").CombinedOutput(); err != nil {
+			t.Errorf("promtool test rules %s_test.yaml: %v\n%s", rules, err, out)
+		}
+	}
+}
+
+func TestConsumerAlertsUseReleasedMetrics(t *testing.T) {
+	t.Parallel()
+	released := read(t, "../outbox/outboxprom/surface_test.go")
+	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(read(t, "consumer-alerts.yaml"), -1) {
+		if !strings.Contains(released, `"`+name+" {") {
+			t.Errorf("there is no metric %s", name)
+		}
 	}
 }
 

@@ -1,0 +1,46 @@
+# Alerts for services that export the metrics of package outboxprom, for Prometheus ("rule_files") or as the spec of a PrometheusRule.
+# docs/reference/consumer-alerts.md explains them. "promtool test rules consumer-alerts_test.yaml" runs the tests.
+groups:
+  - name: walpost-consumer
+    rules:
+      # Restarts and rebalances reset the blocked time, so the second condition finds a lag without any progress.
+      - alert: WalpostConsumerBlocked
+        expr: |
+          group by (cluster, namespace, job, consumer) (
+            walpost_consumer_blocked_seconds > 300
+              or (min_over_time(walpost_consumer_lag_records[15m]) > 0
+                and walpost_consumer_lag_records offset 15m
+                and walpost_consumer_lag_records
+                unless ignoring (outcome) increase(walpost_consumer_messages_total{outcome!="duplicate"}[15m]) > 0
+                unless delta(walpost_consumer_lag_records[15m]) < 0))
+        labels: {severity: page}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} is blocked.
+          description: A handler hangs or keeps failing, or the consumer cannot reach Kafka or its database. Its log names the cause.
+
+      # A loss is usually found at a start, so the counter's first sample can be above zero.
+      - alert: WalpostConsumerLostRecords
+        expr: |
+          group by (cluster, namespace, job, consumer) (
+            increase(walpost_consumer_lost_records_total[1h]) > 0
+              or (max_over_time(walpost_consumer_lost_records_total[1h]) > 0
+                unless last_over_time(walpost_consumer_lost_records_total[1h] offset 1h)))
+        labels: {severity: page}
+        annotations:
+          summary: Kafka removed records before consumer {{ $labels.consumer }} read them.
+          description: Publish them again with "walpost replay". This alert ends after an hour, whether or not you do.
+
+      - alert: WalpostConsumerVersionGap
+        expr: max by (cluster, namespace, job, consumer) (walpost_consumer_gap_oldest_seconds) > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} has waited over 15 minutes for an earlier version.
+          description: The earlier event is parked, quarantined or lost. The table parked_events names the aggregate.
+
+      - alert: WalpostConsumerParkedEvents
+        expr: max by (cluster, namespace, job, consumer, reason) (walpost_consumer_parked{reason=~"failed|crash|too_old"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} has parked events ({{ $labels.reason }}).
+          description: The table parked_events has the events and their errors.
