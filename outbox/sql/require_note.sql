@@ -1,0 +1,40 @@
+  -- The function runs under the search_path of the writer, so it qualifies every name.
+  -- Its arguments are the setting that notes an event, and for a guard also the mode and the outbox tables.
+  create or replace function {function}() returns trigger language plpgsql as $$
+  declare
+    result pg_catalog.text;
+  begin
+    if tg_nargs operator(pg_catalog.=) 1 then
+      result := pg_catalog.set_config(tg_argv[0], 'on', true);
+      return null;
+    end if;
+    if pg_catalog.current_setting(tg_argv[0], true) operator(pg_catalog.=) 'on' then
+      return null;
+    end if;
+    declare
+      warned pg_catalog.text := pg_catalog.concat('walpost.warned_', tg_relid);
+      advice pg_catalog.text := 'Write the event in the transaction of the change: not after the commit, on another connection or in autocommit mode. '
+        'To waive this for a migration or test fixtures: set local walpost.require_event = off. '
+        'If the outbox table was replaced, run walpost require-event again.';
+    begin
+      if pg_catalog.current_setting(warned, true) operator(pg_catalog.=) 'on' then
+        return null;
+      end if;
+      result := pg_catalog.format('table %I.%I was changed without an event in %s',
+        tg_table_schema, tg_table_name, pg_catalog.array_to_string(tg_argv[2:], ' or '));
+      if tg_argv[1] operator(pg_catalog.=) 'refuse' then
+        raise using message = result, hint = advice, errcode = 'integrity_constraint_violation',
+          schema = tg_table_schema, table = tg_table_name, constraint = 'walpost_require_event';
+      end if;
+      raise warning using message = result, hint = advice;
+      result := pg_catalog.set_config(warned, 'on', true);
+      return null;
+    end;
+  end $$;
+  alter function {function}() owner to current_user;
+  if (select bool_and(tgenabled in ('O', 'A')) is not true from pg_trigger
+       where tgname = '{note}' and (tgrelid = {outbox name}::regclass or tgrelid in (select relid from pg_partition_tree({outbox name}))))
+     or not exists (select from pg_trigger where tgname = '{note}' and tgrelid = {outbox name}::regclass) then
+    create or replace trigger {note} after insert on {outbox}
+      for each row execute function {function}('{setting}');
+  end if;
