@@ -107,21 +107,29 @@ func sqlState(err error) string {
 	if errors.As(err, &e) {
 		return e.SQLState()
 	}
+	return errorField(err, 'C')
+}
+
+// errorField returns a field of the server's error by its protocol letter, for lib/pq and Bun's pgdriver.
+func errorField(err error, letter byte) string {
+	var pq interface{ Get(byte) string }
+	if errors.As(err, &pq) {
+		return pq.Get(letter)
+	}
+	var bun interface{ Field(byte) string }
+	if errors.As(err, &bun) {
+		return bun.Field(letter)
+	}
 	return ""
 }
 
-// constraint is the name of the violated one. lib/pq gives it by its protocol
-// letter.
+// constraint is the name of the violated one.
 func constraint(err error) string {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
 		return pg.ConstraintName
 	}
-	var e interface{ Get(byte) string }
-	if errors.As(err, &e) {
-		return e.Get('n')
-	}
-	return ""
+	return errorField(err, 'n')
 }
 
 // isConflict says whether the same transaction can succeed when it runs again.

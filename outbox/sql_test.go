@@ -20,31 +20,21 @@ func (s sqlTx) ExecContext(ctx context.Context, query string, args ...any) (sql.
 	return driver.RowsAffected(tag.RowsAffected()), err
 }
 
-// nested is a transaction that has savepoints, as Bun's.
-type nested struct{ sqlTx }
-
-func (nested) BeginTx(context.Context, *sql.TxOptions) (nested, error) {
-	return nested{}, errors.New("no")
-}
-func (nested) Commit() error { return errors.New("no") }
-
 type noDriver struct{}
 
 func (noDriver) Connect(context.Context) (driver.Conn, error) { return nil, errors.New("no") }
 func (noDriver) Driver() driver.Driver                        { return nil }
 
-// wrapped is what libraries make of a *sql.DB.
-type wrapped struct{ *sql.DB }
+// autocommit is a connection outside a transaction, whose type does not show that. docs/examples/orm tests the real libraries.
+type autocommit struct{ conn *pgx.Conn }
 
-// prepared is GORM's pool with PrepareStmt: its BeginTx gives a type of its own.
-type prepared struct{ *sql.DB }
-
-func (prepared) BeginTx(context.Context, *sql.TxOptions) (Execer, error) {
-	return nil, errors.New("no")
+func (a autocommit) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	tag, err := a.conn.Exec(ctx, query, args...)
+	return driver.RowsAffected(tag.RowsAffected()), err
 }
 
 func notTransactions(b *bench) map[string]Execer {
 	db := sql.OpenDB(noDriver{})
 	b.Cleanup(func() { db.Close() })
-	return map[string]Execer{"nil": nil, "DB": db, "Conn": &sql.Conn{}, "wrapped": wrapped{db}, "prepared": &prepared{db}, "nil Tx": (*sql.Tx)(nil)}
+	return map[string]Execer{"nil": nil, "DB": db, "Conn": &sql.Conn{}, "autocommit": autocommit{b.session()}, "nil Tx": (*sql.Tx)(nil)}
 }

@@ -24,7 +24,7 @@ func writers(w *Writer) map[string]func(context.Context, pgx.Tx, ...*Event) erro
 	return map[string]func(context.Context, pgx.Tx, ...*Event) error{
 		"Write": w.Write,
 		"WriteSQL": func(ctx context.Context, tx pgx.Tx, e ...*Event) error {
-			return w.WriteSQL(ctx, nested{sqlTx{tx}}, e...)
+			return w.WriteSQL(ctx, sqlTx{tx}, e...)
 		},
 		"Copy": func(ctx context.Context, tx pgx.Tx, e ...*Event) error {
 			_, err := w.Copy(ctx, tx, slices.Values(e))

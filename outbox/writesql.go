@@ -2,33 +2,23 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
-	"reflect"
 	"strings"
 )
-
-// Execer is a transaction of database/sql, or of what wraps it.
-type Execer interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
 
 // sqlEvents is how many events one statement of WriteSQL holds: PostgreSQL takes
 // 65535 parameters.
 const sqlEvents = 500
 
-// WriteSQL is Write for database/sql with any PostgreSQL driver. What can begin
-// a transaction, such as a *sql.DB or a *sql.Conn, is none: ErrNoTransaction.
+// WriteSQL is Write for database/sql with any PostgreSQL driver, and for GORM, Bun, ent, sqlx and sqlc.
+// It returns ErrNoTransaction unless tx is a transaction. A *sql.Tx and the transactions of GORM, Bun and sqlx are
+// known by their types. For any other type, such as a decorator, it asks the server, which takes three round trips.
 func (w *Writer) WriteSQL(ctx context.Context, tx Execer, events ...*Event) error {
-	if t, ok := tx.(*sql.Tx); tx == nil || ok && t == nil {
-		return noTransaction("nil")
-	}
-	// What BeginTx gives can be of any type, and some transactions have one for savepoints.
-	_, begins := reflect.TypeOf(tx).MethodByName("BeginTx")
-	if _, commits := tx.(interface{ Commit() error }); begins && !commits {
-		return noTransaction(fmt.Sprintf("a %T", tx))
-	}
 	rows, err := w.rows(ctx, events)
+	if err != nil {
+		return err
+	}
+	style, err := requireTransaction(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -40,7 +30,7 @@ func (w *Writer) WriteSQL(ctx context.Context, tx Execer, events ...*Event) erro
 			if err != nil {
 				return err
 			}
-			if _, err := tx.ExecContext(ctx, statement, args...); err != nil {
+			if _, err := tx.ExecContext(ctx, style.rewrite(statement), args...); err != nil {
 				return w.failed(rows, err)
 			}
 			chunk = chunk[n:]
