@@ -26,7 +26,7 @@ type RequireEventOptions struct {
 }
 
 // RequireEventStatements returns the SQL of "walpost require-event", without semicolons. After it has run, a transaction
-// that changes the table and inserts no event fails at commit. See docs/require-event.md.
+// that changes the table and inserts no event fails at commit. See docs/reference/require-event.md.
 //
 // Each statement is atomic and can be repeated. While the application is writing, commit each one separately.
 // The last one only drops what no guard uses, so it also cleans up after a failure of the others.

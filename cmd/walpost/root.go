@@ -20,6 +20,7 @@ func commands(a *app) []*cobra.Command {
 		newRunCommand(a),
 		newInitCommand(a),
 		newCheckCommand(a),
+		newRequireEventCommand(a),
 		newStatusCommand(a),
 		newProbeCommand(a),
 		newRecoverCommand(a), newQuarantineCommand(a), newKafkaOnlyCommand(a), newSlotCommand(a), newDrainCommand(a), newMaintenanceCommand(a),
@@ -35,9 +36,8 @@ func newRootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walpost",
 		Short: "Publish a PostgreSQL outbox to Kafka from the WAL",
-		Long: `walpost publishes a transactional outbox to Kafka. It reads committed rows from
-PostgreSQL's write-ahead log (WAL) and delivers each event at least once, in commit
-order per aggregate.
+		Long: `walpost publishes a transactional outbox to Kafka from PostgreSQL's write-ahead
+log (WAL). Each event arrives at least once, in commit order per aggregate.
 
 Settings come from flags, then WALPOST_* environment variables, then ./walpost.yaml.
 Results go to stdout, everything else to stderr.

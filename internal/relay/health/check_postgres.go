@@ -79,6 +79,7 @@ type CheckPostgresFacts struct {
 	OwnTables CheckObject
 	Objects   []CheckObject // what the source consists of
 	OlderRows error         // rows from before the source await a decision
+	Guards    CheckGuards
 }
 
 const (
@@ -123,6 +124,7 @@ func CheckPostgres(f CheckPostgresFacts) CheckReport {
 	if f.OlderRows != nil {
 		w.item(OlderRows.String(), "").problem(Warn, f.OlderRows)
 	}
+	f.Guards.check(w)
 	return w.CheckReport
 }
 

@@ -1,0 +1,115 @@
+package check
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/slot"
+)
+
+// guardTriggersSQL returns the triggers of outbox.RequireEventStatements. One counts as enabled only if it is on every partition.
+const guardTriggersSQL = `
+select nspname, relname, tgname,
+       array(select convert_from(decode(a, 'escape'), getdatabaseencoding())
+               from unnest(string_to_array(replace(encode(tgargs, 'escape'), E'\\\\', E'\\134'), E'\\000')) a where a <> ''),
+       array(select quote_ident(attname) from pg_depend join pg_attribute on attrelid = refobjid and attnum = refobjsubid
+              where classid = 'pg_trigger'::regclass and objid = t.oid order by attnum),
+       (with recursive family as (select t.oid, t.tgenabled union all select p.oid, p.tgenabled from family f join pg_trigger p on p.tgparentid = f.oid)
+        select bool_and(tgenabled in ('O', 'A')) from family)
+  from pg_trigger t join pg_class c on c.oid = tgrelid join pg_namespace n on n.oid = relnamespace
+ where tgparentid = 0
+   and (tgname in ('walpost_require_event', 'walpost_require_event_update') and tgnargs > 2 or tgname ~ '^walpost_event_[0-9a-f]{12}$' and tgnargs = 1)
+ order by 1, 2, 3`
+
+// guardTrigger is a trigger on a guarded table, or the one on an outbox that notes events.
+type guardTrigger struct {
+	table   slot.Table
+	name    string
+	args    []string // the setting that connects both; on a guarded table, also the mode and the outboxes
+	columns []string
+	enabled bool
+}
+
+func (t guardTrigger) isNote() bool { return len(t.args) < 3 }
+
+// noteName returns the name of the outbox's trigger on which t relies.
+func (t guardTrigger) noteName() string { return strings.Replace(t.args[0], ".", "_", 1) }
+
+// namesOutbox reports whether a guard's arguments include the table, with or without its schema.
+func (t guardTrigger) namesOutbox(outbox slot.Table) bool {
+	return slices.ContainsFunc(t.args[2:], func(name string) bool {
+		qualified, err := slot.ParseTable(pg.QuoteIdent(outbox.Schema) + "." + name)
+		if err == nil { // the search path decided, so assume the guarded table's schema
+			return qualified == outbox && outbox.Schema == t.table.Schema
+		}
+		qualified, err = slot.ParseTable(name)
+		return err == nil && qualified == outbox
+	})
+}
+
+type guardTriggers []guardTrigger
+
+func (d *database) checkGuards(ctx context.Context) {
+	rows, _ := d.conn.Query(ctx, guardTriggersSQL) // CollectRows returns the error
+	triggers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t guardTrigger, err error) {
+		err = row.Scan(&t.table.Schema, &t.table.Name, &t.name, &t.args, &t.columns, &t.enabled)
+		return t, err
+	})
+	f := &d.facts.Guards
+	if err != nil {
+		f.Err = pg.Describe(err)
+		return
+	}
+	all := guardTriggers(slices.DeleteFunc(triggers, func(t guardTrigger) bool { return len(t.args) == 0 }))
+	seen := map[slot.Table]bool{}
+	for _, t := range all {
+		switch {
+		case t.isNote():
+			used := slices.ContainsFunc(all, func(g guardTrigger) bool { return !g.isNote() && g.noteName() == t.name })
+			if !used && slices.Contains(d.tables, t.table) {
+				f.Unused = append(f.Unused, t.table.String())
+			}
+		case !seen[t.table]:
+			seen[t.table] = true
+			if outboxes := all.outboxesOf(t, d.tables); len(outboxes) > 0 {
+				f.Tables = append(f.Tables, all.describe(t, outboxes))
+			}
+		}
+	}
+}
+
+// find returns a table's trigger, or the zero value.
+func (all guardTriggers) find(table slot.Table, name string) guardTrigger {
+	for _, t := range all {
+		if t.table == table && t.name == name {
+			return t
+		}
+	}
+	return guardTrigger{}
+}
+
+// outboxesOf returns the configured tables on which a guard relies. There are none for another service's guard.
+func (all guardTriggers) outboxesOf(guard guardTrigger, configured []slot.Table) []slot.Table {
+	return slices.DeleteFunc(slices.Clone(configured), func(outbox slot.Table) bool {
+		return !guard.namesOutbox(outbox) && all.find(outbox, guard.noteName()).name == ""
+	})
+}
+
+func (all guardTriggers) describe(guard guardTrigger, outboxes []slot.Table) health.CheckGuard {
+	update := all.find(guard.table, "walpost_require_event_update")
+	g := health.CheckGuard{
+		Table: guard.table.String(), Columns: update.columns, Warn: guard.args[1] == "warn",
+		Enabled: update.enabled && all.find(guard.table, "walpost_require_event").enabled,
+	}
+	for _, outbox := range outboxes {
+		if !all.find(outbox, guard.noteName()).enabled {
+			g.BrokenOutbox = outbox.String()
+		}
+	}
+	return g
+}

@@ -1,0 +1,56 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+)
+
+// CheckGuards is what "walpost require-event" has installed for the configured outbox.
+type CheckGuards struct {
+	Err    error // the catalog could not be read
+	Tables []CheckGuard
+	Unused []string // outboxes with a trigger on which no guard relies
+}
+
+// CheckGuard is a table whose changes need an event.
+type CheckGuard struct {
+	Table        string
+	Columns      []string // empty for all
+	Warn         bool
+	Enabled      bool   // both of its triggers exist and fire
+	BrokenOutbox string // an outbox whose trigger is missing or disabled
+}
+
+// check writes no line if nothing is guarded.
+func (f CheckGuards) check(w *checkWriter) {
+	const code = "require_event"
+	const reinstall = `run "walpost require-event TABLE" again, with the guard's --columns and --warn`
+	if f.Err != nil {
+		w.item(code, "").problem(Warn, f.Err)
+	}
+	for _, g := range f.Tables {
+		item := w.item(code, g.Table).by(checkTableOwner)
+		target := g.Table
+		if len(g.Columns) > 0 {
+			target += " (" + strings.Join(g.Columns, ", ") + ")"
+		}
+		effect := "is refused"
+		if g.Warn {
+			effect = "raises a warning"
+		}
+		switch {
+		case !g.Enabled:
+			item.add(Fail, fmt.Sprintf("a trigger that guards %s is missing or disabled, so changes without an event go unnoticed", target), reinstall)
+		case g.BrokenOutbox != "":
+			item.add(Fail, fmt.Sprintf("the trigger on outbox %s is missing or disabled, as after replacing that table, so a change to %s %s even with its event",
+				g.BrokenOutbox, target, effect), reinstall)
+		default:
+			item.pass("a change to %s without an event %s", target, effect)
+		}
+	}
+	for _, outbox := range f.Unused {
+		w.item(code, outbox).by(checkTableOwner).add(Fail,
+			fmt.Sprintf("outbox %s has the trigger of require-event, but the guarded table or its triggers are missing", outbox),
+			reinstall+", or with --remove")
+	}
+}
