@@ -110,6 +110,32 @@ func TestFailoverDuringWaitingRecovery(t *testing.T) {
 	o.at(second).noRepeats("order", 20)
 }
 
+func TestRecoveryAtConnectionLimitClosesItsAnnouncement(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{})
+	o.exec(`create role limited login replication`)
+	o.must("init", "--grant-relay", "limited")
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	batch := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, batch, "begin; select pg_current_xact_id()")
+	r := o.asRole("limited").start(unattended()...)
+	o.awaitStatusElsewhere("waiting to recreate the slot")
+
+	o.exec(`alter role limited connection limit 1`)
+	o.exec(`select pg_terminate_backend(pid) from pg_stat_activity where usename = 'limited' and application_name !~ '^walpost-waits/'`)
+	r.awaitReason("too_many_connections")
+	testkit.Await(t, "the end of the announcement", func() bool {
+		return query[bool](o, `select not exists (select from pg_stat_activity where application_name ~ '^walpost-waits/')`)
+	})
+	testkit.ExecOn(t, batch, "rollback")
+	o.exec(`alter role limited connection limit 12`)
+	r.awaitReady()
+	o.noRepeats("order", 20)
+}
+
 func TestStatusElsewhereShowsWaitForOperator(t *testing.T) {
 	tier.Long(t, tier.Commands)
 	t.Parallel()

@@ -80,6 +80,8 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 	switch {
 	case pg.IsLocked(err), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled, errors.Is(err, slot.ErrInUse): // as behind an open transaction
 		return &Postponed{health.SlotMissing, err}
+	case state == pgerrcode.TooManyConnections: // this wait is not announced, which frees a connection
+		return &Postponed{health.TooManyConnections, err}
 	case pg.IsPassing(err):
 		return &Postponed{health.PostgresUnreachable, err}
 	}

@@ -102,6 +102,9 @@ func (f *Facts) reported() []Finding {
 	if f.Unreachable == nil && f.OtherIsActive() && len(found) > 0 && found[0].Impact == Stops {
 		found[0] = CannotTakeOver(found[0], deref(f.Relay.Detail))
 	}
+	if w := f.waiter(); w != nil && w.Kind == ForObstacle && len(found) > 0 && f.localAwaitsNewSlot() {
+		found[0] = w.finding() // only the process that recreates the slot knows what delays it
+	}
 	found = append(withoutRecalled(f.OfActive), found...)
 	for _, a := range withoutRecalled(f.Announced) {
 		if a.Impact == Attention || !f.active() && !list(found).has(a.Code) { // a relay releases the slot between its retries

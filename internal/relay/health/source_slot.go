@@ -29,7 +29,7 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
 	}
 	// "walpost recover" needs the publication, which the relay's role may be unable to create.
 	publicationFirst := f.HadSlot && f.Dropped == nil && sourceCode(f.SlotErr) == SlotMissing && sourceCode(f.PublicationErr) == Publication
-	if f.SlotErr != nil && !publicationFirst {
+	if f.SlotErr != nil && !publicationFirst && !f.awaitsFirstStart() {
 		l.add(f.slotFault())
 	}
 	l.addErr(sourceCode(f.PublicationErr), f.PublicationErr)

@@ -54,14 +54,26 @@ func (f *Facts) waiter() *Waiter {
 	return &f.Waiters[max(i, 0)]
 }
 
+func (f *Facts) isLocal(w Waiter) bool { return f.Relay != nil && f.Relay.Instance == w.ID }
+
+// localAwaitsNewSlot reports whether the local process waits for a new slot, and knows of no obstacle.
+func (f *Facts) localAwaitsNewSlot() bool {
+	return slices.ContainsFunc(f.Waiters, func(w Waiter) bool { return w.Kind == ForNewSlot && f.isLocal(w) })
+}
+
+// awaitsFirstStart reports whether the slot is missing only because a connector's relay, which creates it, cannot start yet.
+func (f *Facts) awaitsFirstStart() bool {
+	w := f.waiter()
+	return w != nil && w.Kind == ForStart && !f.HadSlot && sourceCode(f.SlotErr) == SlotMissing
+}
+
 // waiterFindings returns what the waiting processes add to the findings that are already reported.
 func (f *Facts) waiterFindings(reported list) (found []Finding) {
 	if w := f.waiter(); w != nil && !reported.has(w.Fault.Code) {
 		return []Finding{w.finding()}
 	}
 	for _, w := range f.Waiters {
-		local := f.Relay != nil && f.Relay.Instance == w.ID
-		if f.active() && !local && !w.recovers() { // a recovery ends as soon as it finds the slot
+		if f.active() && !f.isLocal(w) && !w.recovers() { // a recovery ends as soon as it finds the slot
 			standby := CannotTakeOver(w.Fault, w.Fault.Text)
 			standby.Text = "instance " + w.ID + ": " + standby.Text
 			standby.Subject = w.ID

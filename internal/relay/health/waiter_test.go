@@ -1,0 +1,38 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/slot"
+)
+
+func TestAwaitedTableExplainsMissingFirstSlot(t *testing.T) {
+	t.Parallel()
+	for hadSlot, want := range map[bool]Code{false: TableUnfit, true: SlotMissing} {
+		f := &Facts{
+			Source: SlotSource{}, Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: slot.ErrTable,
+			Waiters: []Waiter{{ID: "a", Kind: ForStart, Fault: finding(TableUnfit, "no table", "create it")}},
+		}
+		if found := f.findings(); found[0].Code != want || found.has(SlotMissing) != hadSlot {
+			t.Errorf("had a slot: %t: got %v, want %s first", hadSlot, found, want)
+		}
+	}
+}
+
+func TestSecondReplicaShowsObstacleOfRecovery(t *testing.T) {
+	t.Parallel()
+	obstacle := finding(SlotMissing, "a transaction is open", "end it")
+	f := &Facts{
+		Source: SlotSource{}, Slot: &slot.Info{}, HadSlot: true, Relay: &Instance{},
+		Waiters: []Waiter{
+			{ID: "a", Kind: ForNewSlot, Fault: finding(SlotMissing, "no slot", "wait")},
+			{ID: "b", Kind: ForObstacle, Fault: obstacle},
+		},
+	}
+	f.Relay.Instance = "a"
+	f.Relay.State = string(Holding)
+	f.Relay.Reason = new(SlotMissing.String())
+	if found := f.reported(); len(found) != 1 || found[0].Hint != obstacle.Hint {
+		t.Errorf("got %v, want only %v", found, obstacle)
+	}
+}
