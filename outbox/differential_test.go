@@ -171,7 +171,7 @@ func (w *twins) sweep() {
 	w.sweepBySQL(w.inSQL.Consumer, twinsKeep)
 }
 
-// unmatchedRowsSQL lists the rows that only one consumer has.
+// unmatchedRowsSQL lists the rows that only one consumer has. Events without a key have no order.
 const unmatchedRowsSQL = `select coalesce(string_agg(line, chr(10)), '') from (
   select left(min(consumer) || ': ' || content, 300) as line from (
     select consumer, row('processed', event_id)::text as content from processed_events
@@ -181,7 +181,8 @@ const unmatchedRowsSQL = `select coalesce(string_agg(line, chr(10)), '') from (
     select consumer, row('parked', event_id, aggregate_id, aggregate_version, reason, resolution, attempts,
                          topic, kafka_partition, kafka_offset, record_time, key, value, headers)::text from parked_events
     union all
-    select consumer, row('effect', row_number() over (partition by consumer, aggregate_id order by n), message)::text from effects
+    select consumer, row('effect', row_number() over (partition by consumer, coalesce(nullif(aggregate_id, ''), message) order by n),
+                         message)::text from effects
   ) stored group by content having count(*) <> 2) unmatched`
 
 func (w *twins) compareTables(when string) {

@@ -48,7 +48,7 @@ const (
 
 // releaseFollowers applies the parked events that waited for m.
 func (c *Consumer) releaseFollowers(ctx context.Context, m *Message, h anyHandler) error {
-	r := release{consumer: c, handler: h, aggregate: aggregateKey{m.AggregateType, m.AggregateID}, report: &ResumeReport{}}
+	r := release{consumer: c, handler: h, aggregate: aggregateKey{Type: m.AggregateType, ID: m.AggregateID}, report: &ResumeReport{}}
 	return r.run(ctx)
 }
 
@@ -107,7 +107,7 @@ func (r *release) applyHead(ctx context.Context) (releaseStep, error) {
 		return 0, err
 	}
 	defer tx.rollback(ctx)
-	head, err := scanParked(tx.queryRow(ctx, c.sql.fill(headSQL), c.opt.Name, r.aggregate.Type, r.aggregate.ID, r.withTooOld, r.overtaking))
+	head, err := r.selectHead(ctx, tx)
 	r.headUnversioned = err == nil && !c.checksVersion(&head.Message)
 	if errors.Is(err, sql.ErrNoRows) || err == nil && !r.includes(head.Reason) {
 		return releaseExhausted, nil
@@ -124,6 +124,15 @@ func (r *release) applyHead(ctx context.Context) (releaseStep, error) {
 		return 0, err
 	}
 	return r.applyLocked(ctx, tx, &locked, began)
+}
+
+// selectHead returns the aggregate's next parked event.
+func (r *release) selectHead(ctx context.Context, tx transaction) (ParkedEvent, error) {
+	c := r.consumer
+	if r.aggregate.keyless != "" {
+		return scanParked(tx.queryRow(ctx, c.sql.fill(lockParkedSQL), c.opt.Name, r.aggregate.keyless))
+	}
+	return scanParked(tx.queryRow(ctx, c.sql.fill(headSQL), c.opt.Name, r.aggregate.Type, r.aggregate.ID, r.withTooOld, r.overtaking))
 }
 
 // includes reports whether the release applies a head that is parked for the reason.

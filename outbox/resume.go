@@ -13,7 +13,7 @@ type ResumeReport struct {
 	Waiting int // aggregates that still miss a version
 }
 
-const listAggregatesSQL = `select aggregate_type, aggregate_id` + filterSQL + ` group by 1, 2 order by min(seq) limit $6`
+const listAggregatesSQL = `select aggregate_type, aggregate_id, ''` + filterSQL + ` group by 1, 2 order by min(seq) limit $6`
 
 // Resume applies the parked events of every aggregate that has one matching the filter. It starts at the aggregate's
 // first parked event, uses a transaction for each, and stops at the first failure, whose error is stored with the event.
@@ -41,11 +41,14 @@ func (c *Consumer) resume(ctx context.Context, h anyHandler, f ParkedFilter) (Re
 	return report, nil
 }
 
-type aggregateKey struct{ Type, ID string }
+type aggregateKey struct {
+	Type, ID string
+	keyless  string // if set, the id of one event without a key, which stands for itself
+}
 
 func (c *Consumer) queryAggregates(ctx context.Context, action, template string, args ...any) ([]aggregateKey, error) {
 	scan := func(row scanner) (key aggregateKey, err error) {
-		err = row.Scan(&key.Type, &key.ID)
+		err = row.Scan(&key.Type, &key.ID, &key.keyless)
 		return key, err
 	}
 	var keys []aggregateKey

@@ -182,17 +182,21 @@ declare
   candidate  uuid;
   head       {schema}parked_events;
 begin
-  with waiting as not materialized (
-    select event_id, aggregate_version, seq from {schema}parked_events
-     where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
-       and resolved_at is null and reason <> 'too_old'
-  ), unversioned as (
-    select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
-  )
-  select array[
-    (select event_id from unversioned u where not exists (select from waiting where aggregate_version >= from_version and seq < u.seq)),
-    (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
-  ] into candidates;
+  if e.aggregate_id = '' then -- events without a key do not wait for each other
+    candidates := array[e.event_id];
+  else
+    with waiting as not materialized (
+      select event_id, aggregate_version, seq from {schema}parked_events
+       where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+         and resolved_at is null and reason <> 'too_old'
+    ), unversioned as (
+      select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
+    )
+    select array[
+      (select event_id from unversioned u where not exists (select from waiting where aggregate_version >= from_version and seq < u.seq)),
+      (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
+    ] into candidates;
+  end if;
   foreach candidate in array array_remove(candidates, null) loop
     select * into head from {schema}parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
     if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
@@ -222,6 +226,7 @@ begin
 end $$;
 
 -- walpost_release resolves and returns the parked events of e's aggregate in order, as far as they are ready.
+-- The caller applies them in one transaction, so it leaves all but the first 1000 to later calls.
 create or replace function {schema}walpost_release(e {schema}parked_events, retrying boolean)
 returns setof {schema}walpost_event language plpgsql as $$
 declare
@@ -230,10 +235,16 @@ declare
   reached      bigint;
   from_seq     bigint := 0;
   from_version bigint := 0;
+  released     integer := 0;
 begin
   loop
     head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
     exit when head.event_id is null;
+    if released = 1000 then
+      update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
+      exit;
+    end if;
+    released := released + 1;
     if head.aggregate_version is null then
       from_seq := head.seq;
     else
@@ -328,31 +339,36 @@ begin
 end $$;
 
 -- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
--- The loop usually ends at its first row, so the settings keep the planner from preparing to read all rows.
-create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event
-language plpgsql rows 1 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
+-- Its query finds candidates, and walpost_release decides. The loop usually ends at its first row, so the settings
+-- keep the planner from preparing to read all rows.
+create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event language plpgsql rows 1
+set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 #variable_conflict use_variable
 declare
   e {schema}parked_events;
 begin
   perform {schema}walpost_check_call(consumer);
   e.consumer := consumer;
-  for e.aggregate_type, e.aggregate_id in
+  for e.aggregate_type, e.aggregate_id, e.event_id in
     with waiting as not materialized (
       select * from {schema}parked_events p where p.consumer = consumer and p.resolved_at is null and p.reason <> 'too_old'
+    ), first_unversioned as (
+      select distinct on (aggregate_type, aggregate_id) * from waiting where aggregate_version is null
+       order by aggregate_type, aggregate_id, aggregate_version, seq
     ), due as not materialized (
-      select * from waiting w where w.next_attempt_at <= now() and case
-        when w.aggregate_version is null then not exists (
-          select from waiting o where (o.aggregate_type, o.aggregate_id) = (w.aggregate_type, w.aggregate_id) and o.seq < w.seq)
-        else not exists (
-          select from {schema}consumer_positions p
-           where (p.consumer, p.aggregate_type, p.aggregate_id) = (w.consumer, w.aggregate_type, w.aggregate_id)
-             and p.version < w.aggregate_version - 1)
-        end
+      select * from waiting w where w.next_attempt_at <= now() and not exists (
+        select from {schema}consumer_positions p
+         where (p.consumer, p.aggregate_type, p.aggregate_id) = (w.consumer, w.aggregate_type, w.aggregate_id)
+           and p.version < w.aggregate_version - 1 offset 0) -- as a join, this is quadratic while the statistics are stale
     )
-    (select aggregate_type, aggregate_id from due where reason = 'failed' order by next_attempt_at)
+    (select aggregate_type, aggregate_id, event_id from due w
+      where reason = 'failed' and (aggregate_version is not null or aggregate_id = '' or not exists (
+        select from waiting o where (o.aggregate_type, o.aggregate_id) = (w.aggregate_type, w.aggregate_id) and o.seq < w.seq))
+      order by next_attempt_at)
     union all
-    (select aggregate_type, aggregate_id from due where reason in ('gap', 'held'))
+    select aggregate_type, aggregate_id, event_id from due where reason in ('gap', 'held') and aggregate_version is not null
+    union all
+    select aggregate_type, aggregate_id, event_id from first_unversioned where reason in ('gap', 'held') and next_attempt_at <= now()
   loop
     return query select * from {schema}walpost_release(e, retrying => true);
     exit when found;

@@ -123,7 +123,8 @@ public static class NpgsqlConsumer
                     else if (e.Outcome != "duplicate") Console.Error.WriteLine($"event {e.Id}: {e.Outcome}");
                 }
             }
-            catch (Exception error) when (error is not PostgresException sql || !Outage.Contains(sql.SqlState[..2]))
+            // A retry has no record. It also backs off after a timeout, or it would block the other retries.
+            catch (Exception error) when (record.Length == 0 || error is not PostgresException sql || !Outage.Contains(sql.SqlState[..2]))
             {
                 await tx.RollbackAsync(); // throws if the connection is lost
                 await using var parking = Command(connection, park, [Name, .. record, inHandler, error.Message.Replace('\0', '\ufffd')]);

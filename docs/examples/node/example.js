@@ -94,7 +94,8 @@ async function processEvents(pool, [query, park], record = []) {
       return rows.length > 0;
     } catch (error) {
       await client.query('ROLLBACK'); // throws if the connection is lost
-      if (!inHandler || (error instanceof pg.DatabaseError && outage.test(error.code))) throw error;
+      // A retry has no record. It also backs off after a timeout, or it would block the other retries.
+      if (!inHandler || (record.length > 0 && error instanceof pg.DatabaseError && outage.test(error.code))) throw error;
       await client.query(park, [name, ...record, inHandler, text(error)]);
       console.error(`event ${inHandler} is parked: ${error}`);
     } finally {

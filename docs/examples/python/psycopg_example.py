@@ -99,7 +99,8 @@ def process(pool: ConnectionPool, query: str, park: str, *record: Any) -> bool:
                     in_handler = None
                 return bool(events)
             except Exception as error:
-                if in_handler is None or db.broken or sqlstate(error).startswith(OUTAGE):
+                # A retry has no record. It also backs off after a timeout, or it would block the other retries.
+                if in_handler is None or db.broken or (record and sqlstate(error).startswith(OUTAGE)):
                     raise
                 db.execute(park, (NAME, in_handler, repr(error), *record))
                 logging.error("event %s is parked: %r", in_handler, error)

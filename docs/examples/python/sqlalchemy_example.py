@@ -125,7 +125,8 @@ def process(query: str, park: str, *record: Any) -> bool:
                 in_handler = None
             return bool(events)
         except Exception as error:
-            if in_handler is None or getattr(error, "connection_invalidated", False) or sqlstate(error).startswith(OUTAGE):
+            # A retry has no record. It also backs off after a timeout, or it would block the other retries.
+            if in_handler is None or getattr(error, "connection_invalidated", False) or (record and sqlstate(error).startswith(OUTAGE)):
                 raise
             with engine.begin() as db:
                 db.exec_driver_sql(park, (NAME, in_handler, repr(error), *record))

@@ -60,7 +60,8 @@ public record Inbox(DataSource pool, String consumer, Handler handler) {
                         }
                     }
                 } catch (Exception e) {
-                    if (e instanceof SQLException sql && String.valueOf(sql.getSQLState()).matches(OUTAGE)) {
+                    // A retry has no record. It also backs off after a timeout, or it would block the other retries.
+                    if (record.length > 0 && e instanceof SQLException sql && String.valueOf(sql.getSQLState()).matches(OUTAGE)) {
                         throw sql;
                     }
                     Object id = event.getObject("event_id");

@@ -76,7 +76,8 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
                     return !events.isEmpty();
                 });
             } catch (RuntimeException e) {
-                if (inHandler.get() == null || e instanceof TransactionException || sqlState(e).matches(OUTAGE)) {
+                // A retry has no record. It also backs off after a timeout, or it would block the other retries.
+                if (inHandler.get() == null || e instanceof TransactionException || (record.length > 0 && sqlState(e).matches(OUTAGE))) {
                     throw e;
                 }
                 var parking = jdbc.sql(park).params(consumer, inHandler.get(), e.toString().replace('\0', '\ufffd')).params(record);
