@@ -34,6 +34,7 @@ type Application struct {
 	Inserts *Inserts `json:"insert_checks,omitempty"`
 
 	Receives *Receives `json:"sql_consumer,omitempty"`
+	Guards   *Guards   `json:"require_event,omitempty"`
 }
 
 // Trips are counted, at the second and any later use of a connection.
@@ -115,8 +116,13 @@ func benchApplication(ctx context.Context, opt options, say func(string, ...any)
 	}
 	rounds := max(opt.runs, leastRounds)
 	a = &Application{}
-	if opt.receive {
-		a.Receives, err = compareReceives(ctx, conn, rounds)
+	if opt.receive || opt.requireEvent {
+		if opt.receive {
+			a.Receives, err = compareReceives(ctx, conn, rounds)
+		}
+		if opt.requireEvent && err == nil {
+			a.Guards, err = compareGuards(ctx, conn, rounds)
+		}
 		return a, server.String(), err
 	}
 	if a.Trips, err = countTrips(ctx, conn, count); err != nil {
@@ -146,6 +152,9 @@ func benchApplication(ctx context.Context, opt options, say func(string, ...any)
 	}
 	if a.Receives, err = compareReceives(ctx, conn, rounds); err != nil {
 		return nil, "", fmt.Errorf("consumer in SQL: %w", err)
+	}
+	if a.Guards, err = compareGuards(ctx, conn, rounds); err != nil {
+		return nil, "", fmt.Errorf("require-event: %w", err)
 	}
 	return a, server.String(), nil
 }
@@ -254,11 +263,16 @@ func applicationFloors(a *Application) []Floor {
 	return append(list,
 		Floor{Name: workBatch + ", a message against the side effect alone", Limit: 1.5, Value: whole},
 		Floor{Name: workBatchAgain + ", against an applied message", Limit: 0.3, Value: a.ratio(workBatchAgain)},
-		a.Inserts.floor(), a.Receives.floor())
+		a.Inserts.floor(), a.Receives.floor(), a.Guards.floor())
 }
 
 // print writes the tables for people.
 func (a *Application) print(w io.Writer) error {
+	if a.Guards != nil {
+		if err := a.Guards.print(w); err != nil || a.Receives == nil { // -require-event measures nothing else
+			return err
+		}
+	}
 	if a.Receives != nil {
 		if err := a.Receives.print(w); err != nil || a.Trips == nil { // -receive measures nothing else
 			return err

@@ -24,6 +24,7 @@ func application() *Application {
 			Single: &Stat{0.5, 0.6, 0.7}, Copy: one(1.5),
 		},
 		Receives: &Receives{one(200), one(300), one(1.5)},
+		Guards:   &Guards{one(200), one(240), one(1.2), 17e6},
 		Durable: []Work{
 			{What: workPlain, Micros: one(400)},
 			{What: workBatch, Micros: one(600), Ratio: one(9), To: workPlainBatch},
@@ -61,6 +62,7 @@ func TestApplicationFloors(t *testing.T) {
 		{"Copy slow", func(a *Application) { a.Copy.Median = 4.9 }, "Copy against single inserts, events per second"},
 		{"trigger slow", func(a *Application) { a.Inserts.Single.Median = 0.61 }, "server CPU of an insert, trigger against constraints"},
 		{"receive_record slow", func(a *Application) { a.Receives.Ratio.Median = 1.51 }, "server CPU of receive_record against receive_event"},
+		{"guard slow", func(a *Application) { a.Guards.Ratio.Median = 1.21 }, "server CPU of a transaction with require-event against without"},
 		{"consumer slow", func(a *Application) { work(a, workBoth).Ratio.Median = 1.51 }, workBoth + ", against the side effect alone"},
 		{"consumer unknown", func(a *Application) { work(a, workID).Ratio.Median = nan() }, workID + ", against the side effect alone"},
 		{"duplicates slow", func(a *Application) { work(a, workVersionAgain).Ratio.Median = 0.31 }, workVersionAgain + ", against an applied message"},
@@ -107,6 +109,7 @@ func TestReportOfTheApplication(t *testing.T) {
 PostgreSQL 15
 2 × CPU, Linux 6.1, go1, load 0.1
 
+application: server CPU with require-event: 240 µs against 200 µs, 1.20 times (1.20 to 1.20); 17 MB for a million changed rows
 application: server CPU of receive_record against receive_event: 300 µs against 200 µs, 1.50 times (1.50 to 1.50)
 
 application: round trips

@@ -51,7 +51,7 @@ type options struct {
 	ownReader, quick, growth          bool
 	away                              time.Duration
 	application, far, busy, size      bool
-	receive, workers                  bool
+	receive, workers, requireEvent    bool
 	sizes                             []int  // of -size, in rows, ascending
 	binary                            string // of -size
 	rtts                              []int  // of -far, in milliseconds
@@ -159,6 +159,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
 	flags.BoolVar(&opt.workers, "workers", false, "measure only package outboxkafka with 1, 16 and 64 workers; -runs sets the rounds")
+	flags.BoolVar(&opt.requireEvent, "require-event", false, "measure only the part of -application that gives the cost of require-event")
 	flags.BoolVar(&opt.receive, "receive", false, "measure only the part of -application that compares receive_record with receive_event")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
@@ -198,7 +199,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return opt, err
 	}
-	opt.application = opt.application || opt.receive
+	opt.application = opt.application || opt.receive || opt.requireEvent
 	if flags.NArg() > 0 {
 		return opt, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
