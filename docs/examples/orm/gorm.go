@@ -1,0 +1,27 @@
+package orm
+
+import (
+	"context"
+	"database/sql"
+
+	"gorm.io/gorm"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+func placeWithGORM(ctx context.Context, db *gorm.DB, w *outbox.Writer, id string) error {
+	return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if err := tx.Create(&Order{id}).Error; err != nil {
+			return err
+		}
+		return w.WriteSQL(ctx, tx.Statement.ConnPool, placed(id))
+	})
+}
+
+func handleWithGORM(db *gorm.DB) outbox.SQLHandler {
+	return func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
+		session := db.WithContext(ctx)
+		session.Statement.ConnPool = tx
+		return session.Create(&Order{m.AggregateID}).Error
+	}
+}

@@ -1,0 +1,46 @@
+package orm
+
+import (
+	"database/sql"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+// TestHandlers checks that each handler works in the consumer's transaction, on its library's usual driver.
+func TestHandlers(t *testing.T) {
+	r := newRig(t)
+	for name, library := range map[string]struct {
+		db     *sql.DB
+		handle outbox.SQLHandler
+	}{
+		"gorm":     {must(r.gorm.DB()), handleWithGORM(r.gorm)},
+		"prepared": {must(r.prepared.DB()), handleWithGORM(r.prepared)},
+		"bun":      {r.bun.DB, handleWithBun(r.bun)},
+		"ent":      {r.db, handleWithEnt},
+		"sqlx":     {r.sqlx.DB, handleWithSqlx(r.sqlx)},
+		"sqlc":     {r.db, handleWithSqlc},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx := t.Context()
+			m := outbox.Message{
+				ID: must(uuid.NewV7()), AggregateType: "order", AggregateID: name, Version: 1, Type: "Placed",
+				Record: outbox.Record{Topic: "orders", Key: []byte(name), Value: []byte("{}")},
+			}
+			tx := must(library.db.BeginTx(ctx, nil))
+			requireError(t, library.handle(ctx, tx, m), nil)
+			requireError(t, tx.Rollback(), nil)
+			r.requireRows(t, 0, "orders where id = $1", name)
+
+			consumer := must(outbox.NewSQLConsumer(library.db, outbox.ConsumerOptions{Name: name}))
+			for _, want := range []outbox.Outcome{outbox.Applied, outbox.Duplicate} {
+				if got, err := consumer.ProcessSQL(ctx, m, library.handle); err != nil || got.Outcome != want {
+					t.Fatalf("got %+v, %v, want %v", got, err, want)
+				}
+			}
+			r.requireRows(t, 1, "orders where id = $1", name)
+		})
+	}
+}

@@ -1,0 +1,36 @@
+package orm
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+func placeWithSqlx(ctx context.Context, db *sqlx.DB, w *outbox.Writer, id string) error {
+	tx, err := db.BeginTxx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	if _, err := tx.NamedExecContext(ctx, "insert into orders (id) values (:id)", Order{id}); err != nil {
+		return err
+	}
+	if err := w.WriteSQL(ctx, tx, placed(id)); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+func handleWithSqlx(db *sqlx.DB) outbox.SQLHandler {
+	return func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
+		query, args, err := db.BindNamed("insert into orders (id) values (:id)", Order{m.AggregateID})
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, query, args...)
+		return err
+	}
+}
