@@ -60,6 +60,7 @@ func TestWorkerGuardSuspectsOnlyAfterACrash(t *testing.T) {
 	m := message("a", 1)
 	for i, life := range []struct{ alone, closes bool }{{false, true}, {false, false}, {true, true}, {true, true}} {
 		c := b.restart(ConsumerOptions{})
+		c.gate.maxHold = 0 // a slow database must not end the hold
 		var alone []bool
 		for range failuresToAcquit + 1 {
 			_, _ = c.Process(b.ctx, m, func(context.Context, pgx.Tx, Message) error {
@@ -129,4 +130,33 @@ func TestGate(t *testing.T) {
 		}
 		all.Wait()
 	})
+}
+
+func TestGateHoldExpires(t *testing.T) {
+	for name, c := range map[string]struct {
+		concurrent, alone bool
+		crashes           int
+		want              time.Duration
+	}{
+		"a suspect hangs":                  {concurrent: true, alone: true, want: maxConcurrentHold},
+		"a suspect waits for a hung event": {concurrent: true, want: maxConcurrentHold},
+		"a suspect of two crashes hangs":   {concurrent: true, alone: true, crashes: 2, want: 2 * holdPerCrash},
+		"no limit without workers":         {alone: true, crashes: 2, want: time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := &must(newConsumer(nil, nil, ConsumerOptions{Name: "billing", Concurrent: c.concurrent})).gate
+			began := time.Now()
+			hung := must(g.enter(t.Context(), c.alone))
+			hung.extend(c.crashes)
+			time.AfterFunc(time.Hour, hung.release)
+			must(g.enter(t.Context(), !c.alone)).release()
+			if waited := time.Since(began); waited != c.want {
+				t.Errorf("%s: the next event waited %v, want %v", name, waited, c.want)
+			}
+			hung.release()
+			if g.inside != 0 || g.suspects != 0 {
+				t.Errorf("%s: %d holds and %d suspects remain", name, g.inside, g.suspects)
+			}
+		})
+	}
 }

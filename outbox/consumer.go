@@ -56,7 +56,7 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 		return nil, err
 	}
 	o.setDefaults()
-	return &Consumer{
+	c := &Consumer{
 		opt:          o,
 		db:           db,
 		pipeline:     p,
@@ -67,7 +67,11 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 		slowAfter:    time.Minute,
 		serialGuards: map[topicPartition]*serialGuard{},
 		workerGuards: map[topicPartition]*workerGuard{},
-	}, nil
+	}
+	if o.Concurrent {
+		c.gate.maxHold = maxConcurrentHold
+	}
+	return c, nil
 }
 
 // checksVersion reports whether the message must be its aggregate's next version.

@@ -76,10 +76,12 @@ func (g *workerGuard) enter(ctx context.Context, m *Message) (e guardEntry, err 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e.recorded = true
-	if crashes := g.state.Events[m.ID].Attempts; crashes >= maxCrashes {
+	crashes := g.state.Events[m.ID].Attempts
+	if crashes >= maxCrashes {
 		e.crashes = crashes
 		return e, nil
 	}
+	e.pass.extend(crashes)
 	g.addAttempts(m, 1)
 	if err = g.save(ctx); err != nil {
 		g.addAttempts(m, -1) // the handler will not run

@@ -25,7 +25,8 @@
 // Each key keeps its order, but different keys of a partition no longer do. Records without a key share one order.
 //
 // After a crash or a kill, the unfinished events that may have been running, and up to 500 more of each
-// partition, run one at a time. That identifies an event that crashes the process.
+// partition, run one at a time. That identifies an event that crashes the process. A slow one delays the others
+// by at most 5 s, or by a minute for each further crash during which it ran.
 //
 // # What can go wrong
 //
