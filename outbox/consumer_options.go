@@ -82,7 +82,7 @@ type ConsumerOptions struct {
 
 	// HandlerTimeout is the deadline of the handler's context. An attempt that exceeds it fails like any other.
 	// A handler that ignores its context loses its transaction 5 s later, but blocks its caller until it returns.
-	// On database/sql, the rollback may wait for a statement that was started without that context. 0 is no limit.
+	// If pgx's driver for database/sql is wrapped, as for tracing, a running statement finishes first. 0 is no limit.
 	HandlerTimeout time.Duration
 	// ParkPanics treats a handler's panic as a Permanent error, and logs the stack. The event is parked as Failed,
 	// so a fixed release applies it. By default a panic crashes the process.

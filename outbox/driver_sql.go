@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -14,14 +15,34 @@ type sqlDatabase struct {
 	isolation sql.IsolationLevel
 }
 
-func (d sqlDatabase) begin(ctx context.Context) (transaction, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	tx, err := d.db.BeginTx(ctx, &sql.TxOptions{Isolation: d.isolation})
-	if err != nil {
-		cancel()
+func (d sqlDatabase) begin(ctx context.Context) (_ transaction, err error) {
+	t := &sqlTransaction{}
+	begin := d.db.BeginTx
+	if isPgxType(d.db.Driver()) {
+		if t.conn, err = d.db.Conn(ctx); err != nil {
+			return nil, err
+		}
+		t.socket = socketOf(t.conn)
+		t.checksCommit = true
+		begin = t.conn.BeginTx
+	}
+	ctx, t.cancel = context.WithCancel(ctx)
+	if t.tx, err = begin(ctx, &sql.TxOptions{Isolation: d.isolation}); err != nil {
+		t.release()
 		return nil, err
 	}
-	return &sqlTransaction{tx: tx, cancel: cancel, checksCommit: isPgxType(d.db.Driver())}, nil
+	return t, nil
+}
+
+// socketOf returns the socket of a connection of pgx's driver, or nil if a wrapper hides it.
+func socketOf(conn *sql.Conn) (socket net.Conn) {
+	_ = conn.Raw(func(driverConn any) error { // fails only after Close
+		if c, ok := driverConn.(interface{ Conn() *pgx.Conn }); ok {
+			socket = c.Conn().PgConn().Conn()
+		}
+		return nil
+	})
+	return socket
 }
 
 type sqlTransaction struct {
@@ -30,6 +51,10 @@ type sqlTransaction struct {
 	cancel context.CancelFunc
 	// checksCommit is set if the driver returns pgx.ErrTxCommitRollback by itself.
 	checksCommit bool
+	// conn and socket are set for pgx's driver, where cancel does not interrupt a statement that has another context.
+	// conn keeps the socket from other transactions until release.
+	conn   *sql.Conn
+	socket net.Conn
 }
 
 func (t *sqlTransaction) exec(ctx context.Context, query string, args ...any) error {
@@ -89,12 +114,25 @@ func (t *sqlTransaction) commit(ctx context.Context) error {
 func (t *sqlTransaction) rollback(ctx context.Context) { t.rollbackFailed(ctx) }
 
 func (t *sqlTransaction) rollbackFailed(context.Context) bool {
-	defer t.cancel()
+	defer t.release()
 	err := t.tx.Rollback()
 	return err != nil && !errors.Is(err, sql.ErrTxDone)
 }
 
-func (t *sqlTransaction) abort() { t.cancel() }
+func (t *sqlTransaction) abort() {
+	if t.socket != nil {
+		_ = t.socket.Close() // the driver may have closed it already
+	}
+	t.release()
+}
+
+// release ends the transaction if it is still open, and returns its connection to the pool.
+func (t *sqlTransaction) release() {
+	t.cancel()
+	if t.conn != nil {
+		_ = t.conn.Close() // fails only when it is repeated
+	}
+}
 
 // sqlSavepoint is a savepoint, for which database/sql has no API.
 type sqlSavepoint struct {

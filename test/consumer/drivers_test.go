@@ -97,6 +97,25 @@ func TestFailuresAreBlamedAlike(t *testing.T) {
 	})
 }
 
+// TestTimeoutEndsStatementWithoutContext runs a statement like an ORM that was not given the handler's context.
+func TestTimeoutEndsStatementWithoutContext(t *testing.T) {
+	t.Parallel()
+	eachDriver(t, sqlDrivers, func(t *testing.T, s *service) {
+		c := s.consumer(outbox.ConsumerOptions{MaxAttempts: 1, HandlerTimeout: 50 * time.Millisecond})
+		s.db.SetMaxOpenConns(1) // parking needs the aborted connection's place
+		r, err := c.ProcessSQL(t.Context(), message("a", 1), func(_ context.Context, tx *sql.Tx, _ outbox.Message) error {
+			_, err := tx.ExecContext(context.Background(), "select pg_sleep(60)")
+			if err == nil {
+				t.Error("the statement ran to its end")
+			}
+			return err
+		})
+		if err != nil || r.Reason != outbox.Failed || !errors.Is(r.Err, context.DeadlineExceeded) {
+			t.Errorf("%s %s for %v; %v", r.Outcome, r.Reason, r.Err, err)
+		}
+	})
+}
+
 func TestParkedEventsOnDatabaseSQL(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, sqlDrivers, func(t *testing.T, s *service) {
