@@ -14,13 +14,15 @@ type sample struct{ offset, checksum int64 }
 var noSample = sample{offset: -1}
 
 // sampleOf returns a record's sample. The checksum is stored in the database, so its input must not change.
+// It omits the record's time, which compaction rewrites in a topic with LogAppendTime.
 func sampleOf(record *kafka.Message) sample {
-	input := fmt.Appendf(nil, "%d %x", record.Time.UnixMilli(), record.Key)
+	input := fmt.Appendf(nil, "%d %x", len(record.Value), record.Key)
 	for _, h := range record.Headers {
 		input = fmt.Appendf(input, " %x %x", h.Key, h.Value)
 	}
 	hash := fnv.New64a()
 	_, _ = hash.Write(input) // never fails
+	_, _ = hash.Write(record.Value)
 	return sample{record.Offset, int64(hash.Sum64())}
 }
 

@@ -75,10 +75,14 @@ func TestOldOffsetInRecreatedTopic(t *testing.T) {
 	r.check(13)
 }
 
+// TestSampleIsFrozen also varies the record's time, as compaction can.
 func TestSampleIsFrozen(t *testing.T) {
 	t.Parallel()
-	record := kafka.Message{Offset: 7, Time: time.UnixMilli(5), Key: []byte("k"), Headers: []kafka.Header{{Key: "id", Value: []byte{0xff}}}}
-	if got := sampleOf(&record); got != (sample{7, -2992713569073812271}) {
-		t.Errorf("got %+v: stored bookmarks would look like recreated topics", got)
+	record := kafka.Message{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []kafka.Header{{Key: "id", Value: []byte{0xff}}}}
+	for millis := range int64(2) {
+		record.Time = time.UnixMilli(millis)
+		if got := sampleOf(&record); got != (sample{7, -2224609281900647399}) {
+			t.Errorf("got %+v: stored bookmarks would look like recreated topics", got)
+		}
 	}
 }
