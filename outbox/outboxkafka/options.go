@@ -36,7 +36,8 @@ type Options struct {
 	Batch int
 	// Workers is how many handlers run at once, over all partitions. The records of one key keep their order, and a slow or
 	// failing event blocks only its key until MaxBytes is full. The default, 0, processes each partition in order, with
-	// one handler for each. The pool needs Workers + 2 connections. Workers cannot be combined with Batch.
+	// one handler for each. In both cases, one further handler retries parked events.
+	// The pool needs Workers + 2 connections. Workers cannot be combined with Batch.
 	Workers int
 	// MaxBytes bounds the fetched, unfinished records of all partitions. The default is 64 MiB. Kafka returns
 	// a whole record batch even if it is larger, and a compressed one grows when it is read.

@@ -82,23 +82,3 @@ func (o *Options) parse(record *kafka.Message) (outbox.Message, error) {
 		Key: record.Key, Value: record.Value, Time: record.Time,
 	}, headers, outbox.ParseOptions{AnyID: o.AnyID})
 }
-
-// withSlot calls f once fewer than Workers handlers are running, unless intake ends first.
-// The slot is also freed when the handlers' context ends, because f may then be abandoned.
-func (r *Runner) withSlot(intake, handlers context.Context, f func() error) error {
-	if r.slots == nil {
-		return f()
-	}
-	select {
-	case r.slots <- struct{}{}:
-	case <-intake.Done():
-		return intake.Err()
-	}
-	stop := context.AfterFunc(handlers, func() { <-r.slots })
-	defer func() {
-		if stop() {
-			<-r.slots
-		}
-	}()
-	return f()
-}

@@ -21,8 +21,6 @@ type Runner struct {
 	consumer  *outbox.Consumer
 	processor processor
 	client    *kafka.Client
-	// slots has a value for each running handler. It is nil without Workers.
-	slots chan struct{}
 
 	retryEvery   time.Duration // the interval between checks for due parked events
 	abandonAfter time.Duration // how long to wait for a handler whose context has ended
@@ -92,9 +90,6 @@ func newRunner(o Options, hasHandler bool) (*Runner, error) {
 	}
 	r := &Runner{opt: o, log: o.Log.With("group", o.Group), retryEvery: 10 * time.Second, abandonAfter: 10 * time.Second}
 	r.opt.Consumer.Progress = r.progress
-	if o.Workers > 0 {
-		r.slots = make(chan struct{}, o.Workers)
-	}
 	return r, nil
 }
 

@@ -6,14 +6,12 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// retryParked applies the parked events that are due, until ctx ends.
+// retryParked applies the parked events that are due, until ctx ends. It occupies no worker,
+// because one round can run a thousand slow handlers.
 func (r *Runner) retryParked(ctx context.Context) {
 	var last lastError
 	for sleep(ctx, r.retryEvery) {
-		err := r.withSlot(ctx, ctx, func() error {
-			_, err := r.processor.retry(ctx)
-			return err
-		})
+		_, err := r.processor.retry(ctx)
 		if ctx.Err() == nil && last.update(err) {
 			r.log.WarnContext(ctx, "cannot check parked events", errorAttrs(err)...)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/outbox"
@@ -121,6 +122,27 @@ func TestFailingKeyBlocksOnlyItself(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestParkedRetryOccupiesNoWorker(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	var attempts atomic.Int64
+	r.publish(event(0, "parked", 1))
+	r.start(Options{Workers: 1, Handler: func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+		if m.AggregateID != "parked" {
+			return effect(ctx, tx, m)
+		}
+		if attempts.Add(1) > 1 {
+			<-ctx.Done()
+		}
+		return outbox.Permanent(errDown)
+	}}).awaitLog("event parked")
+	r.scalar("update parked_events set next_attempt_at = now() returning 1")
+	testkit.Await(t, "the retry", func() bool { return attempts.Load() == 2 })
+	r.publish(r.some(1, 2)...)
+	r.awaitEffects(2)
+	r.check(2)
 }
 
 func TestRunnerSweeps(t *testing.T) {
