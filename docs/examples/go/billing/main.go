@@ -70,7 +70,7 @@ create table if not exists invoices (
 // keep is how long event ids are remembered. It must exceed the retention of both topic and outbox.
 const keep = 30 * 24 * time.Hour
 
-// consume applies events until ctx ends, or a record is not an event. The runner retries parked events by itself.
+// consume applies events until ctx ends, or a record is not an event. The runner retries parked events and sweeps by itself.
 func consume(ctx context.Context, pool *pgxpool.Pool) error {
 	if _, err := pool.Exec(ctx, createInvoices); err != nil {
 		return fmt.Errorf("create the table of invoices: %w", err)
@@ -82,47 +82,30 @@ func consume(ctx context.Context, pool *pgxpool.Pool) error {
 	}
 	// Leave FirstVersion out if the topic no longer has the first event of each order.
 	settings := outbox.ConsumerOptions{FirstVersion: outbox.FirstOne, Observe: show}
+	var sweep outbox.SweepPolicy
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour
+		sweep = outbox.SweepPolicy{Processed: keep, Resolved: keep}
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	runner, err := outboxkafka.New(pool, outboxkafka.Options{
-		Brokers:  strings.Split(os.Getenv("KAFKA_BROKERS"), ","),
-		Group:    "billing",
-		Topics:   []string{"outbox.event.order"},
-		Handler:  bill,
-		Consumer: settings,
+	err = outboxkafka.Run(ctx, pool, outboxkafka.Options{
+		Brokers:    strings.Split(os.Getenv("KAFKA_BROKERS"), ","),
+		Group:      "billing",
+		Topics:     []string{"outbox.event.order"},
+		Handler:    bill,
+		Consumer:   settings,
+		Sweep:      sweep,
+		SweepEvery: sweepEvery,
 		NotAnEvent: func(_ context.Context, _ kafka.Message, why error) error {
 			stop(why)
 			return why // nil would skip the record
 		},
 	})
-	if err != nil {
-		return err
-	}
-	go sweep(ctx, runner.Consumer(), sweepEvery)
-	err = runner.Run(ctx)
 	if cause := context.Cause(ctx); errors.Is(cause, outbox.ErrNotAnEvent) {
 		return cause
 	}
 	return err
-}
-
-// sweep forgets old event ids at an interval, until ctx ends. An interval of 0 turns it off.
-func sweep(ctx context.Context, consumer *outbox.Consumer, interval time.Duration) {
-	ticks := time.Tick(interval)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks:
-			_, err := consumer.Sweep(ctx, outbox.SweepPolicy{Processed: keep, Resolved: keep}, false)
-			if err != nil && ctx.Err() == nil {
-				slog.Warn("the sweep failed", "err", err)
-			}
-		}
-	}
 }
 
 // show prints what became of an event: for the quickstart, not for a service.
