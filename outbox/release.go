@@ -213,6 +213,7 @@ func (r *release) recordAttempt(ctx context.Context, p *ParkedEvent, began time.
 		if r.pass, err = c.gate.enter(ctx, true); err != nil {
 			return 0, err
 		}
+		r.pass.extend(p.crashes)
 	}
 	r.begun = p.Message.ID
 	return releaseContinues, c.exec(ctx, "record an attempt", markBegunSQL, c.opt.Name, r.begun.String())
