@@ -12,11 +12,11 @@ import (
 	"github.com/walpost/walpost/decoder"
 )
 
-// The binary form of an envelope is described in docs/contract.md.
+// The binary form of an envelope is described in docs/reference/event-formats.md.
 const (
 	binaryForm = 1          // its first byte; no JSON begins so
 	binaryHead = 1 + 16 + 8 // with the id and the time
-	binaryHint = "write the byte 1, the id, the time, nine zero-terminated strings, and the payload, as specified in docs/contract.md"
+	binaryHint = "write the byte 1, the id, the time, nine zero-terminated strings, and the payload, as specified in docs/reference/event-formats.md"
 )
 
 // readBinary makes the row of a message in the binary form. Of one that has a fault it reads what it can.

@@ -123,7 +123,7 @@ func (e *Envelope) Aggregate(c *decoder.Change, ev *Event) {
 	e.plan.Aggregate(&e.row, ev)
 }
 
-const envelopeHint = `write {"event_id": …, "aggregate_type": …, "aggregate_id": …, "event_type": …, "payload": …, "occurred_at": …} as specified in docs/contract.md`
+const envelopeHint = `write {"event_id": …, "aggregate_type": …, "aggregate_id": …, "event_type": …, "payload": …, "occurred_at": …} as specified in docs/reference/event-formats.md`
 
 // read makes the row of a message. Of one that has a fault it reads what it can.
 func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
