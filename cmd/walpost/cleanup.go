@@ -21,9 +21,6 @@ func newCleanupCommand(a *app) *cobra.Command {
 unpublished, quarantined, in a gap or under a legal hold are kept. A relay with that
 setting cleans up on its own; use this command from cron or with another role.
 
-A table with another tool's state column, such as completion_date or status, also needs
-retention.condition, which says what that tool has finished with.
-
 On a terminal, cleanup only shows its plan unless you pass --yes. Elsewhere it deletes
 at once unless you pass --plan.`,
 		Example: `  walpost cleanup --retention-published 72h --plan
