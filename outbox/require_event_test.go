@@ -82,12 +82,15 @@ func TestRequireEventJudgesTransactions(t *testing.T) {
 		"update orders set state = state, doc = doc, old = 1",
 		"begin; set local walpost.require_event = off; CHANGE; alter table orders add note text; commit",
 		"begin; set local walpost.require_event = false; delete from orders; insert into orders values (1); commit",
+		"begin; set local walpost.require_event = 'OFF'; CHANGE; commit",
+		"begin; set local walpost.require_event = warn; CHANGE; EVENT; commit",
 		"begin; set local session_replication_role = replica; CHANGE; commit",
 	} {
 		r.run("", script)
 	}
 	for _, script := range []string{
 		"EVENT; CHANGE",
+		"begin; set local walpost.require_event = notice; CHANGE; commit",
 		"begin; CHANGE; savepoint s; EVENT; rollback to s; commit",
 		"begin; CHANGE; insert into events select 1 where false; commit",
 		"update orders set doc = '[]'",
@@ -155,6 +158,37 @@ func TestRequireEventKeepsGuardsApart(t *testing.T) {
 	r.run("", "begin; CHANGE; EVENT; commit; drop table orders")
 	r.require("", RequireEventOptions{Table: "orders", Remove: true})
 	r.expect("0", guardObjects)
+}
+
+func TestRequireEventAfterRenames(t *testing.T) {
+	t.Parallel()
+	r := newGuardRig(t)
+	r.require("", RequireEventOptions{Table: "orders"})
+	r.exec("alter table orders rename to sales; alter table events rename to news")
+	r.run(noEvent, "delete from sales")
+	r.run("", "begin; delete from sales; insert into news values (1); commit")
+	r.require("", RequireEventOptions{Table: "sales", Outboxes: []string{"news"}, Remove: true})
+	r.expect("0", guardObjects)
+}
+
+// The predefined roles stand for the tables' owners.
+func TestRequireEventInstalledByAnAdministrator(t *testing.T) {
+	t.Parallel()
+	r := newGuardRig(t)
+	r.exec(`alter default privileges revoke execute on functions from public; grant create on schema public to public;
+		alter table events owner to pg_monitor; alter table orders owner to pg_monitor;
+		create table carts (id int) partition by list (id); alter table carts owner to pg_signal_backend`)
+	r.require("", RequireEventOptions{Table: "orders"})
+	r.run("", "set role pg_monitor")
+	r.require("", RequireEventOptions{Table: "orders", Warn: true})
+	r.run("", "CHANGE; reset role")
+
+	// Neither of two owners may control code that runs on the other's table.
+	for _, table := range []string{"carts", "orders"} {
+		r.require("", RequireEventOptions{Table: table})
+		r.expect("true", "select (pg_get_userbyid(proowner) = current_user)::text from pg_proc where proname = 'events_walpost_event'")
+	}
+	r.run("", "set role pg_signal_backend; create table part partition of carts default")
 }
 
 func TestRequireEventOnPartitionsWithOddNames(t *testing.T) {

@@ -94,7 +94,7 @@ var mayImport = map[string][]string{
 		"internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay/health",
 		"internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
 	},
-	"internal/command/requirecmd": {"internal/command", "internal/config", "internal/pg", "outbox", "slot"},
+	"internal/command/requirecmd": {"internal/command", "internal/config", "internal/pg", "internal/record/rows", "outbox", "slot"},
 	"internal/command/slotcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/relay/continuity",
 		"internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/readers", "slot",

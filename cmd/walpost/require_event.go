@@ -36,6 +36,7 @@ fixtures. See docs/reference/require-event.md.`,
 				return cli.UsageError("--lock-timeout is out of range", "use a duration from 1ms to 30s")
 			}
 			o.Table = args[0]
+			o.OnlyNamed = cmd.Flags().Changed("table")
 			for i, column := range o.Columns {
 				o.Columns[i] = strings.TrimSpace(column)
 			}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -69,4 +71,36 @@ func TestRequireEventCommandAndCheck(t *testing.T) {
 	}
 	run(0, "orders --remove")
 	check("--remove", "")
+}
+
+func TestRequireEventChoosesAmongAConnectorsOutboxes(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, `create table box_a (id uuid primary key, aggregatetype text, aggregateid text, type text, payload jsonb);
+		create table box_b (like box_a including all); create table orders (id int)`)
+	const connector = `connector.class=io.debezium.connector.postgresql.PostgresConnector
+topic.prefix=shop
+plugin.name=pgoutput
+key.converter=org.apache.kafka.connect.storage.StringConverter
+value.converter=org.apache.kafka.connect.storage.StringConverter
+transforms=outbox
+transforms.outbox.type=io.debezium.transforms.outbox.EventRouter
+table.include.list=`
+	for _, c := range []struct {
+		list, flags string
+		code        int
+	}{
+		{"public.box_.*", "", 2},
+		{"public.box_.*", "--table box_b", 0},
+		{"public.box_a,public.box_b", "--table box_b", 0},
+		{"public.box_a", "--table box_b", 2},
+	} {
+		file := filepath.Join(t.TempDir(), "connector.properties")
+		must.OK(t, os.WriteFile(file, []byte(connector+c.list), 0o600))
+		env := []string{"WALPOST_DSN=" + dsn, "WALPOST_DEBEZIUM=" + file}
+		got := execute(t, env, strings.Fields("require-event orders --print "+c.flags)...)
+		if got.code != c.code || strings.Contains(got.stdout, "box_a") || strings.Contains(got.stdout, "box_b") != (c.code == 0) {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
 }

@@ -7,10 +7,10 @@
   drop trigger if exists walpost_require_event_update on {table};
   create constraint trigger walpost_require_event after insert or delete on {table}
     deferrable initially deferred for each row
-    when (nullif(current_setting('walpost.require_event', true), '')::boolean is not false)
+    when ((current_setting('walpost.require_event', true) ~* '^(off|false|no|0)$') is not true)
     execute function {function}({arguments});
   create constraint trigger walpost_require_event_update after update on {table}
     deferrable initially deferred for each row
-    when (nullif(current_setting('walpost.require_event', true), '')::boolean is not false
+    when ((current_setting('walpost.require_event', true) ~* '^(off|false|no|0)$') is not true
           and pg_catalog.record_image_ne({old}, {new}))
     execute function {function}({arguments});

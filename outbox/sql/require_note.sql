@@ -14,7 +14,7 @@
     declare
       warned pg_catalog.text := pg_catalog.concat('walpost.warned_', tg_relid);
       advice pg_catalog.text := 'Write the event in the transaction of the change: not after the commit, on another connection or in autocommit mode. '
-        'To waive this for a migration or test fixtures: set local walpost.require_event = off. '
+        'To waive this for a migration or test fixtures, run before the first change: set local walpost.require_event = off. '
         'If the outbox table was replaced, run walpost require-event again.';
     begin
       if pg_catalog.current_setting(warned, true) operator(pg_catalog.=) 'on' then
@@ -32,6 +32,19 @@
     end;
   end $$;
   alter function {function}() owner to current_user;
+  -- Creating a partition needs this privilege, which default privileges may withhold.
+  grant execute on function {function}() to public;
+  -- If one role owns all of the function's tables, it gets the function too, so that it can change its guards.
+  for item in select min(relowner)::regrole as role from pg_class
+               where oid = {table name}::regclass or oid = any ({outbox names})
+                  or oid in (select tgrelid from pg_trigger where tgfoid = {function name}::regprocedure and tgparentid = 0)
+              having count(distinct relowner) = 1 loop
+    begin
+      execute format('alter function %s owner to %s', {function name}::regprocedure, item.role);
+    exception when insufficient_privilege then
+      raise notice 'function % stays with role %: %', {function name}, current_user, sqlerrm;
+    end;
+  end loop;
   if (select bool_and(tgenabled in ('O', 'A')) is not true from pg_trigger
        where tgname = '{note}' and (tgrelid = {outbox name}::regclass or tgrelid in (select relid from pg_partition_tree({outbox name}))))
      or not exists (select from pg_trigger where tgname = '{note}' and tgrelid = {outbox name}::regclass) then

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
 )
@@ -25,6 +27,7 @@ import (
 // Options are the command's argument and flags. Run takes Outboxes from the configuration.
 type Options struct {
 	outbox.RequireEventOptions
+	OnlyNamed   bool // --table is given, and chooses among a connector's outboxes
 	Print       bool
 	LockTimeout time.Duration
 }
@@ -47,13 +50,13 @@ func Run(ctx context.Context, a *command.App, o Options) error {
 	switch {
 	case cfg.Messages():
 		return cli.UsageError("require-event needs an outbox table, because no trigger fires for a logical message", "write the events to a table")
-	case cfg.Postgres.HasPatterns(), cfg.Postgres.ByLists:
+	case cfg.Postgres.HasPatterns(), cfg.Postgres.ByLists && !o.OnlyNamed:
 		return cli.UsageError("require-event does not support table patterns, because a table that matches later would lack its trigger",
 			"name the outbox table with --table")
 	}
 	// Only the catalog shows which tables of a connector's list are outboxes, and how they are spelled.
 	if configured := a.NewOutbox(cfg, &pgx.ConnConfig{}); o.Print && !configured.HasPatterns {
-		statements, err := o.generate(configured.Named)
+		statements, err := o.generate(cfg, configured.Named)
 		if err != nil {
 			return err
 		}
@@ -67,7 +70,7 @@ func (o Options) runIn(ctx context.Context, s *command.Session) error {
 	if err != nil {
 		return err
 	}
-	statements, err := o.generate(selected.Candidates)
+	statements, err := o.generate(s.Config, selected.Candidates)
 	if err != nil {
 		return err
 	}
@@ -80,7 +83,16 @@ func (o Options) runIn(ctx context.Context, s *command.Session) error {
 	})
 }
 
-func (o Options) generate(outboxes []slot.Table) ([]string, error) {
+func (o Options) generate(cfg *config.Config, outboxes []slot.Table) ([]string, error) {
+	if o.OnlyNamed {
+		named := rows.SlotTables(cfg.Postgres.Named())
+		for _, t := range named {
+			if !slices.Contains(outboxes, t) {
+				return nil, cli.UsageError(t.String()+" is not an outbox of the connector", "give --table a table that the connector's lists select")
+			}
+		}
+		outboxes = named
+	}
 	if len(outboxes) == 0 {
 		return nil, cli.UsageError("the configuration selects no outbox table", "name the outbox table with --table")
 	}
