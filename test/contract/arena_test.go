@@ -61,6 +61,7 @@ func newArenaWith(t *testing.T, e command, flags ...string) *arena {
 	must.OK(t, err)
 	t.Cleanup(client.Close)
 	a.kafka = client
+	a.awaitCoordinator()
 
 	a.walpost(append([]string{"init"}, flags...)...).must(0)
 	if _, err := outbox.Migrate(t.Context(), a.db, outbox.MigrateOptions{}); err != nil {

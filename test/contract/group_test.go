@@ -98,6 +98,17 @@ func (a *arena) committed() int {
 	return total
 }
 
+// awaitCoordinator waits until the group's offsets can be read. A new broker creates their topic at the first request.
+func (a *arena) awaitCoordinator() {
+	testkit.Await(a.t, "the group's coordinator", func() bool {
+		response, err := (&kmsg.OffsetFetchRequest{Group: a.name}).RequestWith(a.t.Context(), a.kafka)
+		if err == nil {
+			_, err = offsets(response)
+		}
+		return err == nil
+	})
+}
+
 // offsets are the partitions' next ones. The newer form of the response has groups,
 // the older one topics.
 func offsets(response *kmsg.OffsetFetchResponse) (map[int]int64, error) {
