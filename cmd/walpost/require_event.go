@@ -24,10 +24,14 @@ fixtures. See docs/reference/require-event.md.`,
 		Example: `  walpost require-event orders --warn
   walpost require-event orders --columns status,total
   walpost require-event orders --remove`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return cli.UsageError("require-event takes one table", "name the table whose changes need an event, such as orders")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case len(args) != 1:
-				return cli.UsageError("require-event takes one table", "name the table whose changes need an event, such as orders")
 			case cmd.Flags().Changed("columns") && len(o.Columns) == 0:
 				return cli.UsageError("--columns is empty", "list columns, or omit the flag to guard all of them")
 			case o.Remove && (o.Warn || len(o.Columns) > 0):
