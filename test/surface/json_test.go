@@ -40,6 +40,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.showQuarantined":                     "quarantine show",
 	"cmd/walpost app.printRecoveryPlan":                   "recover --plan",
 	"internal/command/replaycmd replayPlan.print":         "replay --plan",
+	"internal/command/requirecmd printSQL":                "require-event --print",
 	"cmd/walpost app.printStatus":                         "status",
 	"cmd/walpost app.printCursorStatus":                   "status (poll)",
 	"cmd/walpost app.sharesStatus":                        "status (shares)",

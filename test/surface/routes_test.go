@@ -34,7 +34,7 @@ func TestRoutesAreKept(t *testing.T) {
 	var entries []string
 	load(t).inspect("internal/observe/admin", func(function string, n ast.Node) {
 		literal, ok := n.(*ast.BasicLit)
-		if !ok || literal.Kind != token.STRING || function != "Server.handler" {
+		if !ok || literal.Kind != token.STRING || function != "Server.Handler" {
 			return
 		}
 		route := strings.TrimPrefix(strings.Trim(literal.Value, `"`), "GET ")
