@@ -41,7 +41,9 @@ func TestProgressWhileTheDatabaseHangs(t *testing.T) {
 	})
 }
 
-type hangingConnector struct{ driver.Connector }
+type hangingConnector struct{}
+
+func (hangingConnector) Driver() driver.Driver { return nil }
 
 func (hangingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	<-ctx.Done()
