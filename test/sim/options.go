@@ -91,7 +91,18 @@ func (i *instance) newSink(acked func([]sink.Ack)) (sink.Sink, error) {
 		o.Brokers = append(o.Brokers, w.cluster.name(b)+":9092")
 	}
 	kafka, err := sink.New(o)
-	return backdatingSink{kafka}, err
+	return limitedSink{backdatingSink{kafka}, w.plan.IndexLimit}, err
+}
+
+// limitedSink gives the deduplication scan the plan's IndexLimit.
+type limitedSink struct {
+	backdatingSink
+	indexLimit int
+}
+
+func (s limitedSink) Recover(ctx context.Context, r sink.Recovery) error {
+	r.MaxIDs = s.indexLimit
+	return s.Kafka.Recover(ctx, r)
 }
 
 // countMissing waits until the slot has passed what is committed now, and counts the rows that are nowhere.

@@ -19,6 +19,7 @@ type plan struct {
 	LimitBytes int64 // of the sink
 	BatchBytes int
 	InFlight   int           // the sink's MaxInFlight
+	IndexLimit int           // of the deduplication scan, in events; 0: the default
 	Forgetful  bool          // see postgres
 	RoundTrip  time.Duration // of the network to Kafka
 	Expiry     time.Duration // of a producer's state in a partition; 0: never, and the brokers do not show it
