@@ -84,7 +84,8 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil || len(total.failed) == 0 {
 		return err
 	}
-	return fmt.Errorf("repeat the failed rounds with: go run ./test/chaos -changes -seed %d -pg %d -only %s", o.Seed, o.Major, strings.Join(total.failed, ","))
+	return fmt.Errorf("repeat the failed rounds with: go run ./test/chaos -changes -second-faults=%t -seed %d -pg %d -only %s",
+		o.SecondFaults, o.Seed, o.Major, strings.Join(total.failed, ","))
 }
 
 // summary adds up the verdicts of a run.
