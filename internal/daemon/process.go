@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/command/recovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/page"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -32,6 +33,7 @@ type Process struct {
 	endpoint *Endpoint
 	ended    error                // why the last instance has ended
 	recovery recovercmd.Automatic // from that end
+	clones   relay.CloneJudge     // of consecutive refused starts
 }
 
 // Run relays until a signal arrives, or until an error that the configuration does not let it handle.

@@ -40,8 +40,9 @@ func (p *Process) runInstance(intake, hard context.Context, guardPause time.Dura
 		return Outcome{Result: Stopped}
 	}
 	if err != nil {
-		return classifyStart(err)
+		return p.checkRefusedStart(intake, classifyStart(err))
 	}
+	p.clones = relay.CloneJudge{}
 	outbox.Awaited = awaitedTable
 
 	hard, abort := context.WithCancelCause(hard)
@@ -137,6 +138,22 @@ func classifyStart(err error) Outcome {
 		o.Result = Unreachable
 	}
 	return o
+}
+
+// checkRefusedStart replaces the outcome of a connector's refused start if the database is a clone. Somebody may
+// remove the refusal's cause while the original's relay is not streaming.
+func (p *Process) checkRefusedStart(ctx context.Context, refusal Outcome) Outcome {
+	if refusal.Result == Unreachable {
+		return refusal
+	}
+	clone := recovercmd.FindClone(ctx, p.App, p.Config, &p.clones)
+	if clone == nil {
+		return refusal
+	}
+	if _, postponed := errors.AsType[*recovercmd.Postponed](clone); postponed {
+		return Outcome{Result: Unreachable, Err: clone, Reason: health.Clone.String()}
+	}
+	return classify(&problem.Error{Code: cli.Decision, Err: clone})
 }
 
 func (p *Process) recoverSlot(ctx context.Context) Outcome {

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
@@ -183,4 +184,27 @@ func TestI6TemplateCloneRecordsDoubtBeforeItExits(t *testing.T) {
 	production.stop()
 	o.dropSlot()
 	clone.wantNoRecovery("is a clone")
+}
+
+func TestI6ConnectorCloneWithoutPublicationRecordsDoubt(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
+	server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
+	o := bareDebezium(t, server.DSN("postgres"))
+	o.createTopic("order")
+	connector, worker := o.connectorFiles(nil)
+	o.exec(`create database staging template ` + o.db.Config().Database)
+	clone := *o
+	clone.dsn = server.DSN("staging")
+	clone.db = testkit.Connect(t, clone.dsn)
+	clone.exec(`drop publication ` + o.slot)
+	o.runDebezium(connector, worker).awaitReady()
+
+	connector, worker = clone.connectorFiles(nil)
+	testkit.Await(t, "a relay that finds production's", func() bool { // that one joins its group in the background
+		code := clone.runDebezium(connector, worker).wait()
+		saved, err := checkpoint.Read(t.Context(), clone.db, o.slot)
+		must.OK(t, err)
+		return code == 4 && saved.InDoubt != ""
+	})
 }

@@ -1,6 +1,7 @@
 package recovercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -16,6 +17,9 @@ import (
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/sink"
 )
+
+// findCloneTimeout bounds how long the check for clones delays a refusal.
+const findCloneTimeout = 10 * time.Second
 
 // refuseClone is an error if a relay has marked the database as a possible clone, or if the original's relay is
 // streaming from another server. A clone has no slot, so this comes before any advice on a missing slot.
@@ -46,9 +50,39 @@ func (a *Automatic) ruleOutClone(ctx context.Context, r *recovering, last *check
 		return err
 	}
 	other, err := r.findOtherRelay(ctx, last)
-	final, clone := a.clones.Judge(time.Now(), other)
-	if clone == nil {
+	return cmp.Or(r.markClone(ctx, &a.clones, other), err)
+}
+
+// FindClone returns the error of a clone, or nil, for a start that was refused before a relay could check that. The
+// error is *Postponed while a failover can explain the other relay. If the check fails, the refusal stands.
+func FindClone(ctx context.Context, app *command.App, cfg *config.Config, judge *relay.CloneJudge) (clone error) {
+	if cfg.Sink != config.SinkKafka {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, findCloneTimeout)
+	defer cancel()
+	_ = app.Run(ctx, cfg, command.Spec{Purpose: "clones", Server: command.SlotAndPrimary}, func(s *command.Session) error {
+		last, err := s.Checkpoint(ctx)
+		clone = relay.InDoubt(last)
+		if last == nil || clone != nil {
+			return err
+		}
+		r := &recovering{Session: s, info: s.SlotInfo}
+		other, err := r.findOtherRelay(ctx, last)
+		if !other.Serving { // with a standby on either side, the DSN may merely name the wrong host
+			other = relay.OtherRelay{}
+		}
+		clone = r.markClone(ctx, judge, other)
 		return err
+	})
+	return clone
+}
+
+// markClone returns the judge's error, and records a final one in the checkpoint.
+func (r *recovering) markClone(ctx context.Context, judge *relay.CloneJudge, other relay.OtherRelay) error {
+	final, clone := judge.Judge(time.Now(), other)
+	if clone == nil {
+		return nil
 	}
 	if !final {
 		return &Postponed{health.Clone, clone}
