@@ -40,6 +40,9 @@ func TestI4IdleServerComesToRest(t *testing.T) {
 			awaitRest := func() (segment int64) {
 				var since time.Time
 				testkit.Await(t, "five periods without a segment switch", func() bool {
+					// The first read after a save sets hint bits and prunes the page, which writes WAL. With a real
+					// archive_timeout, the relay's own read falls into the save's segment.
+					o.exec("select from walpost.checkpoint")
 					if now := query[int64](o, "select div(pg_current_wal_insert_lsn() - '0/0', 16777216)::bigint"); now != segment {
 						segment, since = now, time.Now()
 					}
