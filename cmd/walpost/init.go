@@ -173,6 +173,15 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 			`no action is needed if another program set the marks. Otherwise delete no rows yet, and clear the marks from the oldest quarantined event on: `+
 				`see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`)
 	}
+	if result.MaybePolled {
+		a.Warn("the table already has rows with a tx. If walpost polled it before and its tables were dropped, events that were waiting or quarantined are not in Kafka",
+			`no action is needed if the column was added in advance, or by an interrupted init. Otherwise delete no rows yet: `+
+				`see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`)
+	}
+	if result.CommentError != nil {
+		a.Warn("could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped: "+result.CommentError.Error(),
+			"run this command again as the table's owner")
+	}
 	if result.Older > 0 {
 		rows := "1 row is"
 		if result.Older > setup.MostOlder {

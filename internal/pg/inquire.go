@@ -51,6 +51,7 @@ var sources = []source{
 	view("pg_stat_activity", `null::int as pid, null::oid as datid, null::name as datname, null::oid as usesysid, null::name as usename,
 		null::text as application_name, null::inet as client_addr, null::text as backend_type, null::xid as backend_xid, null::text as state, null::text as wait_event,
 		null::timestamptz as xact_start, null::timestamptz as query_start, null::timestamptz as state_change where false`),
+	view("pg_stat_progress_create_index", "null::int as pid, null::name as datname where false"),
 	view("pg_prepared_xacts", "null::text as gid, null::timestamptz as prepared, null::name as database where false"),
 	view("pg_db_role_setting", "null::oid as setdatabase, null::text[] as setconfig where false"),
 }

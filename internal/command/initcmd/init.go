@@ -69,6 +69,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	}
 	src := source.Of(cfg)
 	others := prepareSwitch(ctx, a, cfg, &opt)
+	opt.Progress = a.Note
 	result, err := src.Init(ctx, conn, opt)
 	ended(err)
 	if err != nil {

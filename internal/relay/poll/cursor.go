@@ -356,27 +356,9 @@ type Outbox struct {
 	sequence    sequence
 }
 
-// Statements make what is missing. The rows that are there get an id that is older than all.
-func (o *Outbox) Statements(table slot.Table) (list []string) {
-	name := pg.QuoteQualified(table.Schema, table.Name)
-	index := func(unique, column string) string {
-		short := table.Name[:min(len(table.Name), 40)] + "_" + column[:min(len(column), 16)] + "_poll"
-		return "create " + unique + "index if not exists " + pg.QuoteIdent(short) + " on " + name + " (" + pg.QuoteIdent(column) + ")"
-	}
-	if !o.Tx {
-		list = append(list, "alter table "+name+" add column if not exists tx xid8 not null default '"+beforeAll+"'",
-			"alter table "+name+" alter column tx set default pg_current_xact_id()")
-	}
-	if !o.Indexed {
-		list = append(list, index("", "tx"))
-	}
-	switch {
-	case o.Partitioned && !o.Ordered:
-		list = append(list, index("", o.Number))
-	case !o.Partitioned && !o.Unique:
-		list = append(list, index("unique ", o.Number))
-	}
-	return list
+// IsPrepared reports whether the table has the column tx and both indexes.
+func (o *Outbox) IsPrepared() bool {
+	return o.Tx && o.Indexed && (o.Unique || o.Partitioned && o.Ordered)
 }
 
 const txSQL = `

@@ -159,7 +159,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
-	printed, err := setup.PollSQL(setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}})
+	printed, err := setup.PollSQL(setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}, CreateTables: true})
 	must.OK(t, err)
 	if _, err := db.Exec(t.Context(), "update walpost.checkpoint set lsn = '1/2', saved_at = '2026-01-02 03:04:05Z', ahead = 4611686018427387904"); err != nil { // as after a crash
 		t.Fatal(err)

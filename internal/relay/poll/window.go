@@ -32,11 +32,8 @@ func (s snapshot) parts() (xmax, running string, err error) {
 	return list[1], list[2], nil
 }
 
-// everything is older than any transaction that writes rows. Its end is beforeAll.
+// everything is older than any transaction that writes rows. Its end is the tx of rows that are older than that column.
 const everything snapshot = "3:3:"
-
-// beforeAll is what tx has in the rows that were there before the column.
-const beforeAll = "3"
 
 // outbox is the table, with the columns that matter here.
 type outbox struct {

@@ -177,9 +177,16 @@ select pg_get_userbyid(relowner), case when relreplident = 'f' then 'full' else 
           where parent.indrelid = c.oid and parent.indisreplident and i.indrelid = $2::text::regclass), 'default') end
   from pg_class c where oid = $1::bigint::oid`
 
+// limitScanSQL limits how long a new partition blocks writes if the table has a default partition, which PostgreSQL
+// scans under the table's lock.
+const limitScanSQL = `select set_config('statement_timeout', '1s', true) from pg_partitioned_table where partrelid = $1::bigint::oid and partdefid <> 0`
+
 // makePartition gives the new partition to the owner of the table. PostgreSQL builds an index on a partition with the rights
 // of that partition's owner. If it stayed ours, the table's owner could run code with our rights at any later time.
 func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, from, to string) error {
+	if _, err := tx.Exec(ctx, limitScanSQL, int64(def.OID)); err != nil {
+		return err
+	}
 	if _, err := tx.Exec(ctx, "create table "+name+" partition of "+pg.QuoteQualified(def.Schema, def.Name)+
 		" for values from ("+pg.QuoteLiteral(from)+") to ("+pg.QuoteLiteral(to)+")"); err != nil {
 		return err
@@ -234,6 +241,12 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		return made, &slot.Error{
 			Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.LockNotAvailable, Err: err,
 			HintText: "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(pg.QuoteQualified(def.Schema, def.Name)) + "::regclass",
+		}
+	case pgerrcode.QueryCanceled:
+		return made, &slot.Error{
+			Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.QueryCanceled, Err: err,
+			HintText: "PostgreSQL blocks writes while it scans the default partition, so walpost allows one second: " +
+				"create the partitions yourself, or give the default partition a check constraint that excludes their times",
 		}
 	case pgerrcode.InsufficientPrivilege:
 		return made, &slot.Error{

@@ -53,6 +53,21 @@ func TestPartitionsFirst(t *testing.T) {
 	p.exec(insertOld, "order", 1, "-3 days") // there is room for it
 }
 
+// TestScanOfDefaultPartitionIsLimited uses an event trigger in place of the rows that would make the scan slow.
+func TestScanOfDefaultPartitionIsLimited(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	p.partitioned(1)
+	p.exec(`create table rest partition of outbox_events default;
+		create function slow() returns event_trigger language plpgsql as $$ begin perform pg_sleep(10); end $$;
+		create event trigger slow on ddl_command_end when tag in ('CREATE TABLE') execute function slow()`)
+	s := p.sweeper(false)
+	s.Ahead = 1
+	if made, err := s.MakePartitions(t.Context(), []*slot.Definition{p.tables()[0].Def}); pg.SQLState(err) != "57014" {
+		t.Errorf("made %v, %v", made, err)
+	}
+}
+
 // TestPartitions: a partition goes as a whole when all of it may, else row by row. There are
 // always some for times to come.
 func TestPartitions(t *testing.T) {

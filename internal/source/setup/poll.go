@@ -11,7 +11,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
@@ -35,7 +34,12 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 	if opt.Payload == "" {
 		opt.Payload = Payloads[0]
 	}
-	conn, err := pg.Connect(ctx, pg.Newest(ctx, cfg, "", "walpost/"+opt.Slot+"/init"), "walpost/"+opt.Slot+"/init")
+	if opt.Progress == nil {
+		opt.Progress = func(string) {}
+	}
+	application := "walpost/" + opt.Slot + "/init"
+	cfg = pg.Newest(ctx, cfg, "", application)
+	conn, err := pg.Connect(ctx, cfg, application)
 	if err != nil {
 		return nil, err
 	}
@@ -55,21 +59,24 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		return nil, &slot.Error{Kind: slot.ErrTable, Text: "a table created by --create-table needs no mark column", HintText: "omit --mark-column"}
 	}
 	polled := make([]bool, len(opt.Tables)) // they have the column tx
+	var upgrades []polledTable
 	for i, t := range opt.Tables {
-		has := ours
-		if steps[i].State != Created {
-			if has, err = lacking(ctx, conn, t, opt.Marks); err != nil {
-				return nil, err
-			}
+		if steps[i].State == Created {
+			table := polledTable{t, defaultNumber}
+			steps[i].statements = append(steps[i].statements, table.addColumnSQL(), table.addIndexesSQL())
+			continue
+		}
+		has, err := lacking(ctx, conn, t, opt.Marks)
+		if err != nil {
+			return nil, err
 		}
 		if opt.Marks != "" {
 			continue // the table stays as it is
 		}
 		polled[i] = has.Tx
-		if add := has.Statements(t); len(add) > 0 && steps[i].State != Created {
-			steps[i].State, steps[i].statements = Upgraded, add
-		} else {
-			steps[i].statements = append(steps[i].statements, add...)
+		if !has.IsPrepared() {
+			steps[i].State = Upgraded
+			upgrades = append(upgrades, polledTable{t, has.Number})
 		}
 	}
 	s, err := planCheckpoint(ctx, conn, missing != nil)
@@ -91,8 +98,8 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		}
 		steps[first].statements = append(steps[first].statements, checkpoint.WithGrants(checkpoint.CreateWorkers))
 	}
-	older := 0
-	if steps[first].State == Created && opt.Marks == "" {
+	beginsNow := steps[first].State == Created && opt.Marks == ""
+	if beginsNow {
 		for i, t := range opt.Tables {
 			if !polled[i] {
 				continue
@@ -101,11 +108,27 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 				return nil, err
 			}
 		}
-		older = countOlder(ctx, conn, opt.Tables)
 	}
-	lost, marked, err := lostQuarantine(ctx, conn, opt, steps[first], polled[0])
+	result := &Result{}
+	lost, err := detectEarlierRelay(ctx, conn, opt, steps[first], polled[0], result)
 	if err != nil {
 		return nil, err
+	}
+	explain := rolledBack
+	for _, table := range upgrades {
+		_ = conn.Close(ctx) // it would be idle throughout the builds
+		builder, err := connectForBuilds(ctx, cfg, application, version)
+		if err != nil {
+			return nil, err
+		}
+		conn = builder
+		if err := table.upgrade(ctx, conn, opt.Progress); err != nil {
+			return nil, err
+		}
+		explain = failed
+	}
+	if beginsNow {
+		result.Older = countOlder(ctx, conn, opt.Tables)
 	}
 	err = pg.InTransaction(ctx, conn, func() error {
 		for _, s := range steps {
@@ -114,7 +137,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 					statement = in13(statement)
 				}
 				if _, err := conn.Exec(ctx, statement); err != nil {
-					return rolledBack(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
+					return explain(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
 				}
 			}
 		}
@@ -123,7 +146,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		}
 		for _, cursor := range steps[first:] {
 			if err := checkpoint.NoteGap(ctx, conn, cursor.Object, *lost); err != nil {
-				return rolledBack("record the gap", err)
+				return explain("record the gap", err)
 			}
 		}
 		return nil
@@ -131,7 +154,9 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 	if err != nil {
 		return nil, err
 	}
-	result := &Result{Older: older, Marked: marked}
+	if opt.Marks == "" {
+		result.CommentError = execWithoutTimeout(ctx, conn, polledTable{Table: opt.Tables[0]}.addCommentSQL())
+	}
 	for _, cursor := range steps[first:] {
 		if err := markDatabase(ctx, conn, opt.ofShare(cursor.Object)); err != nil {
 			return nil, err
@@ -144,7 +169,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 			result.Gaps = append(result.Gaps, gaps...)
 		}
 	}
-	if older > 0 && opt.NoteOlder && len(result.Gaps) == 0 { // a gap tells of them itself
+	if result.Older > 0 && opt.NoteOlder && len(result.Gaps) == 0 { // a gap tells of them itself
 		if err := checkpoint.NoteUndecided(ctx, conn, steps[first].Object); err != nil {
 			return nil, failed("record that rows are older than the cursor", err)
 		}
@@ -160,46 +185,13 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 	return result, nil
 }
 
-// lostQuarantine is a gap where a relay has polled the table, and walpost's tables are gone, with the events in quarantine. The cursor
-// tells of that relay, or the column tx. Marks do not: they may be those of a loop whose place walpost takes. So marked only says that
-// rows have marks of which walpost knows nothing.
-func lostQuarantine(ctx context.Context, conn *pgx.Conn, opt Options, cursor step, tx bool) (gap *checkpoint.Gap, marked bool, err error) {
-	var lost, known, rows bool
-	if err := conn.QueryRow(ctx, lostSQL).Scan(&lost); err != nil {
-		return nil, false, failed("check for the checkpoint tables", err)
-	}
-	created := cursor.State == Created
-	if created && (tx && lost || opt.Marks != "") {
-		which := "tx > '3'" // it was written when the table had that column
-		if opt.Marks != "" {
-			which = pg.QuoteIdent(opt.Marks) + " is not null"
-		}
-		t := opt.Tables[0]
-		if conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+" where "+which+")").Scan(&rows) != nil {
-			rows = true // who may not read them, cannot say that there are none
-		}
-	}
-	if lost && (!created || tx && rows) {
-		return &checkpoint.Gap{
-			Reason: checkpoint.CheckpointMissing,
-			Detail: fmt.Sprintf("table %s was polled, and walpost's tables were gone, with the events in quarantine", opt.Tables[0]),
-		}, false, nil
-	}
-	if rows && !lost {
-		if err := conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where $1 in (slot, "+stored.ShareCursorSQL("slot")+"))", opt.Slot).Scan(&known); err != nil {
-			return nil, false, failed("read the checkpoint", err)
-		}
-	}
-	return nil, rows && !known, nil
-}
-
 func (opt Options) ofShare(name string) Options {
 	opt.Slot = name
 	return opt
 }
 
-// ours is what a table of ours has: a column seq.
-var ours = &poll.Outbox{Number: "seq"}
+// defaultNumber is the sequence column of the table that init creates.
+const defaultNumber = "seq"
 
 // CheckMarked is an error where a table that is there cannot have its marks in this column.
 func CheckMarked(ctx context.Context, conn *pgx.Conn, t slot.Table, column string) error {
@@ -266,7 +258,7 @@ func PollSQL(opt Options) (string, error) {
 		return "", errors.New("polling requires exactly one table")
 	}
 	t := opt.Tables[0]
-	name := pg.QuoteQualified(t.Schema, t.Name)
+	table := polledTable{t, defaultNumber}
 	var b strings.Builder
 	line := func(list ...string) {
 		for _, s := range list {
@@ -276,7 +268,18 @@ func PollSQL(opt Options) (string, error) {
 	line("-- Sets up walpost to poll an outbox. Run this script in the outbox database as the",
 		"-- owner of the table, who also needs the CREATE privilege on the database.",
 		"-- It upgrades the tables of an earlier version, and is safe to run again.",
-		"-- PostgreSQL 13 needs different syntax: on that version, run init without --print.", "", "begin;", "",
+		"-- PostgreSQL 13 needs different syntax: on that version, run init without --print.", "")
+	const columns = "-- The transaction id tx identifies new rows, and the sequence column seq determines their order."
+	if opt.Marks == "" && !opt.CreateTables {
+		line("-- The indexes are built concurrently, so use psql on a direct connection, without --single-transaction.",
+			`\set ON_ERROR_STOP on`, pg.SafePath+";", "set statement_timeout = 0;", "set lock_timeout = 0;", "",
+			columns, table.addColumnSQL()+";", "",
+			"-- Index the table or its partitions, and replace the invalid indexes of an interrupted run.",
+			table.listBuildsSQL()+` \gexec`, "",
+			"-- Attach the partitions' indexes to a partitioned table.", table.addIndexesSQL()+";", "",
+			"reset lock_timeout;", "reset statement_timeout;", pg.OwnPath+";", "")
+	}
+	line("begin;", "",
 		"-- Avoid calling functions that other roles have created in schema public.",
 		"set local search_path = pg_catalog, pg_temp;", "",
 		createSchema+";", "-- If the schema already exists, check that no untrusted role owns objects or triggers in it.", checkSchemaOwners+";")
@@ -292,18 +295,16 @@ func PollSQL(opt Options) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		line(guard+";", "", unless("select where to_regclass("+pg.QuoteLiteral(name)+") is not null", statements...)+";")
+		line(guard+";", "", unless("select where to_regclass("+pg.QuoteLiteral(table.quoted())+") is not null", statements...)+";")
 	}
 	if opt.Marks != "" {
 		line("", "-- Marked rows count as published. If walpost's tables were dropped, rows that were quarantined",
 			"-- are marked but not in Kafka: clear their marks.")
 	} else {
-		line("", "-- The transaction id identifies new rows, and a sequence determines their order.",
-			"-- Building the indexes blocks writes. For a large table that is in use, build them",
-			"-- beforehand with: create index concurrently")
-		for _, s := range ours.Statements(t) {
-			line(s + ";")
+		if opt.CreateTables {
+			line("", columns, table.refuseFilledSQL()+";", table.addColumnSQL()+";", table.addIndexesSQL()+";")
 		}
+		line("", "-- This comment lets init report a gap if walpost's tables are dropped.", localLockTimeout, table.addCommentSQL()+";")
 	}
 	line("", "-- The relay's state, which lets the next relay resume without duplicates.", localLockTimeout)
 	for _, s := range checkpoint.Upgrade() {

@@ -71,6 +71,8 @@ type Options struct {
 	CheckTable func(*slot.Definition) error
 	// CheckIDs says why the ids of a table that exists are not those of events; may be nil.
 	CheckIDs func(context.Context, *pgx.Conn, *slot.Definition) error
+	// Progress announces a step of Poll that can take long; may be nil.
+	Progress func(string)
 
 	// Relays and Writers are the roles to which Grant, SQL and PollSQL give privileges.
 	Relays, Writers []string
@@ -115,6 +117,10 @@ type Result struct {
 	Undecided bool
 	// Marked says that rows have marks, and that walpost's tables know of no relay that has set them.
 	Marked bool
+	// MaybePolled says that rows have a tx, and that nothing shows whether a relay has polled them.
+	MaybePolled bool
+	// CommentError is why the column tx did not get walpost's comment, which only its owner may set. Relays work without it.
+	CommentError error
 }
 
 // step is a Step and what it takes to get there.
