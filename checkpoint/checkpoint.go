@@ -43,6 +43,9 @@ type Checkpoint struct {
 	Older map[Partition]int64
 	// Producers may have written after Offsets. It is empty if they are not known.
 	Producers []Producer
+	// InFlightBytes is the largest buffer of the relays that have published events after LSN. It is zero if that is
+	// not known, or if they did not all publish in the stream's order. It is stored only with Producers.
+	InFlightBytes int64
 	// Publication is the fingerprint of the publication and its outbox tables at the relay's last check.
 	Publication string
 	// Tables are or were outboxes of the slot, each as "oid schema.name" with its configured name. Save replaces the
@@ -95,6 +98,12 @@ type Checkpoint struct {
 
 // Known reports whether the slot has existed, so that events may be missing if it is gone. c may be nil.
 func (c *Checkpoint) Known() bool { return c != nil && (c.LSN > 0 || c.PublishedBefore != "") }
+
+// producerEntries returns the value of the column producers.
+func (c *Checkpoint) producerEntries() []string {
+	entries := column(c.Producers, func(p *Producer) string { return stored.Producer(*p).String() })
+	return stored.WithInFlight(entries, c.InFlightBytes)
+}
 
 // checkpointRow is the result of loadCheckpoint.
 type checkpointRow struct {
@@ -172,6 +181,7 @@ func (r *checkpointRow) decode() (*Checkpoint, error) {
 		}
 		c.Producers = append(c.Producers, Producer(producer))
 	}
+	c.InFlightBytes = stored.ParseInFlight(r.ProducerEntries)
 	if r.AdvancedJSON != nil {
 		var a advance
 		if err := json.Unmarshal([]byte(*r.AdvancedJSON), &a); err != nil {
@@ -262,7 +272,7 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", args{
 			"system_id": c.SystemID, "timeline": c.Timeline, "lsn": lsn.String(), "kafka_cluster": c.KafkaCluster, "fresh": fresh,
 			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent, "unpublished": unpublished,
-			"producers":          column(c.Producers, func(p *Producer) string { return stored.Producer(*p).String() }),
+			"producers":          c.producerEntries(),
 			"topics":             column(offsets, func(o *partitionOffset) string { return o.Topic }),
 			"partitions":         column(offsets, func(o *partitionOffset) int32 { return o.Number }),
 			"offsets":            column(offsets, func(o *partitionOffset) int64 { return o.Offset }),

@@ -264,6 +264,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 	body := bodySize(r)
 	k.mu.Lock()
 	k.quarantine.submitted()
+	k.replay.onSubmit(r.Tag.Commit)
 	for {
 		q, l := k.queueFor(r)
 		need := q.cost(body)

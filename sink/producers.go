@@ -57,11 +57,16 @@ func (p *producers) list() []Producer {
 	return all
 }
 
+// hasUnknownProducers reports whether others than Producers may have written events that come again.
+func (r *Recovery) hasUnknownProducers() bool {
+	return len(r.Producers) == 0 && len(r.Offsets) > 0 || len(r.Inherited) > 0
+}
+
 // begin forgets what was before Recover.
 func (p *producers) begin(r *Recovery, own producer) {
 	p.register = r.RegisterProducers
 	p.before, p.own = r.Producers, []Producer{{own.id, own.epoch}}
-	p.unknown = len(r.Producers) == 0 && len(r.Offsets) > 0 || len(r.Inherited) > 0
+	p.unknown = r.hasUnknownProducers()
 	p.passed, p.outdated = false, false
 }
 

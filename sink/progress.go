@@ -71,7 +71,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		return nil // see Lost
 	}
 	grown := make(map[Partition]int64)
-	if k.replay.end > 0 && settled >= k.replay.end && k.replay.comparison == nil {
+	if k.replay.isSettled(settled) {
 		// What was there when we began belongs to transactions before that point. Where some
 		// of it is to be named, our successor must still find it.
 		unknown := k.session.producers.unknown
@@ -107,6 +107,14 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		}
 	}
 	return grown
+}
+
+// ScanSettled reports whether all records from before Recover are known to have a Tag.Commit below settled. A successor
+// that begins there may get this sink's LimitBytes as its Recovery.InFlightBytes.
+func (k *Kafka) ScanSettled(settled uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.replay.isSettled(settled)
 }
 
 // Foreign gives the partitions that were read because another tool may have left events there, and of whose

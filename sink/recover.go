@@ -34,6 +34,10 @@ type Recovery struct {
 	// Inherited are partitions in which another tool may have written what comes
 	// again. There the content decides alone.
 	Inherited map[Partition]bool
+	// InFlightBytes is the largest Options.LimitBytes of the predecessors whose records may come again. It lets
+	// Progress pass the scanned records before ReplayOver. Leave it zero unless they all submitted the same
+	// records as this sink will, in the same order.
+	InFlightBytes int64
 	// MaxIDs bounds the events that are remembered of what lies after those
 	// offsets. Default 2,000,000, which take about 70 MB.
 	MaxIDs int

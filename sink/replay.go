@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
@@ -21,9 +22,10 @@ func (r *Record) content() dedup.Content {
 // replay is the time after Recover in which PostgreSQL resends events that a predecessor may have
 // delivered. Kafka.mu guards it.
 type replay struct {
-	matcher    *dedup.Matcher       // nil if the deduplication scan found nothing, and when the replay is over
-	comparison *dedup.Tail          // nil unless Recovery.Compare asked for one
-	end        uint64               // events from this Tag.Commit on are new; 0 until ReplayOver
+	matcher    *dedup.Matcher // nil if the deduplication scan found nothing, and when the replay is over
+	comparison *dedup.Tail    // nil unless Recovery.Compare asked for one
+	end        uint64         // events from this Tag.Commit on are new; 0 until ReplayOver
+	frontier   frontier
 	fromTables bool                 // see Recovery.Rows
 	mustSend   func(*Record) bool   // see SendBehind; may be nil
 	committed  map[uint64]time.Time // Record.Committed by Tag.Commit, which a topic's waiting queue does not store
@@ -31,7 +33,7 @@ type replay struct {
 }
 
 func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced) replay {
-	p := replay{fromTables: r.Rows, replaced: replaced}
+	p := replay{frontier: newFrontier(r, tail, compare), fromTables: r.Rows, replaced: replaced}
 	if tail.Index.Len() > 0 {
 		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[uint64]time.Time)
 		if compare {
@@ -43,6 +45,19 @@ func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced)
 
 // active reports whether any record can still turn out to be delivered.
 func (p *replay) active() bool { return p.matcher.Index().Len() > 0 }
+
+// isSettled reports whether no successor needs the scanned records once the transactions below settled are settled.
+func (p *replay) isSettled(settled uint64) bool {
+	end := cmp.Or(p.frontier.end, p.end)
+	return end > 0 && settled >= end && p.comparison == nil
+}
+
+// onSubmit is called with the Tag.Commit of each record, before it is matched.
+func (p *replay) onSubmit(commit uint64) {
+	if p.frontier.seeking && p.end == 0 {
+		p.frontier.seek(p.matcher, commit)
+	}
+}
 
 // rememberCommit keeps the commit time of a record that waits for its topic's partitions.
 func (p *replay) rememberCommit(r *Record) {
@@ -93,9 +108,16 @@ func (p *replay) release(topics map[string]*topic) {
 
 // isDelivered reports whether a predecessor has delivered a record, and notes how far it had come. The mutex is held.
 func (k *Kafka) isDelivered(r *Record) bool {
-	if !k.replay.active() || !k.replay.match(r) {
+	if !k.replay.active() {
 		return false
 	}
+	if !k.replay.match(r) {
+		if k.replay.frontier.seeking && !k.quarantine.holds(r) { // a predecessor may have quarantined it too
+			k.replay.frontier.countMissing(r)
+		}
+		return false
+	}
+	k.replay.frontier.missing = 0
 	if !k.replay.fromTables {
 		k.quarantine.deliveredUpTo = max(k.quarantine.deliveredUpTo, r.Tag.Commit)
 	}
@@ -124,6 +146,7 @@ func (k *Kafka) SendBehind(is func(*Record) bool) {
 	defer k.mu.Unlock()
 	if k.replay.matcher != nil && !k.replay.fromTables {
 		k.replay.mustSend = is
+		k.replay.frontier = frontier{} // those records would count as missing
 	}
 }
 

@@ -85,6 +85,8 @@ type claim struct {
 	later func(context.Context) error
 	// unsaved are offsets that the stored checkpoint lacks.
 	unsaved map[checkpoint.Partition]int64
+	// inFlight is the checkpoint's InFlightBytes.
+	inFlight int64
 }
 
 // turn is the checkpointer's chore.

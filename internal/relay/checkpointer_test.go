@@ -249,6 +249,8 @@ func (l *left) Progress(uint64) map[sink.Partition]int64 {
 	return l.grown
 }
 
+func (l *left) ScanSettled(uint64) bool { return false }
+
 func (l *left) ReplayOver(uint64)  {}
 func (l *left) LookAhead([]string) {}
 func (l *left) ClusterID(context.Context) (string, error) {

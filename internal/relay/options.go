@@ -64,6 +64,7 @@ type Kafka interface {
 	Recover(context.Context, sink.Recovery) error
 	ReplayOver(commit uint64)
 	Progress(settled uint64) map[sink.Partition]int64
+	ScanSettled(settled uint64) bool
 	Foreign() []sink.Partition
 
 	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)

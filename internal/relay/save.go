@@ -138,12 +138,14 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 	next := checkpoint.Checkpoint{
 		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: c.cluster, Offsets: maps.Clone(saving), Foreign: c.foreign,
 		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: new(int64(ahead)), Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
+		InFlightBytes: c.inFlightAfter(mark),
 	}
 	if err := callStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
 		return c.notSaved(fmt.Errorf("checkpoint: %w", err))
 	}
 
 	c.noteWritten()
+	claim.inFlight = next.InFlightBytes
 	if progress {
 		c.topicIDs.due.Store(true)
 	}
@@ -160,6 +162,15 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 		c.confirmer.confirm()
 	}
 	return nil
+}
+
+// inFlightAfter returns the InFlightBytes of a checkpoint at mark. The caller holds writeLock.
+func (c *checkpointer) inFlightAfter(mark pglogrepl.LSN) int64 {
+	t := c.current()
+	if t.started.Load() && c.kafka.ScanSettled(uint64(mark)) { // only this term's stream has published beyond the mark
+		return c.sink.Status().LimitBytes
+	}
+	return t.claim.inFlight
 }
 
 // notSaved reacts to a checkpoint that is gone or another relay's.

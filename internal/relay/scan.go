@@ -25,6 +25,10 @@ type scanFacts struct {
 	older map[checkpoint.Partition]int64
 	// unstored are this process's producers, which a restored checkpoint may lack.
 	unstored []checkpoint.Producer
+	// unordered says that this term or a peer publishes events in another order than the stream's.
+	unordered bool
+	// buffer is the sink's limit in bytes.
+	buffer int64
 }
 
 // scanPlan is the scan, and what follows from it for the stored checkpoint.
@@ -36,6 +40,8 @@ type scanPlan struct {
 	otherHistory bool
 	// keepOffsets says that its offsets hold all the same.
 	keepOffsets bool
+	// inFlight is the checkpoint's InFlightBytes while it covers both the scanned records and this term's.
+	inFlight int64
 }
 
 // planScan is a pure function of the facts.
@@ -70,6 +76,14 @@ func planScan(f scanFacts) scanPlan {
 			}
 		}
 	}
+	switch {
+	case f.unordered, plan.otherHistory, len(f.unstored) > 0:
+	case len(plan.Offsets) == 0: // no relay has published yet
+		plan.inFlight = f.buffer
+	case c != nil && c.InFlightBytes > 0:
+		plan.InFlightBytes = c.InFlightBytes
+		plan.inFlight = max(c.InFlightBytes, f.buffer)
+	}
 	return plan
 }
 
@@ -101,6 +115,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 		c.cluster = stored.KafkaCluster // it may get its id later, and be another one
 	}
 	t.claim.held, t.claim.later, c.producers = claimLater == nil, claimLater, plan.producers
+	t.claim.inFlight = plan.inFlight
 	return plan
 }
 

@@ -50,3 +50,29 @@ func TestSecondTakeover(t *testing.T) {
 		})
 	}
 }
+
+// TestPlanScanInFlight checks which buffer size a term relies on, and which it leaves to its successor.
+func TestPlanScanInFlight(t *testing.T) {
+	t.Parallel()
+	published := func(inFlight int64) *checkpoint.Checkpoint {
+		return &checkpoint.Checkpoint{Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 1}, InFlightBytes: inFlight}
+	}
+	for name, test := range map[string]struct {
+		facts        scanFacts
+		used, stored int64
+	}{
+		"first start":          {scanFacts{}, 0, 8},
+		"first snapshot":       {scanFacts{unordered: true}, 0, 0},
+		"a larger predecessor": {scanFacts{stored: published(64)}, 64, 64},
+		"a smaller one":        {scanFacts{stored: published(1)}, 1, 8},
+		"an older build":       {scanFacts{stored: published(0)}, 0, 0},
+		"a backfill":           {scanFacts{stored: published(8), unordered: true}, 0, 0},
+		"a restore":            {scanFacts{stored: published(8), unstored: []checkpoint.Producer{{ID: 7}}}, 0, 0},
+		"another Kafka":        {scanFacts{stored: published(8), kafkaMoved: true}, 0, 0},
+	} {
+		test.facts.buffer = 8
+		if plan := planScan(test.facts); plan.InFlightBytes != test.used || plan.inFlight != test.stored {
+			t.Errorf("%s: uses %d and stores %d, want %d and %d", name, plan.InFlightBytes, plan.inFlight, test.used, test.stored)
+		}
+	}
+}

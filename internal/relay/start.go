@@ -75,6 +75,8 @@ func (t *term) start(ctx context.Context, from origin) error {
 		return err
 	}
 	facts := scanFacts{history: h, stored: stored, older: from.scan.From, kafkaMoved: t.checkpointer.noteKafkaMoved(stored, cluster, h.LSN)}
+	facts.unordered = from.tables || len(peers) > 0
+	facts.buffer = t.sink.Status().LimitBytes
 	scan := t.adoptScan(facts, cluster, claimLater)
 	plan := &scan.Recovery
 	plan.TransactionalID, plan.Holds, plan.Rows = t.transactionalID(h, from.stored), t.confirmer.onProvenStream, from.tables

@@ -35,6 +35,9 @@
 // TestFar adds a network delay and bursts of events, so that partitions have several batches in flight
 // when a batch is refused, a leader changes or a producer expires (far.go).
 //
+// TestBacklog interrupts the relay twice in a backlog that exceeds a small limit of the deduplication scan, and checks
+// at each save that no offset has passed an event which comes again (backlog.go).
+//
 // TestPolling replaces the slot by a cursor (cursor.go). As in package poll, it is durable and leased,
 // windows give the rows their positions, and each row is a transaction of its own. The relay has the
 // options of relay.Options.UseCursor. The faults are the same, except those of a slot and restores.

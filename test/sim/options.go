@@ -91,7 +91,11 @@ func (i *instance) newSink(acked func([]sink.Ack)) (sink.Sink, error) {
 		o.Brokers = append(o.Brokers, w.cluster.name(b)+":9092")
 	}
 	kafka, err := sink.New(o)
-	return limitedSink{backdatingSink{kafka}, w.plan.IndexLimit}, err
+	limited := limitedSink{backdatingSink{kafka}, w.plan.IndexLimit}
+	if w.plan.Backlog != nil {
+		return pacedSink{limited}, err
+	}
+	return limited, err
 }
 
 // limitedSink gives the deduplication scan the plan's IndexLimit.

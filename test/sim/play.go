@@ -35,6 +35,10 @@ func (w *world) play(s step) {
 		if i := w.holder(); i != nil {
 			i.stop()
 		}
+	case "outage":
+		resume := w.pause(s.Flag)
+		time.Sleep(s.For)
+		resume()
 	case "freeze":
 		// Frozen until after a successor has taken over, then a zombie.
 		i := w.holder()

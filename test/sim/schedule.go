@@ -36,12 +36,14 @@ type plan struct {
 
 	Transactions []transaction
 	Steps        []step
+	Backlog      *backlog // nil in other plans
 }
 
 // protected says whether not even a duplicate may appear.
 func (p *plan) protected() bool {
 	compacted := slices.ContainsFunc(p.Steps, func(s step) bool { return s.Kind == "compact" })
-	return !p.NoStore && !p.NoTables && !p.NoFence && !p.NoTail && !compacted && p.Expiry == 0
+	overflows := p.Backlog != nil && p.Backlog.Overflows
+	return !overflows && !p.NoStore && !p.NoTables && !p.NoFence && !p.NoTail && !compacted && p.Expiry == 0
 }
 
 // A step is a fault at a time, for some time.

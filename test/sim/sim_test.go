@@ -73,6 +73,12 @@ func TestPolling(t *testing.T) {
 	schedules(t, "TestPolling", 30, drawPolling)
 }
 
+// TestBacklog: the relay is interrupted twice in a backlog that is larger than the deduplication scan's limit.
+func TestBacklog(t *testing.T) {
+	t.Parallel()
+	schedules(t, "TestBacklog", 8, drawBacklog)
+}
+
 // TestManySeeds plays many more seeds, which is enough for a kill at every trap.
 func TestManySeeds(t *testing.T) {
 	tier.Long(t, tier.Chaos)
@@ -80,6 +86,7 @@ func TestManySeeds(t *testing.T) {
 	schedules(t, "TestSchedules", 1000, draw)
 	schedules(t, "TestFar", 400, drawFar)
 	schedules(t, "TestPolling", 600, drawPolling)
+	schedules(t, "TestBacklog", 100, drawBacklog)
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
 	maps.Copy(sprung, schedules(t, "TestIncidents", 600, drawIncidents))
 	for _, trap := range slices.Concat(traps, gapTraps) {

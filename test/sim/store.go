@@ -221,6 +221,9 @@ func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) e
 		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v %v", s.who.name, c.LSN, fresh, c.Offsets)
 		pg.savePosition(&c, fresh)
 		pg.checkpoint.saveOffsets(&c, fresh)
+		if pg.world.plan.Backlog != nil {
+			pg.checkOffsets()
+		}
 		pg.checkpoint.shift(pg.end)
 		pg.end += 200 // its own WAL
 	})
@@ -243,6 +246,10 @@ func (pg *postgres) savePosition(c *checkpoint.Checkpoint, fresh bool) {
 	}
 	row.SystemID, row.Timeline, row.KafkaCluster, row.LSN = c.SystemID, c.Timeline, c.KafkaCluster, max(row.LSN, c.LSN)
 	row.Producers, row.Publication, row.Ahead, row.SavedAt, row.Original = c.Producers, c.Publication, c.Ahead, time.Now(), true
+	row.InFlightBytes = c.InFlightBytes
+	if len(c.Producers) == 0 {
+		row.InFlightBytes = 0
+	}
 	if c.Tables != nil {
 		row.Tables = slices.Clone(c.Tables)
 	}

@@ -100,6 +100,11 @@ func run(p *plan) *world {
 			w.play(s)
 		})
 	}
+	if p.Backlog != nil {
+		for events, s := range p.Backlog.Faults {
+			faults.Go(func() { w.playAfter(events, s) })
+		}
+	}
 	faults.Wait()
 	if n := len(p.Transactions); n > 0 {
 		if rest := p.Transactions[n-1].At + time.Second - time.Since(w.began); rest > 0 {

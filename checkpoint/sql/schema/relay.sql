@@ -21,7 +21,8 @@ create table if not exists walpost.checkpoint (
   -- The number of claims. A relay writes only while this equals the number of its own claim.
   epoch             bigint not null default 0,
   -- The Kafka producers that may have written after the stored offsets, each as `id/epoch`. If it is empty, the
-  -- deduplication scan trusts no producer and compares contents.
+  -- deduplication scan trusts no producer and compares contents. The last entry ends in `/bytes` if all events after
+  -- `lsn` were published in commit order, with a `relay.in_flight_bytes` of at most that.
   producers         text[] not null default '{}',
   -- The time of the last save.
   saved_at          timestamptz,

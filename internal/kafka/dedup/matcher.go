@@ -46,6 +46,9 @@ func (m *Matcher) Index() *Index {
 	return m.index
 }
 
+// GaveUp reports whether the Matcher has seen too many keys, and sends everything. It is false for a nil Matcher.
+func (m *Matcher) GaveUp() bool { return m != nil && m.sent == nil }
+
 // Match reports whether Kafka has the record, so that it need not be sent. Each copy stands for one record.
 func (m *Matcher) Match(c *Candidate) bool {
 	key := m.orderKey(c)

@@ -7,7 +7,7 @@
 //	parts                                  PartitionsSQL
 //	slot                                   Source
 //	checkpoint.in_vain                     InVain
-//	checkpoint.producers                   Producer
+//	checkpoint.producers                   Producer, WithInFlight
 //	checkpoint.publication                 MarkTablesSQL, RewrittenPartition
 //	checkpoint.topic                       Templates, Routing
 //	checkpoint_offset.topic_id             TopicID

@@ -129,6 +129,18 @@ func TestProducer(t *testing.T) {
 	}
 }
 
+func TestInFlight(t *testing.T) {
+	t.Parallel()
+	entries := WithInFlight([]string{"6/0", "7/2"}, 1024)
+	equal(t, "encoded", [2]string(entries), [2]string{"6/0", "7/2/1024"})
+	equal(t, "decoded", ParseInFlight(entries), 1024)
+	equal(t, "an older build's", ParseInFlight([]string{"7/2"}), 0)
+	equal(t, "unknown producers", ParseInFlight(WithInFlight(nil, 1024)), 0)
+	producer, err := ParseProducer(entries[1])
+	must.OK(t, err)
+	equal(t, "producer", producer, Producer{ID: 7, Epoch: 2})
+}
+
 const topicID TopicID = "j7sGsMTzyKC9KiR6yuXspA _viIBf1FRleIyj0UJGDOdA"
 
 var topicIDByCluster = map[string]string{"j7sGsMTzyKC9KiR6yuXspA": "_viIBf1FRleIyj0UJGDOdA", "j7sGs": "", "": ""}

@@ -22,6 +22,27 @@ func ParseProducer(entry string) (p Producer, err error) {
 	return p, nil
 }
 
+// WithInFlight appends a relay's in-flight bytes to the last entry of checkpoint.producers, as "id/epoch/bytes". Older
+// builds ignore the suffix and drop it with their first save, so it never describes records that they wrote.
+func WithInFlight(entries []string, bytes int64) []string {
+	if len(entries) > 0 && bytes > 0 {
+		entries[len(entries)-1] += fmt.Sprintf("/%d", bytes)
+	}
+	return entries
+}
+
+// ParseInFlight returns the bytes that WithInFlight has appended, or zero.
+func ParseInFlight(entries []string) (bytes int64) {
+	if len(entries) == 0 {
+		return 0
+	}
+	var p Producer
+	if _, err := fmt.Sscanf(entries[len(entries)-1], "%d/%d/%d", &p.ID, &p.Epoch, &bytes); err != nil {
+		return 0
+	}
+	return max(bytes, 0)
+}
+
 // TopicID is checkpoint_offset.topic_id: the id of a Kafka cluster, a space, and the topic's id in that cluster.
 type TopicID string
 
