@@ -102,5 +102,9 @@ func (slotSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot
 }
 
 func (c cursorSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
-	return nil, setup.CheckMarked(ctx, conn, tables[0], c.cfg.Postgres.MarkColumn)
+	marks := c.cfg.Postgres.MarkColumn
+	if err := setup.CheckMarked(ctx, conn, tables[0], marks); err != nil {
+		return nil, err
+	}
+	return setup.MarkIndexWarnings(ctx, conn, tables[0], marks)
 }

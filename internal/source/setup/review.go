@@ -48,7 +48,8 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 		warnings = append(warnings, undumpable)
 	}
 	if opt.Polls { // a row that moves keeps its transaction id and its mark
-		return warnings, nil
+		unindexed, err := MarkIndexWarnings(ctx, conn, opt.Tables[0], opt.Marks)
+		return append(warnings, unindexed...), err
 	}
 	moving, err := rowMovement(ctx, conn, opt.Tables)
 	if err != nil {
