@@ -57,6 +57,10 @@ const LocalSettings = `select set_config('search_path', 'pg_catalog, pg_temp', t
  set_config('idle_in_transaction_session_timeout', '10s', true),
  case when current_setting('transaction_timeout', true) is not null then set_config('transaction_timeout', '0', true) end`
 
+// PreferIndexScans makes the rest of a transaction use plain index scans, which stop at a LIMIT. The statistics of an outbox
+// are no guide to its unpublished rows: they usually date from before a backlog, or from the middle of one.
+const PreferIndexScans = "set local enable_seqscan = off; set local enable_bitmapscan = off"
+
 // ServerSQL tells a server from all others, and from itself before a restart. A pooler can lead to another one at any time, as after a
 // failover. It also keeps statements for the next one.
 const ServerSQL = `(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint::text`

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -145,5 +146,5 @@ func (r *slotRun) countCursorRows(ctx context.Context) (int64, error) {
 	if r.next != nil && r.next.caughtUp {
 		before = cmp.Or(r.next.from.StartXID, "0")
 	}
-	return readers.Unpublished(ctx, r.Conn, r.info.Name, before)
+	return readers.Unpublished(ctx, r.Conn, r.info.Name, before, math.MaxInt64)
 }

@@ -77,7 +77,7 @@ func (r *slotRun) awaitReader(ctx context.Context, name string, wait time.Durati
 	before, err := r.newTransactionID(ctx)
 	for deadline := time.Now().Add(wait); err == nil; err = retry.Wait(ctx, 200*time.Millisecond) {
 		if checkpoint.IsCursor(name) {
-			if rows, err := readers.Unpublished(ctx, r.Conn, name, before); err != nil || rows == 0 {
+			if rows, err := readers.Unpublished(ctx, r.Conn, name, before, 1); err != nil || rows == 0 {
 				return r.to, err == nil, err
 			}
 		} else {

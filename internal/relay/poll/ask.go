@@ -50,10 +50,20 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 	if values == unprinted {
 		within = 0
 	}
+	return s.runQuery(sql, within, behind, most, s.page.read)
+}
+
+// queryPairs calls each with the two integers of every row of a query. It leaves the page empty.
+func (s *Stream) queryPairs(sql string, each func(a, b int64)) error {
+	return s.runQuery(sql, 0, math.MinInt64, 0, func() error { return s.page.readPairs(each) })
+}
+
+// runQuery starts a page, and checks that the answer comes from the session's server and table.
+func (s *Stream) runQuery(sql string, within time.Duration, behind int64, most int, read func() error) error {
 	s.page.hurried = within > 0
 	// No context: keep closes the connection when the session ends.
-	err = s.answered(func() error {
-		return s.page.query(s.reader.PgConn().Exec(context.Background(), s.outbox.settings(within)+"; "+sql), behind, most)
+	err := s.answered(func() error {
+		return s.page.query(s.reader.PgConn().Exec(context.Background(), s.outbox.settings(within)+"; "+sql), behind, most, read)
 	})
 	if pg.SQLState(err) == pgerrcode.UndefinedColumn { // a migration has dropped or renamed a column that the query names
 		s.page.replaced = true

@@ -41,6 +41,7 @@ type window struct {
 	end      edge
 	number   int64 // of the next row in it that may not be published
 	position int64
+	spans    []span // only for the windows that a session starts with; not stored
 }
 
 // settle takes out what is published: everything below confirmed.
@@ -147,7 +148,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 			}
 		}
 		for i := range ends {
-			c.windows = append(c.windows, window{edge{ends[i], at[i]}, numbers[i], positions[i]})
+			c.windows = append(c.windows, window{end: edge{ends[i], at[i]}, number: numbers[i], position: positions[i]})
 		}
 		if len(c.marking.rows) > 0 && len(at) > 0 {
 			c.marking.since = at[0]

@@ -1,7 +1,9 @@
 package poll
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -15,6 +17,8 @@ import (
 
 // taken is a row that the cursor names. A digest of zero fits no row.
 type taken struct{ number, digest int64 }
+
+func byNumber(a, b taken) int { return cmp.Compare(a.number, b.number) }
 
 func numbersOf(rows []taken) string { return arrayOf(rows, func(r taken) int64 { return r.number }) }
 func digestsOf(rows []taken) string { return arrayOf(rows, func(r taken) int64 { return r.digest }) }
@@ -49,9 +53,26 @@ func (o *outbox) digest() string {
 	return sql + "pg_catalog.hashtextextended(w.xmin::pg_catalog.text" + seed + ")"
 }
 
-// fresh gives the rows w that wait, and that the cursor does not name.
-func (o *outbox) fresh(source string) string {
-	return pg.QuoteQualified(o.table.Schema, o.table.Name) + " w where " + o.waits() + " and " + o.digest() +
+// unmarkedAround is a condition that finds those of rows that have no mark, at a cost that depends only on their count. It may
+// also match unmarked rows between them. All names have their schema, for markSQL.
+func (o *outbox) unmarkedAround(rows []taken) string {
+	const sparse = 4 // numbers for each row, from which a search for each is cheaper than one scan of their range
+	number := pg.QuoteIdent(o.number)
+	unmarked := pg.QuoteIdent(o.marks) + " is null"
+	if o.unique { // the server would scan the whole of any index on the mark that its statistics call empty
+		unmarked = "case when " + unmarked + " then true else false end"
+	}
+	low := slices.MinFunc(rows, byNumber).number
+	high := slices.MaxFunc(rows, byNumber).number
+	if uint64(high)-uint64(low) >= sparse*uint64(len(rows)) {
+		return unmarked + " and " + number + " operator(pg_catalog.=) any (" + numbersOf(rows) + ")"
+	}
+	return fmt.Sprintf("%s and %s operator(pg_catalog.>=) '%d' and %[2]s operator(pg_catalog.<=) '%[4]d'", unmarked, number, low, high)
+}
+
+// fresh gives the rows w that meet a condition, and that the cursor does not name.
+func (o *outbox) fresh(source, condition string) string {
+	return pg.QuoteQualified(o.table.Schema, o.table.Name) + " w where " + condition + " and " + o.digest() +
 		" not in (select unnest(window_seq) from walpost.poll_cursor where source = " + pg.QuoteLiteral(source) + ")"
 }
 
@@ -68,7 +89,8 @@ func (s *Stream) forgetChanged(ctx context.Context) error {
 		return nil
 	}
 	o := s.outbox
-	place, err := s.count(ctx, "select coalesce(min(walpost_place), 0) from "+o.named(s.again)+" where w."+pg.QuoteIdent(o.marks)+" is null and "+
+	place, err := s.count(ctx, "select coalesce(min(array_position("+numbersOf(s.again)+"::bigint[], "+pg.QuoteIdent(o.number)+"::bigint)), 0)"+
+		" from "+pg.QuoteQualified(o.table.Schema, o.table.Name)+" w where "+o.unmarkedAround(s.again)+" and "+
 		o.digest()+" <> all ("+digestsOf(s.cursor.marking.rows)+"::bigint[])")
 	if err != nil {
 		return pg.Describe(err)

@@ -127,13 +127,14 @@ func arrayOf(rows []taken, of func(taken) int64) string {
 // that need the search_path of the role. So all else here has its schema.
 func (c *cursor) markSQL() string {
 	o, column := c.outbox, pg.QuoteIdent(c.marking.column)
-	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
-	these := number + " operator(pg_catalog.=) any (" + numbersOf(c.marking.published) + ")"
+	table := pg.QuoteQualified(o.table.Schema, o.table.Name)
 	same := o.digest() + " operator(pg_catalog.=) any (" + digestsOf(c.marking.published) + ")"
-	unmarked := " where " + these + " and " + column + " is null and "
+	unmarked := " where " + o.unmarkedAround(c.marking.published) + " and "
 	without := " from " + table + " w" + unmarked
+	// An array is computed once. A plain subquery becomes a join, which may lock all rows again for each row.
+	locked := "array(select " + o.digest() + without + same + " for no key update skip locked)"
 	return "set local statement_timeout = " + strconv.FormatInt(c.lease.Milliseconds()/4, 10) + "; set local search_path to default; " +
-		"update " + table + " w set " + column + " = pg_catalog.now()" + unmarked + same + " and " + number + " operator(pg_catalog.=) any (select " + number + without + same + " for no key update skip locked); " +
+		"update " + table + " w set " + column + " = pg_catalog.now()" + unmarked + o.digest() + " operator(pg_catalog.=) any (" + locked + "); " +
 		"set constraints all immediate; set local search_path = pg_catalog, pg_temp; " +
 		"select case when " + same + " then " + o.digest() + " end, w.xmin = pg_current_xact_id()::xid" + without + "(" + same + " or w.xmin = pg_current_xact_id()::xid)"
 }
@@ -175,14 +176,14 @@ func (c *cursor) mark(ctx context.Context) {
 	}, err != nil || undone)
 }
 
-// The columns are those of outbox.rows: no snapshot, the position in place of the number, and number and digest in place of the
+// The columns are those of outbox.pageSQL: no snapshot, the position in place of the number, and number and digest in place of the
 // transaction.
 
-// unmarked is the query for new rows, which get positions from next on.
-func (o *outbox) unmarked(source string, next int64, values string, most int) string {
+// unmarked is the query for the new rows that meet a condition, which get positions from next on.
+func (o *outbox) unmarked(source, condition string, next int64, values string, most int) string {
 	number := pg.QuoteIdent(o.number)
 	return "select null, " + strconv.FormatInt(next-1, 10) + " + row_number() over (order by w." + number + "), w." + number + "::text || ' ' || w." + digestColumn + "::text, " + o.startedSQL() +
-		", v.* from (select *, " + o.digest() + " as " + digestColumn + " from " + o.fresh(source) +
+		", v.* from (select *, " + o.digest() + " as " + digestColumn + " from " + o.fresh(source, condition) +
 		" order by " + number + " limit " + strconv.Itoa(most) + ") w" + values + " order by w." + number
 }
 
@@ -194,7 +195,7 @@ func (o *outbox) handedOver(next int64, rows []taken, values string, most int) s
 
 // countMarked finds the end of what is there now: see present.
 func (s *Stream) countMarked(ctx context.Context) error {
-	rows, err := s.count(ctx, "select count(*) from "+s.outbox.fresh(s.cursor.name))
+	rows, err := s.count(ctx, "select count(*) from "+s.outbox.fresh(s.cursor.name, s.outbox.waits()))
 	if err != nil {
 		return pg.Describe(err)
 	}
@@ -225,15 +226,22 @@ func (s *Stream) nextMarked() (found bool, err error) {
 		return s.settled(), nil
 	}
 	s.next = max(s.next, end) // rows that were deleted since have a position, too
-	if !s.page.full() && !s.wait() {
+	s.named = false
+	switch {
+	case len(s.backlog.rows) > 0:
+		return true, s.readBacklog()
+	case s.page.full():
+		return true, s.listBacklog()
+	case !s.wait():
 		return true, nil
 	}
-	s.named = false
-	if s.looks.next(s.page.full()); s.looks.all {
+	s.looks.next(s.backlog.incomplete)
+	s.backlog = backlog{}
+	if s.looks.all {
 		s.undated.CompareAndSwap(math.MaxInt64, s.next)
 	}
 	err = s.askNew(fewRows, func(values string, most int) (string, error) {
-		return s.outbox.unmarked(s.cursor.name, s.next, values, most), nil
+		return s.outbox.unmarked(s.cursor.name, s.outbox.waits(), s.next, values, most), nil
 	})
 	if err != nil {
 		return false, err
@@ -259,6 +267,10 @@ func (s *Stream) nextMarked() (found bool, err error) {
 // saveRead writes the rows that were read to the cursor, unless it has them.
 func (s *Stream) saveRead() error {
 	if s.named {
+		return nil
+	}
+	if s.backlog.outdatedBy(s.page.list) {
+		s.dropBacklog()
 		return nil
 	}
 	s.writing.Lock()

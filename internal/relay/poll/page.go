@@ -2,6 +2,7 @@ package poll
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -16,8 +17,8 @@ import (
 )
 
 const (
-	// A query gives fewRows, and twice as many each time that there are more: the server may sort all of
-	// them for each query. mostAnswer bounds that, and mostBytes what of it is in memory.
+	// A query gives fewRows, and twice as many each time that there are more, which saves round trips.
+	// mostAnswer bounds that, and mostBytes what of it is in memory.
 	fewRows    = 2000
 	mostRows   = 64_000
 	mostAnswer = 32 << 20
@@ -84,10 +85,15 @@ func (p *page) wait() {
 	p.left = left
 	p.leaving = time.AfterFunc(p.patience, func() {
 		defer close(left)
-		_, _ = p.rows.Close() // an error of the connection comes back with the next query
-		_ = p.end()
+		p.skipRest()
 		p.unread, p.limit = true, (p.count+1)/2 // full, and the next query asks for what was used of this one
 	})
+}
+
+// skipRest discards the unread part of the answer. An error of the connection comes back with the next query.
+func (p *page) skipRest() {
+	_, _ = p.rows.Close()
+	_ = p.end()
 }
 
 // open says that there is more of the answer, which the caller reads now.
@@ -100,8 +106,8 @@ func (p *page) open() bool {
 }
 
 // query begins to read. The first answer that counts ends with a snapshot, the server, the table's form and the time, and the next one has the
-// rows. There may be a statement after them that prolongs the lease. Rows below behind are not given.
-func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int) error {
+// rows. There may be a statement after them that prolongs the lease. Rows below behind are not given. read takes the rows.
+func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int, read func() error) error {
 	p.results, p.rows, p.count, p.size, p.limit, p.taken, p.held = results, nil, 0, 0, limit, "", false
 	p.list, p.next, p.last, p.behind, p.unread, p.refused = p.list[:0], 0, math.MinInt64, behind, false, false
 	for results.NextResult() {
@@ -114,7 +120,7 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 		if string(columns[len(columns)-1].Name) != "now" {
 			p.rows = rows
 			p.describe(columns)
-			return p.read()
+			return read()
 		}
 		for rows.NextRow() {
 			values := rows.Values()
@@ -227,6 +233,24 @@ func (p *page) read() error {
 		return err
 	}
 	return p.end()
+}
+
+// readPairs takes the place of read for an answer whose rows are two integers.
+func (p *page) readPairs(each func(a, b int64)) error {
+	for p.rows.NextRow() {
+		values := p.rows.Values()
+		if err := pg.Columns(2, values); err != nil {
+			return err
+		}
+		a, errA := strconv.ParseInt(string(values[0]), 10, 64)
+		b, errB := strconv.ParseInt(string(values[1]), 10, 64)
+		if errA != nil || errB != nil {
+			return pg.WrongAnswer()
+		}
+		each(a, b)
+	}
+	_, err := p.rows.Close()
+	return cmp.Or(err, p.end())
 }
 
 // strayNumber says that a writer has chosen the number of a row.

@@ -102,7 +102,7 @@ func (o *outbox) inOrder(ctx context.Context, conn *pgx.Conn, read snapshot, kno
 		return known, err
 	}
 	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
-	waits, written, younger := "not pg_visible_in_snapshot(tx, "+pg.QuoteLiteral(string(read))+")", "tx", "tx > '%d'"
+	waits, written, younger := "not "+read.visibleSQL(), "tx", "tx > '%d'"
 	unread := waits
 	if o.marks != "" {
 		waits, written, younger = pg.QuoteIdent(o.marks)+" is null", "xmin", "age(xmin) < age('%d'::xid)"

@@ -21,6 +21,7 @@ type Key func(*slot.Definition) string
 // share limits the rows to those of the cursor's share.
 func (o *outbox) share(cursor string, def *slot.Definition, key Key) error {
 	_, share, of := checkpoint.ShareOf(cursor)
+	o.shares = of
 	if of == 1 {
 		return nil
 	}

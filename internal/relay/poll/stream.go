@@ -3,11 +3,9 @@ package poll
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,7 +87,8 @@ type Stream struct {
 	reader    *pgx.Conn
 	page      page
 	resumed   []window // windows that another session has begun, and this one has not read
-	begun     bool     // nothing of the window was read yet
+	spans     []span   // of the window, after the current one
+	span      *span    // the current one; nil: the page is the first of a new window
 	beginning edge     // of the window; what is visible there was handed over before
 	end       edge
 	lastLook  time.Time // by the server's clock
@@ -111,6 +110,7 @@ type Stream struct {
 	again     []taken       // rows with marks that another session has begun with
 	named     bool          // the cursor names those of the page
 	since     time.Time     // when another session found the row where this one began; zero: not known
+	backlog   backlog       // for rows with marks
 	looks     looks         // for rows with marks
 
 	writing sync.Mutex // guards cursor
@@ -230,34 +230,19 @@ func (s *Stream) begin(ctx context.Context, def *slot.Definition) error {
 	}
 	c := &s.cursor
 	s.end, s.next = c.done, c.position
-	last := c.position
-	if n := len(c.windows); n > 0 {
-		s.resumed = slices.Clone(c.windows)
-		from, w := c.done, c.windows[n-1]
-		if n > 1 {
-			from = c.windows[n-2].end
-		}
-		sql, err := s.outbox.last(from.snapshot, w.end.snapshot, w.number)
-		if err != nil {
-			return err
-		}
-		last = w.position
-		switch number, err := s.count(ctx, sql); {
-		case errors.Is(err, pgx.ErrNoRows):
-		case err != nil:
-			return pg.Describe(err)
-		default:
-			if last, err = s.after(w.position, w.number, number); err != nil {
-				return err
-			}
-		}
-	}
-	last += int64(len(c.marking.rows))
 	table, err := slot.PolledTable(ctx, s.reader, def, s.outbox.tx)
 	if err != nil {
 		return err
 	}
 	s.page.form = formOf(&table)
+	last := c.position + int64(len(c.marking.rows))
+	done := c.done
+	for _, w := range c.windows {
+		if last, err = s.queueWindow(done.snapshot, w); err != nil {
+			return err
+		}
+		done = w.end
+	}
 	s.published = &slot.Published{
 		// The mark of the table that the checkpoint keeps. What waits in a table when another one takes its name
 		// is a gap.
@@ -314,7 +299,8 @@ func (s *Stream) present(ctx context.Context) error {
 	if n := len(c.windows); n > 0 {
 		from, position = c.windows[n-1].end, position+leap
 	}
-	err := s.ask(func(_ string, most int) (string, error) { return s.outbox.rows(from.snapshot, "", 0, unprinted, most) }, math.MinInt64, 1)
+	first := s.outbox.firstPage(from.snapshot)
+	err := s.ask(func(_ string, most int) (string, error) { return first(unprinted, most) }, math.MinInt64, 1)
 	if err != nil {
 		return err
 	}
@@ -327,25 +313,14 @@ func (s *Stream) present(ctx context.Context) error {
 		}
 		return nil
 	}
-	w := window{edge{s.page.taken, s.page.now}, s.page.list[0].number, max(position, s.next)}
-	s.page.list, s.page.limit = nil, 0 // it is read with the others
-	sql, err := s.outbox.last(from.snapshot, w.end.snapshot, w.number)
-	if err != nil {
-		return err
-	}
-	number, err := s.count(ctx, sql)
-	if errors.Is(err, pgx.ErrNoRows) { // it was deleted since
-		number, err = w.number, nil
-	}
-	if err != nil {
-		return pg.Describe(err)
-	}
-	last, err := s.after(w.position, w.number, number)
+	w := window{end: edge{s.page.taken, s.page.now}, number: s.page.list[0].number, position: max(position, s.next)}
+	last, err := s.queueWindow(from.snapshot, w)
 	if err != nil {
 		return err
 	}
 	s.walEnd = pglogrepl.LSN(last)
-	s.resumed, c.windows, s.leaps = append(s.resumed, w), append(c.windows, w), false
+	c.windows = append(c.windows, w)
+	s.leaps = false
 	s.windows = len(c.windows)
 	return nil
 }
@@ -486,9 +461,14 @@ func (s *Stream) receive() (slot.Message, error) {
 			}
 		case s.outbox.marks != "":
 			found, err = s.nextMarked()
-		case s.begun || s.page.full():
-			s.begun = false
-			err = s.goOn()
+		case s.page.full() && s.span == nil:
+			s.spans, err = s.findSpans(s.beginning.snapshot, s.end.snapshot, s.number)
+		case s.page.full():
+			err = s.readSpan()
+		case len(s.spans) > 0:
+			s.span = &s.spans[0]
+			s.spans = s.spans[1:]
+			err = s.readSpan()
 		case len(s.resumed) > 0:
 			s.resume()
 		case s.crowded():
@@ -510,7 +490,8 @@ func (s *Stream) receive() (slot.Message, error) {
 func (s *Stream) resume() {
 	w := s.resumed[0]
 	s.beginning, s.end, s.resumed = s.end, w.end, s.resumed[1:]
-	s.number, s.first, s.shift, s.begun = w.number, w.number, w.position-w.number, true
+	s.number, s.first, s.shift = w.number, w.number, w.position-w.number
+	s.spans = w.spans
 	s.next = max(s.next, w.position)
 }
 
@@ -546,10 +527,8 @@ func (s *Stream) look() (found bool, err error) {
 	if !s.wait() {
 		return true, nil
 	}
-	err = s.askNew(s.page.more(), func(values string, most int) (string, error) {
-		return s.outbox.rows(s.end.snapshot, "", 0, values, most)
-	})
-	if err != nil {
+	s.span = nil
+	if err := s.askNew(fewRows, s.outbox.firstPage(s.end.snapshot)); err != nil {
 		return false, err
 	}
 	s.noteLook()
@@ -570,7 +549,7 @@ func (s *Stream) look() (found bool, err error) {
 	}
 	s.number = s.page.list[0].number
 	s.first, s.shift = s.number, s.next-s.number
-	if err := s.add(window{s.end, s.number, s.next}); err != nil {
+	if err := s.add(window{end: s.end, number: s.number, position: s.next}); err != nil {
 		return false, err
 	}
 	s.pause = pauseAfter(s.windows)
@@ -595,17 +574,6 @@ func (s *Stream) wait() bool {
 	}
 	s.looked = time.Now()
 	return true
-}
-
-// goOn asks for rows of the window from s.number on.
-func (s *Stream) goOn() error {
-	number, most := s.number, s.page.more()
-	if !s.outbox.unique {
-		number-- // a second row of that number would be missed
-	}
-	return s.ask(func(values string, most int) (string, error) {
-		return s.outbox.rows(s.beginning.snapshot, s.end.snapshot, number, values, most)
-	}, s.number, most)
 }
 
 // event gives the messages of a row, one after the other: each is a transaction of its own.

@@ -18,6 +18,11 @@ import (
 // snapshot is a pg_snapshot as text: xmin:xmax:running,running…
 type snapshot string
 
+// visibleSQL is the condition that a row's transaction is visible in the snapshot. No index can serve it.
+func (s snapshot) visibleSQL() string {
+	return "pg_visible_in_snapshot(tx, " + pg.QuoteLiteral(string(s)) + ")"
+}
+
 // parts are the end of it, and the transactions that were running.
 func (s snapshot) parts() (xmax, running string, err error) {
 	list := strings.Split(string(s), ":")
@@ -45,6 +50,7 @@ type outbox struct {
 	marks   string // has the time when a row was published; empty: tx tells what is new
 	id      string // has the id of the event, for the digest of a row with a mark; empty: none does
 	ours    string // ends a condition: the row is of our share; empty: all are
+	shares  int    // how many shares divide the rows
 	writes  bool   // a look at the table may also write to the cursor
 
 	sequence  sequence
@@ -68,7 +74,16 @@ func (o *outbox) settings(within time.Duration) string {
 	}
 	// The table is locked before its form is read. Else the query could wait for a migration, and read what that has left.
 	return mode + "; " + patient + " as " + settingsColumn + "; select set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + "," +
-		" " + o.formSQL() + ", (extract(epoch from clock_timestamp()) * 1000000)::bigint as now where not exists (select from " + pg.QuoteQualified(o.table.Schema, o.table.Name) + " where false)"
+		" " + o.formSQL() + ", (extract(epoch from clock_timestamp()) * 1000000)::bigint as now where not exists (select from " + pg.QuoteQualified(o.table.Schema, o.table.Name) + " where false); " +
+		o.plannerSQL()
+}
+
+// plannerSQL makes a transaction's plans independent of the table's statistics.
+func (o *outbox) plannerSQL() string {
+	if o.marks != "" { // an index that finds the unmarked rows in another order is still better than reading all rows
+		return pg.PreferIndexScans
+	}
+	return pg.PreferIndexScans + "; set local enable_sort = off"
 }
 
 // settingsColumn is the last one of an answer that says nothing.
@@ -125,47 +140,38 @@ func (o *outbox) whole() string {
 // unprinted takes the place of whole where the server cannot print a row: all columns are null.
 const unprinted = " left join lateral (select w.*) v on false"
 
-// rows is the query for the rows between two snapshots from a number on, in order. An empty open is
-// the snapshot of the query itself. values is what whole gives, or unprinted.
-func (o *outbox) rows(done, open snapshot, from int64, values string, most int) (string, error) {
-	between, err := o.between(done, open, from)
-	if err != nil {
-		return "", err
-	}
-	taken, number := "null", "w."+pg.QuoteIdent(o.number)
-	if open == "" {
-		taken = "(select pg_current_snapshot()::text)"
-	}
-	return "select " + taken + ", " + number + "::bigint, w.tx::text, " + o.startedSQL() + ", v.* from (select * from " + between +
-		" order by " + number + " limit " + strconv.Itoa(most) + ") w" + values + " order by " + number, nil
+// pageSQL selects the first rows w of from, in order and with the columns that page.read expects. taken is the expression
+// for the snapshot, and values is the result of whole, or unprinted.
+func (o *outbox) pageSQL(taken, from, values string, most int) string {
+	number := "w." + pg.QuoteIdent(o.number)
+	return "select " + taken + ", " + number + "::bigint, w.tx::text, " + o.startedSQL() + ", v.* from (select * from " + from +
+		" order by " + number + " limit " + strconv.Itoa(most) + ") w" + values + " order by " + number
 }
 
-// between gives these rows as w, without an order. The bounds are constants, so that the server sees how few rows lie
-// between them.
-func (o *outbox) between(done, open snapshot, from int64) (string, error) {
+// firstPage is the query for the first rows of a new window, which ends at the query's own snapshot.
+func (o *outbox) firstPage(done snapshot) question {
+	return func(values string, most int) (string, error) {
+		from, err := o.committedAfter(done, "")
+		return o.pageSQL("(select pg_current_snapshot()::text)", from, values, most), err
+	}
+}
+
+// committedAfter returns a FROM item w with the rows that are not visible in done. It scans the index on tx for the transactions
+// that were running, and then for the later ones; suffix follows the condition of both scans.
+func (o *outbox) committedAfter(done snapshot, suffix string) (string, error) {
 	xmax, running, err := done.parts()
 	if err != nil {
 		return "", err
 	}
-	table, within := pg.QuoteQualified(o.table.Schema, o.table.Name), ""
-	if open != "" {
-		end, _, err := open.parts()
-		if err != nil {
-			return "", err
-		}
-		within = " and tx < '" + end + "' and pg_visible_in_snapshot(tx, '" + string(open) + "')"
+	scan := func(condition string) string {
+		return "(select * from " + pg.QuoteQualified(o.table.Schema, o.table.Name) + " where " + condition + suffix + ")"
 	}
-	parts := []string{"select * from " + table + " where tx >= '" + xmax + "'" + within}
-	if running != "" { // transactions that ran at the last look may have committed since
-		parts = append(parts, "select * from "+table+" where tx = any ('{"+running+"}')"+within)
+	found := scan("tx >= '" + xmax + "'")
+	if running != "" {
+		found = scan("tx = any ('{"+running+"}')") + " union all " + found
 	}
-	// New rows are few, and at the end of the table: without the offset the server may look for them from
-	// the first number on. In the middle of a window that is what it shall do.
-	found := strings.Join(parts, " union all ")
-	if open == "" {
-		return "(select * from (" + found + ") n offset 0) w", nil
-	}
-	return "(" + found + ") w where w." + pg.QuoteIdent(o.number) + " >= " + strconv.FormatInt(from, 10), nil
+	// The offset keeps the server from searching for these rows in the index on the numbers.
+	return "(select * from (" + found + ") n offset 0) w", nil
 }
 
 // fromAhead says that rows came with the transaction ids of another server, where they were higher. A snapshot of this one
@@ -192,13 +198,6 @@ func Ahead(ctx context.Context, conn *pgx.Conn, table slot.Table) error {
 	return nil
 }
 
-// last is the query for the highest number in a window.
-func (o *outbox) last(done, open snapshot, from int64) (string, error) {
-	between, err := o.between(done, open, from)
-	number := "w." + pg.QuoteIdent(o.number)
-	return "select " + number + "::bigint from " + between + " order by " + number + " desc limit 1", err
-}
-
 // clamp gives a transaction's time: it committed between two windows, and began before.
 func clamp(started, done, open time.Time) time.Time {
 	switch {
@@ -221,15 +220,18 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 	if err != nil {
 		return 0, since, err
 	}
-	if o.marks == "" {
-		from += " order by w." + pg.QuoteIdent(o.number)
-	}
 	started := "null::timestamptz"
 	if o.started != "" {
 		started = slot.Finite(pg.QuoteIdent(o.started))
 	}
 	var oldest *time.Time
-	err = conn.QueryRow(ctx, "select count(*), min(started) from (select "+started+" as started from (select * from "+from+" limit "+strconv.Itoa(most)+") w) r").Scan(&rows, &oldest)
+	sql := "select count(*), min(started) from (select " + started + " as started from " + from + " limit " + strconv.Itoa(most) + ") r"
+	err = pg.InTransaction(ctx, conn, func() error {
+		if _, err := conn.Exec(ctx, o.plannerSQL()); err != nil {
+			return err
+		}
+		return conn.QueryRow(ctx, sql).Scan(&rows, &oldest)
+	})
 	if err != nil {
 		return 0, since, pg.Describe(err)
 	}
@@ -264,7 +266,7 @@ func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Ta
 	if o.read = read; marks != "" {
 		return o, pg.QuoteQualified(table.Schema, table.Name) + " w where " + o.waits(), found, nil
 	}
-	from, err = o.between(done, "", 0)
+	from, err = o.committedAfter(done, " order by tx") // the oldest first, also across partitions
 	return o, from, found, err
 }
 

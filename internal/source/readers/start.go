@@ -128,7 +128,7 @@ func Connected(ctx context.Context, conn *pgx.Conn, r *Reader) bool {
 // lags reports whether r is known to have unpublished events from before the start of next.
 func (r *Reader) lags(ctx context.Context, conn *pgx.Conn, next *Reader) bool {
 	if r.Polls() {
-		rows, _ := Unpublished(ctx, conn, r.Name, next.StartXID)
+		rows, _ := Unpublished(ctx, conn, r.Name, next.StartXID, 1)
 		return rows > 0
 	}
 	if r.LSN >= next.StartLSN {
@@ -140,8 +140,17 @@ func (r *Reader) lags(ctx context.Context, conn *pgx.Conn, next *Reader) bool {
 	return len(changes) > 0
 }
 
+// countUnpublishedSQL counts up to $3 rows of the transactions before $2 that are not visible in snapshot $1.
+const countUnpublishedSQL = `
+select count(*) from (
+  select from %[1]s where tx >= pg_snapshot_xmax($1::pg_snapshot) and tx < $2::xid8
+  union all
+  select from %[1]s where tx = any (array(select id from pg_snapshot_xip($1::pg_snapshot) id where id < $2::xid8))
+  limit $3::bigint) unpublished`
+
 // Unpublished counts the committed rows that a cursor has not passed, of the transactions older than the id before.
-func Unpublished(ctx context.Context, conn *pgx.Conn, cursor, before string) (rows int64, err error) {
+// It stops counting at most.
+func Unpublished(ctx context.Context, conn *pgx.Conn, cursor, before string, most int64) (rows int64, err error) {
 	c, err := checkpoint.ReadCursor(ctx, conn, cursor)
 	if err != nil {
 		return 0, err
@@ -158,8 +167,10 @@ func Unpublished(ctx context.Context, conn *pgx.Conn, cursor, before string) (ro
 		if err := errors.Join(pg.MayRead(ctx, conn, table), pg.Set(ctx, conn, "row_security", "off")); err != nil {
 			return err
 		}
-		const unpassed = " where tx >= pg_snapshot_xmin($1::pg_snapshot) and tx < $2::xid8 and not pg_visible_in_snapshot(tx, $1::pg_snapshot)"
-		return conn.QueryRow(ctx, "select count(*) from "+table+unpassed, c.Published, before).Scan(&rows)
+		if _, err := conn.Exec(ctx, pg.PreferIndexScans); err != nil {
+			return err
+		}
+		return conn.QueryRow(ctx, fmt.Sprintf(countUnpublishedSQL, table), c.Published, before, most).Scan(&rows)
 	})
 	return rows, err
 }
