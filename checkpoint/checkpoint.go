@@ -94,6 +94,8 @@ type Checkpoint struct {
 	CompareTo pglogrepl.LSN
 	// Advanced is set while a relay checks whether something else advanced the slot. See Store.NoteAdvanced.
 	Advanced *Gap
+	// SnapshotProgress is the document of Store.NoteSnapshotProgress, or empty.
+	SnapshotProgress string
 }
 
 // Known reports whether the slot has existed, so that events may be missing if it is gone. c may be nil.

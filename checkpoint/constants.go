@@ -2,7 +2,7 @@
 
 package checkpoint
 
-// Current is an SQL condition: the schema has every table and column, and the index and triggers that a relay needs.
+// Current is an SQL condition: the schema has every table and required column, and the index and triggers that a relay needs.
 // ReadSchema reports the version.
 const Current = `(not exists (select from (values 
   ('walpost.checkpoint', '{slot,system_identifier,timeline,lsn,kafka_cluster,updated_at,owner,epoch,producers,saved_at,publication,tables,published_before,next_before,next_lsn,newer_before,shifted_at,snapshot,recent,ahead,ahead_epoch,database_id,installation,in_doubt,compare_to,advanced,written_by,role,in_vain,deleted,counted_in,deletes,parts,dropped,releasing,topic}'),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,6 +71,7 @@ func TestGeneratedConstants(t *testing.T) {
 	var tables []string
 	for _, o := range parseSchema(t, "relay.sql") {
 		if o.kind == "table" {
+			o.columns = slices.DeleteFunc(o.columns, func(c object) bool { return strings.HasPrefix(c.comment, "Optional.") })
 			tables = append(tables, fmt.Sprintf("\n  ('%s', '{%s}')", o.name, strings.Join(column(o.columns, func(c *object) string { return c.name }), ",")))
 		}
 	}

@@ -84,28 +84,34 @@ func ReadSchema(ctx context.Context, conn *pgx.Conn) (s Schema, err error) {
 	return s, err
 }
 
-func (s Schema) outdated() bool { return s.Version > 0 && s.Version < len(migrations) }
+// requiredVersion is the oldest version that a relay works with. Later ones add optional columns.
+const requiredVersion = 2
 
-// Check returns an error if the tables are older than this release, or incomplete.
+func (s Schema) outdated() bool { return s.Version > 0 && s.Version < requiredVersion }
+
+// upgradable reports whether the role owns tables that lack a migration or their stored version.
+func (s Schema) upgradable() bool { return s.owned && (!s.stored || s.Version < len(migrations)) }
+
+// Check returns an error if the tables are too old for this release, or incomplete.
 func (s Schema) Check() error {
 	const hint = `run "walpost init" as the owner of the tables`
 	switch {
 	case s.outdated():
 		return &pg.Error{HintText: hint, Text: fmt.Sprintf(
-			"the tables in schema walpost have version %d, and this release needs version %d: a crash of the relay can duplicate events", s.Version, len(migrations))}
+			"the tables in schema walpost have version %d, and this release needs version %d: a crash of the relay can duplicate events", s.Version, requiredVersion)}
 	case s.incomplete:
 		return &pg.Error{HintText: hint, Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
 	}
 	return nil
 }
 
-// Migration returns the statement that brings existing tables up to date, or "" if they are. A missing version is
-// stored only by the owner, since the tables work without it.
+// Migration returns the statement that brings existing tables up to date, or "" if they are. Only the owner
+// adds a missing version or an optional column, since the tables work without them.
 func (s Schema) Migration() string {
 	switch {
 	case s.incomplete:
 		return migrateSQL(0)
-	case s.outdated(), s.owned && !s.stored:
+	case s.outdated(), s.upgradable():
 		return migrateSQL(s.Version)
 	}
 	return ""
@@ -117,7 +123,7 @@ func (s Schema) Migration() string {
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 	err = s.do(ctx, "upgrade the tables", func(conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
-		if after = before; err != nil || !before.owned || before.stored && !before.outdated() {
+		if after = before; err != nil || !before.upgradable() {
 			return err
 		}
 		migrate := func() error {

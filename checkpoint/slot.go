@@ -169,6 +169,14 @@ func (s *Store) NoteSnapshot(ctx context.Context, note Snapshot) error {
 	})
 }
 
+// NoteSnapshotProgress stores a JSON document that says how far the snapshot is. An empty one clears it. It needs the
+// claim, and returns ErrNoStore if the tables are older than version 3.
+func (s *Store) NoteSnapshotProgress(ctx context.Context, document string) error {
+	return s.do(ctx, "record the progress of the snapshot", func(conn *pgx.Conn) error {
+		return s.write(ctx, conn, s.bind("saveSnapshotProgress", args{"document": document}))
+	})
+}
+
 // NoteUndecided records that the tables had rows when the slot was created.
 func NoteUndecided(ctx context.Context, conn *pgx.Conn, slot string) error {
 	return bind("markSnapshotUndecided", args{"slot": slot}).exec(ctx, conn)

@@ -27,6 +27,8 @@ type Recovery struct {
 	// offset below which nothing is missing and nothing will come again. It is negative where
 	// the partition was gone, see Lost.
 	Offsets map[Partition]int64
+	// Skip are ascending ranges of offsets, each from its first to before its second, whose records will not come again.
+	Skip map[Partition][][2]int64
 	// Producers are those that predecessors wrote with: only their records are taken
 	// for delivered, and only when they say the same. Empty means that they are not
 	// known, and that the content decides alone.
@@ -118,7 +120,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: rekey[client.Partition](r.Inherited),
-		Own: own, Fence: f.first, OnOwnEvent: replaced.collect,
+		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
 	})
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,6 +80,7 @@ type rowReader struct {
 	conn          *pgx.Conn
 	def           *Definition
 	columns       []string // expressions, in which the table is t
+	extra         []string // short expressions that follow the columns, and do not count for a row's size
 	maxBytes      int      // of a row; zero means no limit
 	inTransaction bool     // an unreadable row must not abort it
 }
@@ -152,10 +154,11 @@ func (r *rowReader) read(ctx context.Context, refs []ref, each func([][]byte, *L
 func (r *rowReader) readPrintable(ctx context.Context, refs []ref, each func([][]byte, *Long) error) (rest []ref, err error) {
 	var passed int
 	var stopped error
-	err = r.query(ctx, refs, strings.Join(r.columns, ", ")+", u.walpost_n"+r.sizeGuard(), len(r.columns)+1, func(row [][]byte) {
+	all := slices.Concat(r.columns, r.extra)
+	err = r.query(ctx, refs, strings.Join(all, ", ")+", u.walpost_n"+r.sizeGuard(), len(all)+1, func(row [][]byte) {
 		if stopped == nil {
-			passed, _ = strconv.Atoi(string(row[len(r.columns)]))
-			stopped = each(row[:len(r.columns)], nil)
+			passed, _ = strconv.Atoi(string(row[len(all)]))
+			stopped = each(row[:len(all)], nil)
 		}
 		if stopped != nil && r.inTransaction { // a failed snapshot is useless, and the rest may be large
 			_ = r.conn.Close(context.WithoutCancel(ctx))
@@ -195,6 +198,11 @@ func (r *rowReader) readShortened(ctx context.Context, at ref, each func([][]byt
 			long.LeftOut[i] = true
 			long.Bytes += UnprintedSize
 		} else if err != nil || !exists {
+			return readError(r.def, err)
+		}
+	}
+	for _, e := range r.extra {
+		if err := r.query(ctx, []ref{at}, e, 1, func(v [][]byte) { row = append(row, bytes.Clone(v[0])) }); err != nil {
 			return readError(r.def, err)
 		}
 	}

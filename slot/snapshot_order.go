@@ -30,7 +30,7 @@ type Order struct {
 func (s *Snapshot) Order(ctx context.Context, def *Definition) (Order, error) {
 	state := s.stateOf(def)
 	if state.order.By != "" {
-		return state.order, nil
+		return state.order.Order, nil
 	}
 	rows, err := s.wanted(ctx, def)
 	if err != nil {
@@ -38,9 +38,9 @@ func (s *Snapshot) Order(ctx context.Context, def *Definition) (Order, error) {
 	}
 	order, err := rows.order(ctx, s.opt.Order)
 	if err == nil {
-		state.order = order.Order
+		state.order = order
 	}
-	return state.order, err
+	return state.order.Order, err
 }
 
 // namedOrder is an Order with a name that does not depend on its SQL.

@@ -12,7 +12,7 @@ type tableState struct {
 	located  bool
 	blocks   string   // see rowSet
 	narrowed []string // the conditions of Narrow
-	order    Order
+	order    namedOrder
 }
 
 // stateOf returns the state of a table, which starts empty.
@@ -65,20 +65,28 @@ func (s *Snapshot) locate(ctx context.Context, def *Definition, condition string
 // For this method only, def.Select may also be a clause that begins with "where ". Unlike a query, it keeps the
 // snapshot's order, search path and handling of long rows.
 func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	filter, isFilter := strings.CutPrefix(def.Select, "where ")
-	if def.Select != "" && !isFilter {
+	if def.hasQuery() {
 		return s.inPath(ctx, def, func() error { return s.selected(ctx, def, each) })
 	}
 	order, err := s.Order(ctx, def)
 	if err != nil {
 		return err
 	}
+	return newRowReader(s.conn, def, s.opt.LongRow).readAll(ctx, s.chosen(def).String()+" order by "+order.By, each)
+}
+
+// hasQuery reports whether Select is a whole query, and not a clause.
+func (d *Definition) hasQuery() bool { return d.Select != "" && !strings.HasPrefix(d.Select, "where ") }
+
+// chosen returns the filtered rows that also meet the clause in Select, if there is one.
+func (s *Snapshot) chosen(def *Definition) rowSet {
 	rows := s.filtered(def)
+	filter, isFilter := strings.CutPrefix(def.Select, "where ")
 	if isFilter {
 		rows = rows.where(filter)
 	}
 	if isFilter || def.isExpression(s.opt.Order) {
 		rows.blocks = "" // the user's SQL may refer to the table itself
 	}
-	return newRowReader(s.conn, def, s.opt.LongRow).readAll(ctx, rows.String()+" order by "+order.By, each)
+	return rows
 }

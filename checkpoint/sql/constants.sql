@@ -2,7 +2,7 @@
 -- constants in constants.go, with their comments.
 
 -- name: Current
--- Current is an SQL condition: the schema has every table and column, and the index and triggers that a relay needs.
+-- Current is an SQL condition: the schema has every table and required column, and the index and triggers that a relay needs.
 -- ReadSchema reports the version.
 (not exists (select from (values {{columns}}) t (name, columns)
               where not columns::name[] <@ array(select attname from pg_attribute where attrelid = to_regclass(t.name) and not attisdropped))

@@ -84,6 +84,14 @@ select snapshot from walpost.checkpoint where slot = @slot;
 update walpost.checkpoint set snapshot = @snapshot, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
  where slot = @slot;
 
+-- name: saveSnapshotProgress
+-- saveSnapshotProgress stores how far the snapshot is, or clears that if @document is empty.
+with claim as (
+  update walpost.checkpoint set snapshot_progress = nullif(@document::text, '')::jsonb,
+         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+   where slot = @slot and epoch = @epoch returning slot)
+select count(*) from claim;
+
 -- name: markSnapshotUndecided
 -- markSnapshotUndecided records that such rows exist, unless their state is known.
 update walpost.checkpoint set snapshot = 'undecided', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end

@@ -31,7 +31,8 @@ type statusReport struct {
 	Topics      *reportTopics      `json:"topics_changed"`       // null: not within a week
 	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the slot
 	// Snapshot is "owed" or "running" until the initial snapshot is delivered.
-	Snapshot health.SnapshotState `json:"snapshot,omitempty"`
+	Snapshot     health.SnapshotState     `json:"snapshot,omitempty"`
+	SnapshotDone *health.SnapshotProgress `json:"snapshot_progress,omitempty"`
 	// Deleting are the tables whose rows the application deletes: a lost slot loses their events.
 	Deleting []string `json:"application_deletes_from,omitempty"`
 }
@@ -121,7 +122,8 @@ func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealt
 func (a *app) printStatus(cfg *config.Config, f *health.Facts, found *health.Report) error {
 	i := f.Slot
 	r := statusReport{
-		At: f.At, Source: "postgres", reportHealth: a.newReportHealth(f, found), Relay: f.Relay, Older: f.Older, Deleting: f.Deleting, Snapshot: f.Snapshot,
+		At: f.At, Source: "postgres", reportHealth: a.newReportHealth(f, found), Relay: f.Relay, Older: f.Older, Deleting: f.Deleting,
+		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(f.Maintenance), WAL: newReportGuard(&f.WAL),
 		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(health.OfPublication), Tables: tableNames(f.Tables)},
 		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: known(i.SystemID)},

@@ -168,7 +168,11 @@ func cursorRows(t *cli.Table, f *health.Facts) {
 // storeRows show walpost's tables. Their causes are in the findings.
 func storeRows(t *cli.Table, f *health.Facts) {
 	if f.Snapshot != "" {
-		t.Row("snapshot", string(f.Snapshot), "the existing rows are published before the slot's events")
+		detail := "the existing rows are published before the slot's events"
+		if f.SnapshotDone != nil {
+			detail = f.SnapshotDone.String() + " done; " + detail
+		}
+		t.Row("snapshot", string(f.Snapshot), detail)
 	}
 	if f.Older {
 		t.Row("older rows", "undecided", "the outbox had rows before the first start")

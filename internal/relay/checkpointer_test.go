@@ -139,6 +139,10 @@ func (l *left) DescribeTopics(context.Context, []string) (map[string]sink.TopicI
 func (l *left) KeepDeleted(context.Context, checkpoint.Deletions) error      { return nil }
 func (l *left) RefillFailed(context.Context, []checkpoint.Gap, string) error { return nil }
 
+func (l *left) NoteSnapshotProgress(context.Context, string) error { return nil }
+
+func (l *left) Ends() map[sink.Partition]int64 { return nil }
+
 func (l *left) WaitedInVain(context.Context, []string) error { return nil }
 
 func (l *left) CompareTo(_ context.Context, lsn pglogrepl.LSN) error {

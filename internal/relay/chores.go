@@ -65,6 +65,7 @@ func (c *chores) turn(ctx context.Context) {
 		return
 	}
 	c.noteInVain(ctx)
+	c.forgetSnapshot(ctx)
 	c.findForgottenTopics(ctx)
 	c.askKafka(ctx, c.keepTopicIDs)
 	c.askKafka(ctx, c.watchTopicIDs)

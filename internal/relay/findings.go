@@ -26,7 +26,8 @@ func (s *Snapshot) Facts() *health.Instance {
 	i := &health.Instance{
 		At: s.At.UTC(), Instance: s.Instance, State: string(s.State), Since: s.Since.UTC(), Streaming: s.SlotStreaming,
 		Reason: nilIfEmpty(s.Reason), Detail: nilIfEmpty(s.Detail), Hint: nilIfEmpty(s.Hint), Reported: s.Findings,
-		Published: s.EventsPublished, PublishedSec: s.PublishedSec, SnapshotRows: s.InitialRows, Publication: s.Publication,
+		Published: s.EventsPublished, PublishedSec: s.PublishedSec,
+		SnapshotRows: s.InitialRows, SnapshotTotal: s.InitialTotal, Publication: s.Publication,
 		InFlight: int64(k.InFlightRecords), Partitions: k.InFlightPartitions, InFlightBytes: k.InFlightBytes, LimitBytes: k.LimitBytes,
 		BufferLimited: k.BufferLimited, RoundTrip: k.RoundTrip, LastAck: cmp.Or(k.LastAck, s.Since).UTC(),
 		Cluster: k.Cluster, KafkaContact: k.LastContact.UTC(),

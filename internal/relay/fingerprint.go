@@ -28,7 +28,7 @@ func (p *parts) fingerprintBeforeBackfill(ctx context.Context) (fingerprint stri
 }
 
 // initialFingerprint returns the fingerprint that the initial snapshot saves. stored may be nil.
-func initialFingerprint(rows Initial, stored *checkpoint.Checkpoint, streams bool) string {
+func initialFingerprint(rows Initial, stored *checkpoint.Checkpoint, streams, resumed bool) string {
 	var older string
 	if stored != nil && stored.SystemID == rows.History().SystemID {
 		older = stored.Publication
@@ -36,7 +36,7 @@ func initialFingerprint(rows Initial, stored *checkpoint.Checkpoint, streams boo
 	switch {
 	case !streams: // a new fingerprint would say that a slot is expected
 		return older
-	case slot.LookedAt(older) != nil && stored.LSN == 0: // rows that were deleted since the first attempt are only in the stream
+	case slot.LookedAt(older) != nil && (stored.LSN == 0 || resumed): // events since the first attempt may be only in the stream
 		return older
 	}
 	return rows.Fingerprint()

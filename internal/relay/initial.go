@@ -17,9 +17,11 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// initial publishes what comes before the stream. An attempt that fails is made
-// again, and so is one that a killed relay had begun: what it delivered is found
-// in Kafka and not sent again. over says that the relay ends here.
+// snapshotSize is the rows that earlier attempts of the initial snapshot have settled, and all its rows if that is known.
+type snapshotSize struct{ resumedAt, total uint64 }
+
+// initial publishes what comes before the stream. An attempt that fails or is killed
+// is resumed: see chunks.go. over says that the relay ends here.
 func (r *Relay) initial(intake, delivery context.Context) (over bool, err error) {
 	if r.initialDone || r.opt.Initial == nil {
 		return false, nil
@@ -40,21 +42,34 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	if err != nil {
 		return false, err
 	}
-	r.publication.keepUncompared(initialFingerprint(rows, stored, !r.opt.InitialOnly))
 	r.status.connecting(r.now(), rows.History())
 	r.log.Info("snapshot started", zap.Stringer("lsn", rows.History().LSN), zap.Int("tables", len(rows.Tables())))
 	t := r.current()
 	t.kind = fromInitial
-	r.status.snapshotting.Store(true)
-	defer r.status.snapshotting.Store(false)
-	result, err := t.pump.snapshot(intake, delivery, rows, backfill.Selection{}, backfill.Scan{})
+	r.status.snapshotting.Store(&snapshotSize{})
+	defer r.status.snapshotting.Store(nil)
+	opening, cancel := context.WithCancelCause(intake)
+	defer cancel(nil)
+	defer context.AfterFunc(delivery, func() { cancel(context.Cause(delivery)) })()
+	chunks, err := t.openChunks(opening, rows, stored)
+	if err != nil {
+		r.nextTerm(nil)
+		return false, err
+	}
+	r.status.snapshotting.Store(&snapshotSize{resumedAt: chunks.progress.Rows, total: chunks.progress.Total})
+	r.publication.keepUncompared(initialFingerprint(rows, stored, !r.opt.InitialOnly, chunks.resumed))
+	_, err = t.pump.snapshot(intake, delivery, chunks, backfill.Selection{}, backfill.Scan{})
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled
+	}
+	if !t.pending() {
+		chunks.save(delivery)
 	}
 	overlaps := rows.Start() < rows.History().LSN
 	var scanFrom map[sink.Partition]int64
 	if err == nil && overlaps {
-		scanFrom = t.overlapOffsets(intake, result.Rows)
+		stored, err = r.checkpointer.load(intake)
+		scanFrom = chunks.overlapOffsets(intake, stored)
 	}
 	if err == nil {
 		err = failpoint.Fail("relay.before-slot")
@@ -77,7 +92,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 		return false, err
 	}
 	r.initialDone = true
-	r.log.Info("snapshot delivered", zap.Int("rows", result.Rows))
+	r.log.Info("snapshot delivered", zap.Uint64("rows", chunks.progress.Rows))
 	return r.opt.InitialOnly, nil
 }
 

@@ -46,9 +46,11 @@ func (r *Relay) Snapshot() Snapshot {
 	if r.opt.Source.Cursor != nil {
 		s.Cursor = r.opt.Source.Cursor()
 	}
-	if r.status.snapshotting.Load() {
-		s.InitialRows = new(term.pump.turns.Load())
+	if size := r.status.snapshotting.Load(); size != nil {
+		s.InitialRows = new(size.resumedAt + term.pump.turns.Load())
+		s.InitialTotal = size.total
 	}
+	s.followsSnapshot = term.followsSnapshot.Load()
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = term.cleanupWaits(&sinkStatus)
 	s.undated, s.unread = r.backlog.undated(), r.checkpointer.unread()
@@ -299,6 +301,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
 		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
 		Gaps: s.Gaps, Unpublished: s.selectionErr, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.Hint,
+		OpensSnapshot: s.InitialRows != nil, FollowsSnapshot: s.followsSnapshot,
 	}
 	if s.CheckpointOff != "" {
 		p.CheckpointOff = s.CheckpointOff + ". " + afterRestart

@@ -38,6 +38,7 @@ type Store interface {
 	Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error
 	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error
 	KeepDeleted(context.Context, checkpoint.Deletions) error
+	NoteSnapshotProgress(ctx context.Context, document string) error
 	NoteAdvanced(context.Context, *checkpoint.Gap) error
 
 	Unpublished(ctx context.Context, at pglogrepl.LSN) ([]checkpoint.Gap, error)
@@ -73,6 +74,7 @@ type Kafka interface {
 	Blocking(on bool)
 	Settling(on bool)
 
+	Ends() map[sink.Partition]int64
 	LookAtEnds(context.Context)
 	FindLost(context.Context) bool
 	Lost() map[sink.Partition]int64
@@ -86,6 +88,12 @@ var _ Kafka = (*sink.Kafka)(nil)
 // Initial is the rows that are published before the first stream.
 type Initial interface {
 	backfill.Snapshot
+	// Seek precedes Rows. It continues after an earlier attempt's Bookmark if it can, and else begins at the first row.
+	Seek(ctx context.Context, bookmark string) (resumed bool, err error)
+	// Bookmark, Remaining and Overlaps are those of slot.Pass.
+	Bookmark() string
+	Remaining() uint64
+	Overlaps() bool
 	// Fingerprint describes the publication just before the snapshot was taken.
 	Fingerprint() string
 	// MakeSlot notes that everything is delivered, and creates the slot if it had to wait for that.
@@ -116,8 +124,10 @@ type Options struct {
 	// Placement checks the existing records of the partitions that the relay registers. May be nil.
 	Placement *placement.Watcher
 	// Initial gives, before the first session, the rows that are to be published
-	// before the stream; nil when there are none. May be nil itself.
+	// before the stream; nil when there are none, or the sink is not Kafka. May be nil itself.
 	Initial func(context.Context) (Initial, error)
+	// ChunkRows is the number of those rows after which their progress is stored. Default 20,000.
+	ChunkRows int
 	// Quarantine takes events that would hold everything after them.
 	Quarantine quarantine.Options
 	// InitialOnly ends the relay when those rows are delivered.

@@ -2,32 +2,95 @@ package relay
 
 import (
 	"context"
-	"maps"
 
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
 // A slot that is older than the initial snapshot brings the events committed in between again: the overlap. The
-// deduplication scan of the stream's term finds those that the snapshot has delivered.
+// deduplication scan of the stream's term finds those that the snapshot has delivered. It skips the chunks without one.
 
-// overlapOffsets returns where that scan begins if the snapshot may have left more records than it can remember.
-// Rows are read oldest first, so the overlap is among the newest records. With nil the checkpoint's offsets stay.
-func (t *term) overlapOffsets(ctx context.Context, rows int) map[sink.Partition]int64 {
-	inherited := t.opt.Predecessor != nil && t.opt.Predecessor() != nil // another tool's records count too
-	if t.kafka == nil || rows <= dedup.DefaultMaxEvents && !inherited {
+// skipChunks leaves the snapshot's chunks out of a scan if their events cannot come again in this term. It clears a
+// progress that no later term may use.
+func (t *term) skipChunks(ctx context.Context, plan *sink.Recovery, facts scanFacts, cluster string) error {
+	progress := validProgress(facts.stored, facts.history.SystemID, cluster)
+	switch {
+	case t.resumed != nil:
+		plan.Skip = chunkRanges(t.resumed, true)
+	case facts.stored == nil || facts.stored.SnapshotProgress == "" || t.checkpointer.disabled():
+	case progress == nil || t.kind == fromInitial:
+		if err := t.saveSnapshotProgress(ctx, ""); err != nil && !t.checkpointer.goOnWithout(err) {
+			return err
+		}
+	case t.kind == fromStream:
+		plan.Skip = chunkRanges(progress, false)
+		t.inherited.overlapEnd = max(t.inherited.overlapEnd, pglogrepl.LSN(progress.End))
+		t.followsSnapshot.Store(true)
+	}
+	return nil
+}
+
+// chunkRanges returns the offsets of the settled chunks, with or without those of the overlap.
+func chunkRanges(progress *stored.SnapshotProgress, withOverlap bool) map[sink.Partition][][2]int64 {
+	ranges := make(map[sink.Partition][][2]int64)
+	for _, p := range progress.Partitions {
+		for _, r := range p.Ranges {
+			if withOverlap || !r.Overlap {
+				ranges[partitionOf(p)] = append(ranges[partitionOf(p)], [2]int64{r.From, r.To})
+			}
+		}
+	}
+	return ranges
+}
+
+// forgetSnapshot is the chore that clears the snapshot's progress once the checkpoint's offsets have passed its records.
+func (c *chores) forgetSnapshot(ctx context.Context) {
+	t := c.current()
+	if !t.followsSnapshot.Load() || !t.started.Load() || !c.kafka.ScanSettled(uint64(c.checkpointer.durable())) {
+		return
+	}
+	if t.saveSnapshotProgress(ctx, "") == nil {
+		t.followsSnapshot.Store(false)
+	}
+}
+
+// overlapOffsets returns the checkpoint's offsets after a delivered snapshot. If the scan could not remember all that it
+// would read from there, it gets the newest records, because rows are read oldest first.
+func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint) map[sink.Partition]int64 {
+	if left == nil || hasLostRecords(left.Gaps) || c.t.checkpointer.lossUnwritten(new(c.t.sink.Status())) {
 		return nil
 	}
-	t.checkpointer.mu.Lock()
-	topics := maps.Clone(t.checkpointer.topics)
-	t.checkpointer.mu.Unlock()
-	offsets, err := t.kafka.OffsetsSince(ctx, sink.Since{All: true, Topics: func(name string) bool { return topics[name] }})
-	if err != nil && ctx.Err() == nil {
-		t.log.Warn("cannot find the snapshot's newest records; events committed since the slot was created may be duplicated", zap.Error(err))
+	offsets := make(map[sink.Partition]int64)
+	topics := make(map[string]bool)
+	var toRead int64
+	for _, p := range c.progress.Partitions {
+		from := left.Offsets[checkpoint.Partition(partitionOf(p))]
+		for _, r := range p.Ranges {
+			switch {
+			case r.Overlap:
+			case r.From <= from:
+				from = max(from, r.To)
+			case !c.unsaved:
+				toRead -= r.To - r.From
+			}
+		}
+		toRead += p.End - from
+		offsets[partitionOf(p)] = from
+		topics[p.Topic] = true
 	}
-	return offsets
+	if toRead <= dedup.DefaultMaxEvents {
+		return offsets
+	}
+	newest, err := c.t.kafka.OffsetsSince(ctx, sink.Since{All: true, Topics: func(name string) bool { return topics[name] }})
+	if err != nil && ctx.Err() == nil {
+		c.t.log.Warn("cannot find the snapshot's newest records; events committed since the slot was created may be duplicated", zap.Error(err))
+	}
+	return newest
 }
 
 // settleIfInSnapshot settles a streamed event of the overlap that the snapshot has delivered. The sink would send

@@ -154,6 +154,9 @@ func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *check
 	if t.opt.Predecessor == nil {
 		return nil
 	}
+	if t.resumed != nil || t.followsSnapshot.Load() && lsnOf(stored) < t.inherited.overlapEnd {
+		return nil // the snapshot's first attempt has stored those offsets
+	}
 	since, published := t.opt.Predecessor(), lsnOf(stored) > 0
 	if since == nil || published && len(plan.producers) > 0 && !since.All {
 		return nil // in the second case a relay has come to the end of what the tool left

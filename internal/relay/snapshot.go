@@ -81,7 +81,9 @@ type Snapshot struct {
 	Ignored         map[string]uint64 // by reason
 
 	// InitialRows counts the rows that the initial snapshot has read; nil: none is running.
-	InitialRows *uint64
+	InitialRows     *uint64
+	InitialTotal    uint64 // all its rows; zero: not known
+	followsSnapshot bool   // see term.followsSnapshot
 
 	Sink   sink.Status
 	Poison *Poison

@@ -87,6 +87,9 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if !t.checkpointer.disabled() {
 		plan.Register, plan.RegisterProducers = t.register, t.checkpointer.registerProducers
 	}
+	if err := t.skipChunks(ctx, plan, facts, cluster); err != nil {
+		return err
+	}
 	if err := t.widenScan(ctx, &scan, facts, from.scan); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ type status struct {
 	received  atomic.Uint64 // events that were handed to the sink
 	published atomic.Uint64 // events that Kafka has acknowledged
 
-	snapshotting atomic.Bool // the current term publishes the initial snapshot
+	snapshotting atomic.Pointer[snapshotSize] // nil unless the current term publishes the initial snapshot
 
 	mu      sync.Mutex
 	started time.Time

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 )
@@ -20,6 +21,8 @@ type term struct {
 	*parts
 	inherited outcome
 	kind      termKind // set before the term starts
+	// resumed is the progress that this term's initial snapshot continues, or nil. It is set with kind.
+	resumed *stored.SnapshotProgress
 
 	tracker    *checkpoint.Tracker
 	pump       *pump
@@ -29,6 +32,7 @@ type term struct {
 
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
+	followsSnapshot   atomic.Bool // its stream's scan uses a snapshot's progress, which is still stored
 	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already.
 	replayEnd     atomic.Uint64
 	replayed      atomic.Bool   // the stream has passed replayEnd
@@ -50,7 +54,7 @@ type outcome struct {
 	suspicion suspicion
 	// These are positions in the server's WAL. See the fields of term, and continuity.Prior.
 	taken, skipTo, gapEnd, backfilledTo pglogrepl.LSN
-	// overlapEnd is the position of the initial snapshot that this process has delivered; see overlap.go.
+	// overlapEnd is the position of the initial snapshot; see overlap.go.
 	overlapEnd pglogrepl.LSN
 	// resume is set after a backfill that the slot had no part in. The stream then continues at this
 	// transaction, not at the slot's older position: a compacted topic may have dropped the events in

@@ -185,7 +185,7 @@ func TestRowsBeforeInitStayVisible(t *testing.T) {
 	}
 }
 
-// TestSnapshotInterrupted: killed in the middle, it starts again and sends
+// TestSnapshotInterrupted: killed in the middle, it resumes and sends
 // nothing twice.
 func TestSnapshotInterrupted(t *testing.T) {
 	tier.Long(t, tier.Sources)

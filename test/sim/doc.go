@@ -36,7 +36,8 @@
 // when a batch is refused, a leader changes or a producer expires (far.go).
 //
 // TestBacklog interrupts the relay twice in a backlog that exceeds a small limit of the deduplication scan, and checks
-// at each save that no offset has passed an event which comes again (backlog.go).
+// at each save that no offset has passed an event which comes again (backlog.go). TestSnapshot does the same in an
+// initial snapshot (drawsnapshot.go).
 //
 // TestPolling replaces the slot by a cursor (cursor.go). As in package poll, it is durable and leased,
 // windows give the rows their positions, and each row is a transaction of its own. The relay has the

@@ -53,6 +53,7 @@ func (i *instance) options() relay.Options {
 	}
 	if w.plan.Snapshot > 0 {
 		opt.Initial = i.initial
+		opt.ChunkRows = chunkRows
 	}
 	if w.plan.Quarantine {
 		opt.Quarantine = quarantine.Options{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: !w.plan.Polls}

@@ -31,6 +31,7 @@ type plan struct {
 	LargeTable                         bool          // too large for an automatic backfill
 	Continue                           bool          // a topic that has lost records does not wait for them
 	Snapshot                           time.Duration // when the first relay starts, with a snapshot and no slot; 0: at once, with a slot
+	SlotAt                             time.Duration // when init creates a slot before that snapshot; 0: never
 	Log                                bool          // the history has the relays' logs
 	Avoid                              []openFault   // that the steps steer clear of
 

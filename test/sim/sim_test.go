@@ -79,6 +79,12 @@ func TestBacklog(t *testing.T) {
 	schedules(t, "TestBacklog", 8, drawBacklog)
 }
 
+// TestSnapshot: an initial snapshot that is larger than that limit is interrupted three times.
+func TestSnapshot(t *testing.T) {
+	t.Parallel()
+	schedules(t, "TestSnapshot", 12, drawSnapshot)
+}
+
 // TestManySeeds plays many more seeds, which is enough for a kill at every trap.
 func TestManySeeds(t *testing.T) {
 	tier.Long(t, tier.Chaos)
@@ -87,6 +93,7 @@ func TestManySeeds(t *testing.T) {
 	schedules(t, "TestFar", 400, drawFar)
 	schedules(t, "TestPolling", 600, drawPolling)
 	schedules(t, "TestBacklog", 100, drawBacklog)
+	schedules(t, "TestSnapshot", 200, drawSnapshot)
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
 	maps.Copy(sprung, schedules(t, "TestIncidents", 600, drawIncidents))
 	for _, trap := range slices.Concat(traps, gapTraps) {

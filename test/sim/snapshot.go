@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -21,6 +22,11 @@ type snapshot struct {
 	history slot.History
 	start   pglogrepl.LSN
 	taken   time.Time
+
+	permanent bool          // the slot exists during the initial snapshot
+	visible   pglogrepl.LSN // the first attempt saw the transactions before it
+	read      int           // rows, also of earlier attempts
+	overlaps  bool
 }
 
 // source is backfill.Source. No transaction stays open, and no column numbers the rows.
@@ -53,6 +59,12 @@ func (i *instance) initial(ctx context.Context) (relay.Initial, error) {
 	if err != nil {
 		return nil, err
 	}
+	var done bool
+	pg.with(func() { done = pg.snapshotDone })
+	s.permanent = i.world.plan.SlotAt > 0
+	if s.permanent && !done {
+		return s, nil
+	}
 	if s.start > 0 {
 		s.Close(ctx)
 		return nil, &slot.Error{Kind: slot.ErrInUse, Text: "the slot was created by another instance"}
@@ -75,6 +87,7 @@ func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snap
 		pg.reading = i
 		pg.end += 56
 		s.table, s.history, s.start, s.taken = database{wal: slices.Clone(pg.wal), deleted: pg.deleted}, pg.history(pg.end), pg.confirmed, time.Now()
+		s.visible = pg.end
 		pg.world.log("postgres", "%s reads the table from %v to %v", i.name, since, pg.end)
 		return nil
 	})
@@ -100,21 +113,53 @@ func (s *snapshot) Tables() []*slot.Definition {
 
 // Rows takes a while, so that faults can meet a backfill.
 func (s *snapshot) Rows(ctx context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
-	for piece := range slices.Chunk(s.table.table(s.since), 4) {
+	rest, skip := s.unread()
+	for piece := range slices.Chunk(rest, 4) {
 		time.Sleep(100 * time.Millisecond)
 		if err := s.conn.do(ctx, "read rows", s.stillOpen); err != nil {
 			return err
 		}
 		for _, t := range piece {
-			for i := range t.events {
-				if err := each(t.events[i].values(), nil); err != nil {
+			s.overlaps = t.commit >= s.start
+			for _, e := range t.events[skip:] {
+				if err := each(e.values(), nil); err != nil {
 					return err
 				}
+				s.read++
 			}
+			skip = 0
 		}
 	}
 	return nil
 }
+
+// unread returns the transactions that have unread rows, and how many rows of the first one are read.
+func (s *snapshot) unread() (rest []*committed, skip int) {
+	rest = slices.DeleteFunc(s.table.table(s.since), func(t *committed) bool { return t.commit >= s.visible })
+	for skip = s.read; len(rest) > 0 && skip >= len(rest[0].events); rest = rest[1:] {
+		skip -= len(rest[0].events)
+	}
+	return rest, skip
+}
+
+// Seek resumes at any bookmark: the plans with a permanent slot delete no rows.
+func (s *snapshot) Seek(_ context.Context, bookmark string) (bool, error) {
+	if bookmark == "" {
+		return false, nil
+	}
+	_, err := fmt.Sscan(bookmark, (*uint64)(&s.visible), &s.read)
+	return true, err
+}
+
+func (s *snapshot) Bookmark() string {
+	if !s.permanent {
+		return ""
+	}
+	return fmt.Sprint(uint64(s.visible), s.read)
+}
+
+func (s *snapshot) Overlaps() bool  { return s.overlaps }
+func (*snapshot) Remaining() uint64 { return 0 }
 
 // stillOpen fails when the server has ended the snapshot's connection.
 func (s *snapshot) stillOpen() error {

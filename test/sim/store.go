@@ -350,6 +350,11 @@ func (s *store) WaitedInVain(ctx context.Context, what []string) error {
 	return s.guarded(ctx, "note what is missing", func() { s.pg.checkpoint.InVain = slices.Clone(what) })
 }
 
+// NoteSnapshotProgress is checkpoint.Store's.
+func (s *store) NoteSnapshotProgress(ctx context.Context, document string) error {
+	return s.guarded(ctx, "note the snapshot's progress", func() { s.pg.checkpoint.SnapshotProgress = document })
+}
+
 // CompareTo is checkpoint.Store's.
 func (s *store) CompareTo(ctx context.Context, lsn pglogrepl.LSN) error {
 	return s.guarded(ctx, "compare to", func() { s.pg.checkpoint.CompareTo = lsn })

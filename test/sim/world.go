@@ -129,7 +129,14 @@ func (w *world) install() {
 		pg.replicationSlot, pg.snapshotDone = replicationSlot{gone: slot.ErrNotFound}, false
 		resume := w.pause(true)
 		w.spawn(func() {
-			time.Sleep(w.plan.Snapshot)
+			if w.plan.SlotAt > 0 {
+				time.Sleep(w.plan.SlotAt)
+				pg.with(func() {
+					pg.replicationSlot = replicationSlot{confirmed: pg.end, saved: pg.end}
+					pg.begin(pg.end)
+				})
+			}
+			time.Sleep(w.plan.Snapshot - w.plan.SlotAt)
 			resume()
 		})
 	case w.plan.Polls:

@@ -88,7 +88,10 @@ create table if not exists walpost.checkpoint (
   -- payloads again.
   releasing         bigint[] not null default '{}',
   -- The topic template. After a change, it is followed by the previous template and the time of the change.
-  topic             text[] not null default '{}'
+  topic             text[] not null default '{}',
+  -- Optional. Where an interrupted initial snapshot resumes, and the ranges of Kafka offsets that it has filled. Null
+  -- once the stream has passed the snapshot.
+  snapshot_progress jsonb
 ) with (fillfactor = 50);
 
 -- checkpoint_offset has one row for each Kafka partition that a slot's relays may have written to. Its offsets tell a

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
@@ -46,6 +47,16 @@ func querySnapshot(ctx context.Context, conn *pgx.Conn, f *health.Facts) (err er
 	}
 	if f.ActiveInstance() != "" && slot.OnlyPrinted(f.Slot) == nil { // it streams without the snapshot, as when it cannot read the note
 		f.Older = true
+	}
+	c, err := checkpoint.Read(ctx, conn, f.Slot.Name)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return nil
+	}
+	if c == nil {
+		return err
+	}
+	if p := stored.ParseSnapshotProgress(c.SnapshotProgress); p != nil {
+		f.SnapshotDone = &health.SnapshotProgress{Rows: p.Rows, Total: p.Total}
 	}
 	return nil
 }

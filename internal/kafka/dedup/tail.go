@@ -29,6 +29,8 @@ type TailOptions struct {
 	Inherited map[Partition]bool // partitions that another tool wrote before, in which all producers count
 	Own       map[int64]bool     // the producers that certainly belong to this installation
 	Fence     *codec.Producer    // the producer of this startup's fence, or nil
+	// Skip are ascending half-open ranges of offsets that are not read.
+	Skip map[Partition][][2]int64
 	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.
 	OnOwnEvent func(Partition, *codec.Record)
 
@@ -141,6 +143,10 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 	cursor := &client.Cursor{Partition: p, Leader: t.ranges[p].Leader, Prefetched: first}
 	cursor.Reader.Filter = func(by codec.Producer) bool { return t.opt.Own[by.ID] || t.opt.trusts(p, by.ID) }
 	hasher, open := NewHasher(), make(map[int64][]entry)
+	skip := t.opt.Skip[p]
+	if n := len(skip); n > 0 && skip[n-1][1] > t.ranges[p].Last { // the partition has lost those records
+		skip = nil
+	}
 	var entries []entry
 	collect := func(r *codec.Record) error {
 		if err := failpoint.Fail("dedup.in-tail"); err != nil {
@@ -148,7 +154,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 		}
 		e := entry{Write: Write{Offset: r.Offset, ProducerID: r.Producer.ID}, transactional: r.Transactional, marker: r.Marker}
 		if r.Marker == codec.NoMarker {
-			if !isRelayedEvent(r) {
+			if !isRelayedEvent(r) || nextUnskipped(skip, r.Offset) > r.Offset {
 				return nil
 			}
 			if t.opt.OnOwnEvent != nil && t.opt.Own[r.Producer.ID] {
@@ -162,9 +168,20 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 	return s.readRange(ctx, p, t.ranges[p],
 		func(call context.Context, from int64) (int64, error) {
 			entries = entries[:0]
-			return s.reader.Fetch(call, cursor, from, collect)
+			next, err := s.reader.Fetch(call, cursor, from, collect)
+			return nextUnskipped(skip, next), err
 		},
 		func() (bool, error) { return t.addEntries(p, entries, open), nil })
+}
+
+// nextUnskipped returns the first offset from this one on that is in none of the ranges.
+func nextUnskipped(skip [][2]int64, offset int64) int64 {
+	for _, r := range skip {
+		if r[0] <= offset {
+			offset = max(offset, r[1])
+		}
+	}
+	return offset
 }
 
 // addEntries indexes the entries of one response, and reports whether there is room for more. Events of another tool's

@@ -77,7 +77,8 @@ func (s *Status) Live() *health.Instance {
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
 		At: s.At, Streaming: s.Slot.Streaming, Publication: orEmpty(s.Publication), Cluster: orEmpty(s.KafkaCluster),
 		InFlightBytes: s.InFlight.Bytes, LimitBytes: s.InFlight.LimitBytes, BufferLimited: s.InFlight.BufferLimited,
-		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since, SnapshotRows: s.SnapshotRows,
+		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since,
+		SnapshotRows: s.SnapshotRows, SnapshotTotal: s.SnapshotTotal,
 	}
 	if s.Published.LastAck != nil {
 		live.LastAck = *s.Published.LastAck

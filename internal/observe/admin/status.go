@@ -65,7 +65,8 @@ type Status struct {
 	LastKafkaContact  *time.Time `json:"last_kafka_contact"`
 	KafkaCluster      *string    `json:"kafka_cluster"` // its id
 
-	SnapshotRows *uint64 `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
+	SnapshotRows  *uint64 `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
+	SnapshotTotal uint64  `json:"snapshot_total_rows,omitempty"`
 }
 
 // Slot is a replication slot as PostgreSQL shows it. /status.json, "walpost status" and
@@ -225,7 +226,7 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 			Partitions: s.Sink.InFlightPartitions, Transactions: s.Pending, OldestCommit: instant(s.OldestPending),
 			BufferLimited: s.Sink.BufferLimited, RoundTrip: s.Sink.RoundTrip.Seconds(),
 		},
-		Received: s.EventsReceived, SnapshotRows: s.InitialRows,
+		Received: s.EventsReceived, SnapshotRows: s.InitialRows, SnapshotTotal: s.InitialTotal,
 		Published: Published{
 			Events: s.EventsPublished, PerSecond: s.PublishedSec,
 			LastCommit: instant(s.LastEventCommit), LastAck: instant(s.Sink.LastAck),

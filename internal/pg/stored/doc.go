@@ -9,6 +9,7 @@
 //	checkpoint.in_vain                     InVain
 //	checkpoint.producers                   Producer, WithInFlight
 //	checkpoint.publication                 MarkTablesSQL, RewrittenPartition
+//	checkpoint.snapshot_progress           SnapshotProgress
 //	checkpoint.topic                       Templates, Routing
 //	checkpoint_offset.topic_id             TopicID
 //	gap.reason                             GapKind

@@ -40,8 +40,9 @@ type Facts struct {
 	Sender         Sender
 	StreamsLarge   bool // postgres.streaming is on
 	Snapshot       SnapshotState
-	TwoPrimaries   *slot.Error // an older primary has the slot
-	NoStandby      *pg.Error   // the primary lacks a synchronous standby
+	SnapshotDone   *SnapshotProgress // as stored; nil: none
+	TwoPrimaries   *slot.Error       // an older primary has the slot
+	NoStandby      *pg.Error         // the primary lacks a synchronous standby
 	WAL            guard.Verdict
 
 	Cursor    *checkpoint.Cursor // nil: there is none

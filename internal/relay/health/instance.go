@@ -12,20 +12,21 @@ import (
 
 // Instance is what only a running relay knows. Its JSON is the field "relay" of "walpost status".
 type Instance struct {
-	Instance     string       `json:"instance"`
-	State        string       `json:"state"`
-	Since        time.Time    `json:"since"`
-	Reason       *string      `json:"reason"`
-	Detail       *string      `json:"detail"`
-	Hint         *string      `json:"hint"`
-	LagSeconds   *float64     `json:"lag_seconds"`
-	InFlight     int64        `json:"in_flight_events"`
-	Partitions   int          `json:"in_flight_partitions"`
-	Published    uint64       `json:"published_events"`
-	PublishedSec float64      `json:"published_per_second"`
-	Poison       *PoisonEvent `json:"poison"`
-	Protection   Protection   `json:"protection"`
-	SnapshotRows *uint64      `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
+	Instance      string       `json:"instance"`
+	State         string       `json:"state"`
+	Since         time.Time    `json:"since"`
+	Reason        *string      `json:"reason"`
+	Detail        *string      `json:"detail"`
+	Hint          *string      `json:"hint"`
+	LagSeconds    *float64     `json:"lag_seconds"`
+	InFlight      int64        `json:"in_flight_events"`
+	Partitions    int          `json:"in_flight_partitions"`
+	Published     uint64       `json:"published_events"`
+	PublishedSec  float64      `json:"published_per_second"`
+	Poison        *PoisonEvent `json:"poison"`
+	Protection    Protection   `json:"protection"`
+	SnapshotRows  *uint64      `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
+	SnapshotTotal uint64       `json:"snapshot_total_rows,omitempty"`
 
 	At           time.Time `json:"-"`
 	Streaming    bool      `json:"-"` // it has the slot

@@ -58,6 +58,9 @@ type Process struct {
 	Blocked    bool // the pump is not reading, so silence proves nothing
 	CaughtUp   bool
 
+	OpensSnapshot   bool // Recovering precedes the initial snapshot
+	FollowsSnapshot bool // Recovering precedes the stream after that snapshot
+
 	Events            int       // pending
 	Moved             time.Time // of the last acknowledgement or the oldest pending event, whichever is later
 	LastServerMessage time.Time
@@ -174,6 +177,12 @@ func (p *Process) findReason() {
 			"no action is needed: after a few seconds walpost logs its name and continues without it")
 	case p.Recovering && p.Locked != nil: // this session is likely to wait for the same lock
 		p.explain(TableLocked, p.Locked)
+	case p.Recovering && p.OpensSnapshot:
+		p.tell(Recovering, "the initial snapshot is counting its rows and checking which of them Kafka has",
+			"no action is needed: the time depends on the size of the tables and topics")
+	case p.Recovering && p.FollowsSnapshot:
+		p.tell(Recovering, "the deduplication scan is reading the snapshot's events that the slot will send again",
+			"no action is needed: the time depends on the events committed between the slot's creation and the snapshot")
 	case p.Recovering && now.Sub(p.Since) > Silence:
 		p.tell(Recovering, "startup is slow: Kafka is responding slowly, or the deduplication scan has many records to read",
 			"check the brokers' load and the network; "+client.SlowBrokersHint)

@@ -33,3 +33,12 @@ func (r *Reader) snapshotConditions(ctx context.Context, conn *pgx.Conn, info *s
 	}
 	return conditions, nil
 }
+
+// withCondition returns a table with its filter, if it has one.
+func (i *initial) withCondition(table *slot.Definition) *slot.Definition {
+	filtered := *table
+	if condition := i.conditions[table.OID]; condition != "" {
+		filtered.Select = "where " + condition
+	}
+	return &filtered
+}

@@ -179,6 +179,8 @@ select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_
 // initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
 type initial struct {
 	*slot.Snapshot
+	*slot.Pass // nil before Seek
+
 	r         *Reader
 	tables    []*slot.Definition
 	unread    *checkpoint.Gap // see initialTables
@@ -187,6 +189,7 @@ type initial struct {
 
 	conditions  map[uint32]string // see snapshotConditions
 	fingerprint string
+	settings    string // see digestSettings
 }
 
 // openWithSlot takes the snapshot, notes that it is owed, and then creates the slot at its position. From then on
@@ -243,11 +246,8 @@ func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(ro
 	if condition := i.conditions[table.OID]; condition != "" {
 		i.r.Log.Info("the snapshot publishes only the rows that meet snapshot_condition, or were written since the slot began",
 			zap.Stringer("table", table), zap.String("condition", condition))
-		filtered := *table
-		filtered.Select = "where " + condition
-		table = &filtered
 	}
-	return i.Snapshot.Rows(ctx, table, each)
+	return i.Pass.Rows(ctx, i.withCondition(table), each)
 }
 
 func (i *initial) MakeSlot(ctx context.Context) error {

@@ -1,0 +1,2 @@
+alter table walpost.checkpoint
+  add column if not exists snapshot_progress jsonb;
