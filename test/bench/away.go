@@ -67,8 +67,8 @@ func (r *rig) away(ctx context.Context, rows int, duration time.Duration) (resul
 	}
 	result = &Away{Rows: rows}
 	rss := func(mb *float64) error {
-		bytes, err := peakRSS(w.PID())
-		*mb = bytes / 1e6
+		peak, err := peakMemory(w.PID())
+		*mb = peak.resident / 1e6
 		return err
 	}
 	if err := errors.Join(retry.Wait(ctx, 5*time.Second), rss(&result.EarlyRSSMB), retry.Wait(ctx, duration-time.Since(start)), rss(&result.PeakRSSMB), w.ended()); err != nil {

@@ -73,7 +73,7 @@ func drainOf(phase, consumer string, round int, seconds float64) Drain {
 	return Drain{
 		Phase: phase, Consumer: consumer, Round: round, Rows: 1000,
 		Start: start, First: first, Last: first.Add(time.Duration(seconds * float64(time.Second))),
-		CPU: 0.005, WalSender: 0.008, PeakRSS: 40e6, Mallocs: 500, Requests: 10, Segments: nan(),
+		CPU: 0.005, WalSender: 0.008, Peak: memory{40e6, 15e6}, Mallocs: 500, Requests: 10, Segments: nan(),
 	}
 }
 
@@ -91,7 +91,7 @@ func TestSummarizeComparesWithinARound(t *testing.T) {
 	want := Row{
 		Phase: phaseBacklog, Consumer: byDiscard, Rows: 1000, Runs: 2,
 		Rate: &Stat{200, 350, 500}, Ratio: &Stat{1.1 / 2.1, (1.1/2.1 + 4.1/5.1) / 2, 4.1 / 5.1},
-		CPUMicros: &Stat{5, 5, 5}, SendMicros: &Stat{8, 8, 8}, PeakRSSMB: &Stat{40, 40, 40},
+		CPUMicros: &Stat{5, 5, 5}, SendMicros: &Stat{8, 8, 8}, PeakRSSMB: &Stat{40, 40, 40}, AnonMB: &Stat{15, 15, 15},
 		Allocs: &Stat{0.5, 0.5, 0.5}, PerRequest: &Stat{100, 100, 100}, FirstMillis: &Stat{100, 100, 100},
 	}
 	if math.Round(got.WholeRate.Max) != 476 { // 1,000 in 2.1 s
@@ -141,7 +141,7 @@ func TestFloors(t *testing.T) {
 		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2.5) },
 			"discarding sink against fastest reader, backlog"},
 		{"CPU", func(d []Drain, _ *Latency, _ *Crash) { d[2].CPU = 0.0121 }, "CPU per event into Kafka, backlog"},
-		{"memory", func(d []Drain, _ *Latency, _ *Crash) { d[3].PeakRSS = 80.1e6 }, "peak RSS, one large transaction"},
+		{"memory", func(d []Drain, _ *Latency, _ *Crash) { d[3].Peak.resident = 80.1e6 }, "peak RSS, one large transaction"},
 		{"latency", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = 20.1 }, "latency p99"},
 		{"latency unknown", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = nan() }, "latency p99"},
 		{"protection costs", func(_ []Drain, _ *Latency, c *Crash) { c.Steady.CPURatio.Median = 1.04 }, "CPU with crash protection against without, steady load"},
@@ -149,7 +149,7 @@ func TestFloors(t *testing.T) {
 		{"protection delays", func(_ []Drain, _ *Latency, c *Crash) { c.Steady.P99Ratio.Median = 1.26 }, "latency p99 with crash protection against without"},
 		{"start slow", func(_ []Drain, _ *Latency, c *Crash) { c.Starts[1].Seconds = 2.1 }, "slowest start after kill -9, small transactions, 100,000 records of tail"},
 		{"a duplicate", func(_ []Drain, _ *Latency, c *Crash) { c.Starts[0].Duplicates = 1 }, "duplicates after kill -9"},
-		{"at the bounds", func(d []Drain, l *Latency, _ *Crash) { d[2].CPU, d[3].PeakRSS, l.P99 = 0.012, 80e6, 20 }, ""},
+		{"at the bounds", func(d []Drain, l *Latency, _ *Crash) { d[2].CPU, d[3].Peak.resident, l.P99 = 0.012, 80e6, 20 }, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -191,10 +191,10 @@ func TestReportOfOneRun(t *testing.T) {
 PostgreSQL 15, Kafka 4; limit measured with pg_recvlogical
 2 × CPU, Linux 6.1, go1, load 0.1
 
-                                     rows/s  rows/s   whole of  CPU µs/  walsender  peak RSS  allocs/  records/  start to first
-backlog        drained by        first–last   whole  the limit    event     µs/row        MB    event   request        event ms
-backlog 1,000  pg_recvlogical         1,000     909       1.00     5.00       8.00      40.0     0.50       100             100
-backlog 1,000  walpost, Kafka           500     476       0.52     5.00       8.00      40.0     0.50       100             100
+                                     rows/s  rows/s   whole of  CPU µs/  walsender  peak RSS  anonymous  allocs/  records/  start to first
+backlog        drained by        first–last   whole  the limit    event     µs/row        MB         MB    event   request        event ms
+backlog 1,000  pg_recvlogical         1,000     909       1.00     5.00       8.00      40.0       15.0     0.50       100             100
+backlog 1,000  walpost, Kafka           500     476       0.52     5.00       8.00      40.0       15.0     0.50       100             100
 
 floor                                                                     value  must be
 discarding sink against fastest reader, backlog                               –   ≥ 0.45  not measured
@@ -253,7 +253,7 @@ func TestCompareLooksAtRatiosAndCounts(t *testing.T) {
 		"Kafka fell behind":                 {func(d []Drain) { d[2] = drainOf(phaseBacklog, byKafka, 0, 2) }, "Kafka / fastest reader"},
 		"an allocation more for each event": {func(d []Drain) { d[2].Mallocs += 1000 }, "allocations per event"},
 		"twice the CPU":                     {func(d []Drain) { d[2].CPU *= 2 }, "CPU µs per event"},
-		"10 MB more":                        {func(d []Drain) { d[6].PeakRSS += 10e6 }, "peak RSS MB; peak RSS MB, one large transaction"},
+		"10 MB more":                        {func(d []Drain) { d[6].Peak.resident += 10e6 }, "peak RSS MB; peak RSS MB, one large transaction"},
 		"unknown CPU":                       {func(d []Drain) { d[2].CPU = nan() }, ""},
 	} {
 		var worse []string

@@ -58,10 +58,10 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 		rig: r, opt: opt, pgbench: filepath.Join(filepath.Dir(r.receiver), "pgbench"),
 		latencies: newSheet(fmt.Sprintf("commit to append, at %d events/s beside %s pgbench transactions/s", busyRate, number(pgbenchRate, 0)), colP50, colP99, colMax),
 		costs: newSheet("cost to the primary; CPU in percent of one core",
-			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory),
-		catchUps: newSheet("catching up, process start included", colSeconds, colOfLimit, colFirst, colSenderSeconds, colSpill, colMemory),
+			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory, colAnonymous),
+		catchUps: newSheet("catching up, process start included", colSeconds, colOfLimit, colFirst, colSenderSeconds, colSpill, colMemory, colAnonymous),
 		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table; streaming is on unless stated", busyRate),
-			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory),
+			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory, colAnonymous),
 	}
 	if err := b.exec(ctx, "create extension pg_stat_statements", "create role "+relayRole+" login superuser"); err != nil {
 		return nil, err
@@ -235,7 +235,7 @@ func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error
 		if d.baseline() {
 			fastest = min(fastest, seconds[consumer])
 		}
-		b.catchUps.add(catchUpCase, consumer, values{colSeconds: seconds[consumer], colFirst: d.firstMillis(), colSenderSeconds: d.WalSender, colSpill: used.spill / 1e6, colMemory: d.rssMB()})
+		b.catchUps.add(catchUpCase, consumer, values{colSeconds: seconds[consumer], colFirst: d.firstMillis(), colSenderSeconds: d.WalSender, colSpill: used.spill / 1e6}.withMemory(d.Peak))
 		b.say("catching up: %s: %.2f s", consumer, seconds[consumer])
 	}
 	b.catchUps.add(catchUpCase, byKafka, values{colOfLimit: seconds[byKafka] / fastest, colOfReceiver: seconds[byKafka] / seconds[byReceiver]})

@@ -112,12 +112,12 @@ func formatFloors(r *Report) (floors []Floor) {
 // formatTable has one line of medians for each row. Rates include the start.
 func formatTable(rows []Row) *table {
 	t := &table{left: 2}
-	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "first event", "walsender", "TCP segments/")
-	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "ms", "µs/row", "row")
+	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "anonymous", "first event", "walsender", "TCP segments/")
+	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "MB", "ms", "µs/row", "row")
 	for _, row := range rows {
 		cell := func(s *Stat, digits int) string { return optional(median(s), digits) }
 		t.add(row.Phase+" "+number(float64(row.Rows), 0), row.Consumer, number(float64(row.Runs), 0), cell(row.WholeRate, 0), cell(row.Ratio, 2),
-			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.FirstMillis, 0),
+			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.AnonMB, 1), cell(row.FirstMillis, 0),
 			cell(row.SendMicros, 2), cell(row.Segments, 2))
 	}
 	return t

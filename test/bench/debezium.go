@@ -73,7 +73,7 @@ func (r *rig) drainDebezium(ctx context.Context, j job, d *Drain, more map[strin
 		if d.CPU, err = cpuOf(p.PID()); err != nil {
 			return err
 		}
-		d.PeakRSS, err = peakRSS(p.PID())
+		d.Peak, err = peakMemory(p.PID())
 		return err
 	}()
 	if err = errors.Join(err, p.Close()); err != nil {

@@ -45,7 +45,7 @@
 // printed with a standard error. Use it to judge a change: two separate runs of the
 // bench can differ by more than a tenth on a shared machine.
 //
-// -json writes everything, with the machine; results worth keeping are in
+// -json writes everything, with the machine and the commit; results worth keeping are in
 // test/bench/results. -chart draws them. -quick -baseline FILE runs small backlogs
 // and compares ratios, allocations, CPU per event and memory with FILE; it has no
 // opinion on seconds.
@@ -79,7 +79,8 @@
 // walpost is restarted for each measurement, because it measures the delay when it
 // connects. With -against debezium, one Connect worker runs a new connector for each
 // measurement, so its JVM stays warm and its memory is the peak so far. -warm-up 0 skips
-// the warm-up.
+// the warm-up. In the part postgres, the readers use the same proxy, every drain takes the whole backlog, and a second
+// ratio includes the starts, during which walpost reads ahead.
 //
 // -busy measures what the relay costs the primary. It needs pgbench and pg_stat_statements.
 // Its parts are idle (one window of three times -latency), latency (pgbench without events
@@ -95,9 +96,15 @@
 // the table. Its part steady runs ten cleanups on a table whose new rows reuse the space of deleted ones. It needs
 // PostgreSQL 15 or later, and 6 GB in TMPDIR for 10 million rows. The floors are for a million rows or more.
 //
+// Its other parts publish one shared backlog of small rows for each size of -backlogs: restart from a slot and snapshot
+// as an initial snapshot, both killed after three quarters; poll with a cursor, and marks with a mark column. Each topic is
+// then checked for missing and doubled events. Blocks are those of the table and its indexes. Their growth is taken
+// against at least one scan of the table.
+//
 // The relay is always a process of its own: its CPU is user and system time of
 // the whole process from its start to its last event, its memory the peak of the
-// resident set. At the end the floors are checked; the exit code is 1 if one is
+// resident set. Anonymous memory is that peak without the binary's pages.
+// At the end the floors are checked; the exit code is 1 if one is
 // missed.
 //
 // # Optimizations that did not help

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,15 +24,17 @@ type job struct {
 	phase, consumer, slot string
 	rows, round           int
 	end                   string // WAL position after the backlog
+	dsn                   string // of a reader; empty: the direct connection
 }
 
 // patience is how long a drain may take.
 const patience = 3 * time.Minute
 
 func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
+	j.dsn = cmp.Or(j.dsn, r.pg.DSN(database))
 	d := Drain{
 		Phase: j.phase, Consumer: j.consumer, Round: j.round, Rows: j.rows,
-		CPU: nan(), WalSender: nan(), PeakRSS: nan(), Mallocs: nan(), Requests: nan(),
+		CPU: nan(), WalSender: nan(), Peak: memory{nan(), nan()}, Mallocs: nan(), Requests: nan(),
 	}
 	for _, f := range formats {
 		if j.consumer == f.walpost || j.consumer == f.debezium {
@@ -126,24 +129,24 @@ func (c *child) usage(d *Drain) error {
 	if err != nil {
 		return err
 	}
-	rss, err := peakRSS(c.PID())
+	peak, err := peakMemory(c.PID())
 	if err != nil {
 		return err
 	}
-	d.CPU, d.PeakRSS = cpu, rss
+	d.CPU, d.Peak = cpu, peak
 	return nil
 }
 
 // startReceiver lets pg_recvlogical write what a slot gives to /dev/null.
-func (r *rig) startReceiver(slot string, more ...string) (*child, error) {
-	return r.start(r.receiver, append([]string{"-d", r.pg.DSN(database), "--slot", slot, "--start", "-f", os.DevNull,
+func (r *rig) startReceiver(dsn, slot string, more ...string) (*child, error) {
+	return r.start(r.receiver, append([]string{"-d", dsn, "--slot", slot, "--start", "-f", os.DevNull,
 		"--no-loop", "-o", "proto_version=1", "-o", "publication_names=" + publication}, more...)...)
 }
 
 // drainReceiver lets pg_recvlogical write to /dev/null. It ends by itself, when
 // the walsender says that it has reached the end.
 func (r *rig) drainReceiver(ctx context.Context, j job, d *Drain) error {
-	c, err := r.startReceiver(j.slot, "--endpos", j.end)
+	c, err := r.startReceiver(j.dsn, j.slot, "--endpos", j.end)
 	if err != nil {
 		return err
 	}
@@ -189,7 +192,7 @@ func (r *rig) drainReceiver(ctx context.Context, j job, d *Drain) error {
 // drainDiscard runs our program, which says itself when it is through.
 func (r *rig) drainDiscard(ctx context.Context, j job, d *Drain, more ...string) error {
 	result := filepath.Join(r.dir.Path, fmt.Sprintf("%d-result.json", r.runs))
-	args := []string{"-dsn", r.pg.DSN(database), "-slot", j.slot, "-publication", publication, "-events", fmt.Sprint(j.rows), "-result", result}
+	args := []string{"-dsn", j.dsn, "-slot", j.slot, "-publication", publication, "-events", fmt.Sprint(j.rows), "-result", result}
 	c, err := r.start(r.discard, append(args, more...)...)
 	if err != nil {
 		return err

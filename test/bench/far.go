@@ -61,10 +61,10 @@ type farBench struct {
 func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) {
 	f := &farBench{
 		rig: r, opt: opt, relays: []string{byKafka},
-		drains: newSheet(fmt.Sprintf("backlog by round trip to Kafka, from the first record to the last or for %v, at least %d round trips", drainWindow, drainTrips),
-			colRate, colOfLimit, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory),
-		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory),
-		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory),
+		drains: newSheet(fmt.Sprintf("backlog by round trip, from the first record to the last; with a distant Kafka for %v, at least %d round trips", drainWindow, drainTrips),
+			colRate, colOfLimit, colOfWhole, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory, colAnonymous),
+		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory, colAnonymous),
+		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory, colAnonymous),
 	}
 	if opt.other != "" {
 		f.relays = append(f.relays, byOther)
@@ -179,12 +179,6 @@ func (f *farBench) withRelay(ctx context.Context, l link, relay, name string, me
 		return nil, err
 	}
 	return v, errors.Join(v.addMemory(w.PID()), w.finishProfile(ctx))
-}
-
-func (v values) addMemory(pid int) error {
-	bytes, err := peakRSS(pid)
-	v[colMemory] = bytes / 1e6
-	return err
 }
 
 func (f *farBench) startConnector(ctx context.Context, l link, name string) error {

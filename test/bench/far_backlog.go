@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
@@ -33,6 +34,8 @@ var (
 	colRate       = column{"rows_per_s", "rows/s", 0}
 	colOfReceiver = column{key: "against_pg_recvlogical"}
 	colOfLimit    = column{"against_limit", "× fastest reader", 2}
+	colWholeRate  = column{key: "rows_per_s_whole"}
+	colOfWhole    = column{"against_limit_whole", "… starts included", 2}
 	colOfLoopback = column{"against_loopback", "× own rate at 0 ms", 2}
 	colOfDebezium = column{"against_debezium", "× Debezium", 1}
 	colOfOther    = column{"against_other_build", "× other build", 2}
@@ -95,21 +98,27 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 		}
 	}
 	for range f.opt.runs {
-		limit, receiver, err := f.measureReaders(ctx, end, links[0].part)
-		if err != nil {
-			return err
-		}
+		var readers readerRates
 		own := map[link]float64{}
-		for _, l := range links {
+		for i, l := range links {
+			if i == 0 || l.part == partPostgres { // a delay to Kafka does not affect the readers
+				var err error
+				if readers, err = f.measureReaders(ctx, end, l); err != nil {
+					return err
+				}
+			}
 			rates := map[string]float64{byTuned: nan(), byOther: nan()}
 			for _, relay := range f.relays {
-				v, err := f.drainOver(ctx, l, relay, max(drainWindow, drainTrips*2*l.oneWay()))
+				v, err := f.drainOver(ctx, l, relay, l.window())
 				if err != nil {
 					return err
 				}
 				rates[relay] = v[colRate]
-				v[colOfLimit] = v[colRate] / limit
-				v[colOfReceiver] = v[colRate] / receiver
+				v[colOfLimit] = v[colRate] / readers.limit
+				v[colOfReceiver] = v[colRate] / readers.receiver
+				if whole, measured := v[colWholeRate]; measured {
+					v[colOfWhole] = whole / readers.wholeLimit
+				}
 				f.drains.add(l.String(), relay, v)
 			}
 			own[l] = rates[byKafka]
@@ -124,29 +133,47 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 	return nil
 }
 
-// measureReaders returns the rates of the fastest reader and of pg_recvlogical. Like the relays, they are timed from their first row.
-func (f *farBench) measureReaders(ctx context.Context, end, part string) (limit, receiver float64, err error) {
+// window returns the longest time for which a drain is measured.
+func (l link) window() time.Duration {
+	if l.part == partPostgres {
+		return patience // the whole backlog, as for the readers
+	}
+	return max(drainWindow, drainTrips*2*l.oneWay())
+}
+
+// readerRates are the rows per second that the relays are compared with.
+type readerRates struct {
+	limit, receiver float64 // of the fastest reader and of pg_recvlogical, from the first row
+	wholeLimit      float64 // of the fastest reader, from its start
+}
+
+// measureReaders lets each reader drain the backlog. They reach PostgreSQL as the link's relays do.
+func (f *farBench) measureReaders(ctx context.Context, end string, l link) (rates readerRates, err error) {
 	const name = "far_limit"
 	label := "no Kafka"
-	if part == partPostgres {
-		label += ", single rows"
+	readers := f.readers()
+	if l.part == partPostgres {
+		label = l.String()
+		readers = slices.DeleteFunc(readers, func(reader string) bool { return reader == byUnix }) // it would bypass the proxy
+		f.postgres.Delay(l.oneWay())
 	}
-	for _, reader := range f.readers() {
+	for _, reader := range readers {
 		if err := f.copyBacklogSlot(ctx, name); err != nil {
-			return 0, 0, err
+			return rates, err
 		}
-		d, err := f.drain(ctx, job{consumer: reader, slot: name, rows: f.opt.events, end: end})
+		d, err := f.drain(ctx, job{consumer: reader, slot: name, rows: f.opt.events, end: end, dsn: f.dsnOver(l)})
 		if err = errors.Join(err, f.dropSlots(ctx, name)); err != nil {
-			return 0, 0, err
+			return rates, err
 		}
-		f.say("backlog: %s: %s rows/s", reader, number(d.rate(), 0))
-		f.drains.add(label, reader, values{colRate: d.rate(), colMemory: d.rssMB()})
-		limit = max(limit, d.rate())
+		f.say("backlog, %s: %s: %s rows/s", label, reader, number(d.rate(), 0))
+		f.drains.add(label, reader, values{colRate: d.rate(), colWholeRate: d.wholeRate()}.withMemory(d.Peak))
+		rates.limit = max(rates.limit, d.rate())
+		rates.wholeLimit = max(rates.wholeLimit, d.wholeRate())
 		if reader == byReceiver {
-			receiver = d.rate()
+			rates.receiver = d.rate()
 		}
 	}
-	return limit, receiver, nil
+	return rates, nil
 }
 
 func (f *farBench) drainOver(ctx context.Context, l link, relay string, window time.Duration) (v values, err error) {
@@ -191,6 +218,9 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 	}
 	v := values{colRate: float64(records-skipped) / elapsed.Seconds()}
 	if l.part == partPostgres { // the in-flight limit concerns the way to Kafka
+		if w != nil {
+			v[colWholeRate] = float64(records) / time.Since(w.start).Seconds()
+		}
 		return v, nil
 	}
 	if limit.records > 0 && l.rtt > 0 {

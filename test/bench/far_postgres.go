@@ -28,7 +28,7 @@ func (f *farBench) measureDistantPostgres(ctx context.Context) error {
 	return f.drainRounds(ctx, end, postgresLinks...)
 }
 
-// dsnOver returns the relay's connection string for a link.
+// dsnOver returns PostgreSQL's connection string for a link.
 func (f *farBench) dsnOver(l link) string {
 	if l.part == partPostgres {
 		return f.pg.DSNVia(f.postgres.Addr(), database, pgserver.Superuser, "")

@@ -30,6 +30,7 @@ type Growth struct {
 	CPUMicros float64 `json:"cpu_us_per_event"`
 	Allocs    float64 `json:"allocs_per_event"`
 	PeakRSSMB float64 `json:"peak_rss_mb"`
+	AnonMB    float64 `json:"peak_anonymous_mb"`
 	Rate      float64 `json:"rows_per_s_whole"`
 }
 
@@ -124,7 +125,7 @@ func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err err
 		}
 	}
 	return Growth{
-		Axis: p.axis, Rows: p.rows, CPUMicros: d.cpuMicros(), Allocs: d.allocs(), PeakRSSMB: d.rssMB(), Rate: d.wholeRate(),
+		Axis: p.axis, Rows: p.rows, CPUMicros: d.cpuMicros(), Allocs: d.allocs(), PeakRSSMB: d.rssMB(), AnonMB: d.anonMB(), Rate: d.wholeRate(),
 	}, r.dropSlots(ctx, name)
 }
 

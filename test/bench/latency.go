@@ -42,6 +42,7 @@ type Latency struct {
 	// is none.
 	ReaderCPU *float64 `json:"reader_cpu_percent,omitempty"`
 	PeakRSSMB float64  `json:"peak_rss_mb"`
+	AnonMB    float64  `json:"peak_anonymous_mb"`
 }
 
 const (
@@ -154,7 +155,7 @@ func (r *rig) steady(ctx context.Context, topicName, measured string, duration t
 		Rate: rate, Seconds: seconds, Events: len(waits),
 		P50: percentile(waits, 50), P95: percentile(waits, 95), P99: percentile(waits, 99), Max: waits[len(waits)-1],
 		InsertP50: percentile(load.inserts, 50), InsertP99: percentile(load.inserts, 99), Slip: load.slip,
-		CPUPercent: (d.CPU - before) / seconds * 100, PeakRSSMB: d.rssMB(),
+		CPUPercent: (d.CPU - before) / seconds * 100, PeakRSSMB: d.rssMB(), AnonMB: d.anonMB(),
 	}, nil
 }
 
@@ -168,7 +169,7 @@ func (r *rig) readerCPU(ctx context.Context, rate int) (*float64, error) {
 	if err := r.createSlot(ctx, slotName); err != nil {
 		return nil, err
 	}
-	c, err := r.startReceiver(slotName)
+	c, err := r.startReceiver(r.pg.DSN(database), slotName)
 	if err != nil {
 		return nil, err
 	}

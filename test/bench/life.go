@@ -72,7 +72,7 @@ func (r *rig) measureCommand(cmd *exec.Cmd, name string) (*ended, error) {
 		return nil, err
 	}
 	for { // a process that has ended has no memory to tell of
-		peak, err := peakRSS(cmd.Process.Pid)
+		peak, err := peakMemory(cmd.Process.Pid)
 		if err != nil {
 			break
 		}
@@ -103,7 +103,7 @@ func firstCore() (string, error) {
 type ended struct {
 	out  bytes.Buffer
 	cpu  time.Duration
-	peak float64 // bytes of memory
+	peak memory
 }
 
 // begin makes an empty table, a slot and a topic.
@@ -261,8 +261,8 @@ func (r *rig) verify(ctx context.Context, rows, rounds int) (*Verified, error) {
 		if err := json.Unmarshal(e.out.Bytes(), &said); err != nil || said.Events != rows {
 			return nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
 		}
-		r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, took, rate, e.peak/1e6)
-		seconds, rates, peaks = append(seconds, took), append(rates, rate), append(peaks, e.peak/1e6)
+		r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, took, rate, e.peak.resident/1e6)
+		seconds, rates, peaks = append(seconds, took), append(rates, rate), append(peaks, e.peak.resident/1e6)
 	}
 	return &Verified{Events: rows, Seconds: stat(seconds).Median, Rate: stat(rates).Median, RSSMB: stat(peaks).Max}, r.dropSlots(ctx, name)
 }

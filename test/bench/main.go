@@ -52,7 +52,7 @@ type options struct {
 	away                              time.Duration
 	application, far, busy, size      bool
 	receive, workers, requireEvent    bool
-	sizes                             []int  // of -size, in rows, ascending
+	sizes, backlogs                   []int  // of -size, in rows, ascending
 	binary                            string // of -size
 	rtts                              []int  // of -far, in milliseconds
 }
@@ -94,7 +94,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			return 2
 		}
 	}
-	report, err := bench(ctx, opt, stderr)
+	report, err := benchAndStore(ctx, opt, stderr)
 	if err != nil {
 		fmt.Fprintln(stderr, "error:", err)
 		return 1
@@ -163,19 +163,15 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.receive, "receive", false, "measure only the part of -application that compares receive_record with receive_event")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
-	flags.BoolVar(&opt.size, "size", false, "measure how much of a large outbox each command reads, and nothing else")
+	flags.BoolVar(&opt.size, "size", false, "measure how much of a large outbox each command reads, what a large backlog costs, and nothing else")
 	flags.StringVar(&opt.binary, "binary", "", "the walpost binary that -size measures, instead of a new build")
-	flags.Func("rows", "table sizes of -size, separated by commas (default 1000000,10000000)", func(list string) error {
-		for text := range strings.SplitSeq(list, ",") {
-			rows, err := strconv.Atoi(text)
-			if err != nil || rows < 1 || rows%loadTransactions != 0 {
-				return fmt.Errorf("%q is not a positive multiple of %d", text, loadTransactions)
-			}
-			opt.sizes = append(opt.sizes, rows)
-		}
-		slices.Sort(opt.sizes)
-		opt.sizes = slices.Compact(opt.sizes)
-		return nil
+	flags.Func("rows", "table sizes of -size's part jobs, separated by commas (default 1000000,10000000)", func(list string) (err error) {
+		opt.sizes, err = parseSizes(list)
+		return err
+	})
+	flags.Func("backlogs", "events of -size's parts "+strings.Join(backlogParts, ", ")+", separated by commas (default 300000,3000000)", func(list string) (err error) {
+		opt.backlogs, err = parseSizes(list)
+		return err
 	})
 	opt.rtts = []int{0, 20, 100, 400}
 	flags.Func("rtt", "round-trip times of -far in milliseconds, separated by commas (default 0,20,100,400)", func(list string) error {
@@ -281,7 +277,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	if opt.size {
 		known, opt.only = sizeParts, sizeParts
-		if err := opt.restrict(flags, "size", 0, "rows", "binary"); err != nil {
+		if err := opt.restrict(flags, "size", 0, "rows", "backlogs", "binary"); err != nil {
 			return opt, err
 		}
 		if opt.runs > 1 || opt.latency > 0 || opt.profiles != "" {
@@ -290,8 +286,11 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		if opt.sizes == nil {
 			opt.sizes = []int{1_000_000, 10_000_000}
 		}
-	} else if opt.sizes != nil || opt.binary != "" {
-		return opt, errors.New("-rows and -binary need -size")
+		if opt.backlogs == nil {
+			opt.backlogs = []int{300_000, 3_000_000}
+		}
+	} else if opt.sizes != nil || opt.backlogs != nil || opt.binary != "" {
+		return opt, errors.New("-rows, -backlogs and -binary need -size")
 	}
 	if only != "" {
 		opt.only = strings.Split(only, ",")
@@ -347,6 +346,21 @@ func (o *options) drainers(readers []string) []string {
 	return names
 }
 
+// benchAndStore runs the benchmark and writes the file of -json, even if stopping the servers has failed.
+func benchAndStore(ctx context.Context, opt options, stderr io.Writer) (*Report, error) {
+	own, other, err := describeBuilds(ctx, opt) // before the checkout can change
+	if err != nil {
+		return nil, err
+	}
+	report, err := bench(ctx, opt, stderr)
+	if report == nil {
+		return nil, err
+	}
+	report.Build = own
+	report.OtherBuild = other
+	return report, errors.Join(err, report.writeTo(opt.json))
+}
+
 // bench runs the phases. Nothing is left behind, whatever happens.
 func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, err error) {
 	begun := time.Now()
@@ -365,7 +379,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	}
 	if len(opt.only) == 0 && !opt.growth && opt.away == 0 {
 		report = &Report{At: time.Now().UTC(), Machine: machine, Application: application, Floors: applicationFloors(application)}
-		return report, report.writeTo(opt.json)
+		return report, nil
 	}
 	if opt.debezium || opt.tuned { // a download must not count as its start
 		if _, err := debezium.Jars(ctx, "", say); err != nil {
@@ -397,7 +411,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 			return nil, err
 		}
 		report.At, report.Machine = time.Now().UTC(), machine
-		return report, report.writeTo(opt.json)
+		return report, nil
 	}
 	plain := append(r.readers(), byKafka)
 	want := opt.wants
@@ -475,5 +489,5 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	}
 	report.Latencies, report.Growth, report.Application = latencies, grown, application
 	report.Floors = append(append(report.Floors, applicationFloors(application)...), lifeFloors(report)...)
-	return report, report.writeTo(opt.json)
+	return report, nil
 }

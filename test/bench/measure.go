@@ -36,7 +36,7 @@ type Drain struct {
 
 	CPU       float64 // seconds of the consumer, all in
 	WalSender float64 // seconds of the walsender
-	PeakRSS   float64 // bytes
+	Peak      memory
 	Mallocs   float64 // between first and last row
 	Requests  float64 // produce requests
 	Segments  float64 // TCP segments on the whole machine
@@ -48,7 +48,8 @@ func (d *Drain) cpuMicros() float64  { return d.CPU * 1e6 / float64(d.Rows) }
 func (d *Drain) sendMicros() float64 { return d.WalSender * 1e6 / float64(d.Rows) }
 func (d *Drain) allocs() float64     { return d.Mallocs / float64(d.Rows) }
 func (d *Drain) perRequest() float64 { return float64(d.Rows) / d.Requests }
-func (d *Drain) rssMB() float64      { return d.PeakRSS / 1e6 }
+func (d *Drain) rssMB() float64      { return d.Peak.resident / 1e6 }
+func (d *Drain) anonMB() float64     { return d.Peak.anonymous / 1e6 }
 func (d *Drain) firstMillis() float64 {
 	return float64(d.First.Sub(d.Start)) / float64(time.Millisecond)
 }
@@ -72,6 +73,7 @@ type Row struct {
 	CPURatio    *Stat `json:"cpu_to_own_routing,omitempty"`
 	SendMicros  *Stat `json:"walsender_us_per_row"`
 	PeakRSSMB   *Stat `json:"peak_rss_mb"`
+	AnonMB      *Stat `json:"peak_anonymous_mb"`
 	Allocs      *Stat `json:"allocs_per_event"`
 	PerRequest  *Stat `json:"records_per_request"`
 	FirstMillis *Stat `json:"first_event_ms"`
@@ -125,7 +127,8 @@ func summarize(drains []Drain) []Row {
 			Rate: each((*Drain).rate), WholeRate: each((*Drain).wholeRate),
 			Ratio: against(limits, (*Drain).wholeRate), CPURatio: against(own, (*Drain).cpuMicros),
 			CPUMicros: each((*Drain).cpuMicros), SendMicros: each((*Drain).sendMicros),
-			PeakRSSMB: each((*Drain).rssMB), Allocs: each((*Drain).allocs), PerRequest: each((*Drain).perRequest),
+			PeakRSSMB: each((*Drain).rssMB), AnonMB: each((*Drain).anonMB),
+			Allocs: each((*Drain).allocs), PerRequest: each((*Drain).perRequest),
 			FirstMillis: each((*Drain).firstMillis),
 			Segments:    each(func(d *Drain) float64 { return d.Segments / float64(d.Rows) }),
 		})

@@ -10,11 +10,13 @@ import (
 
 // Report is everything that a run found out; -json writes it.
 type Report struct {
-	At      time.Time `json:"at"`
-	Machine Machine   `json:"machine"`
-	Rows    []Row     `json:"rows"`
-	Other   []Paired  `json:"against_other_build,omitempty"`
-	Latency *Latency  `json:"latency,omitempty"`
+	At         time.Time `json:"at"`
+	Build      Build     `json:"build,omitzero"`
+	OtherBuild Build     `json:"other_build,omitzero"`
+	Machine    Machine   `json:"machine"`
+	Rows       []Row     `json:"rows"`
+	Other      []Paired  `json:"against_other_build,omitempty"`
+	Latency    *Latency  `json:"latency,omitempty"`
 	// Latencies are at other rates than the usual one.
 	Latencies []*Latency `json:"latencies,omitempty"`
 	Crash     *Crash     `json:"crash,omitempty"`

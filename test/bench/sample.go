@@ -73,13 +73,6 @@ func fieldOf(pid int, file, name string) (uint64, error) {
 	return value, nil
 }
 
-// peakRSS returns the bytes of the largest resident set that a running process
-// ever had. (The maximum in its rusage would include ours, from before its exec.)
-func peakRSS(pid int) (float64, error) {
-	kib, err := fieldOf(pid, "status", "VmHWM")
-	return float64(kib) * 1024, err
-}
-
 // written returns the bytes that a process has written to files; what it sends
 // to a socket by send(2) does not count.
 func written(pid int) (uint64, error) { return fieldOf(pid, "io", "wchar") }

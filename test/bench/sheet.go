@@ -32,9 +32,10 @@ type column struct {
 type values map[column]float64
 
 var (
-	colP50    = column{"p50_ms", "p50 ms", 1}
-	colP99    = column{"p99_ms", "p99 ms", 1}
-	colMemory = column{"peak_rss_mb", "peak RSS MB", 1}
+	colP50       = column{"p50_ms", "p50 ms", 1}
+	colP99       = column{"p99_ms", "p99 ms", 1}
+	colMemory    = column{"peak_rss_mb", "peak RSS MB", 1}
+	colAnonymous = column{"peak_anonymous_mb", "anonymous MB", 1}
 )
 
 func newSheet(title string, columns ...column) *Sheet { return &Sheet{Title: title, columns: columns} }

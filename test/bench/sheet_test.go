@@ -59,7 +59,7 @@ func TestFlagsOfSize(t *testing.T) {
 	if !opt.wants(partJobs) || opt.wants(partSteady) || !slices.Equal(opt.sizes, []int{1000, 5000}) {
 		t.Errorf("got %+v", opt)
 	}
-	for _, wrong := range [][]string{{"-size", "-busy"}, {"-size", "-rows", "1500"}, {"-size", "-repeat", "3"}, {"-rows", "1000"}, {"-binary", "walpost"}} {
+	for _, wrong := range [][]string{{"-size", "-busy"}, {"-size", "-rows", "1500"}, {"-size", "-repeat", "3"}, {"-rows", "1000"}, {"-backlogs", "1000"}, {"-binary", "walpost"}} {
 		if _, err := parse(wrong, io.Discard); err == nil {
 			t.Errorf("%v: no error", wrong)
 		}

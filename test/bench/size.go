@@ -5,17 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
 // The parts of -size.
 const (
-	partJobs   = "jobs"
-	partSteady = "steady"
+	partJobs     = "jobs"
+	partSteady   = "steady"
+	partRestart  = "restart"
+	partSnapshot = "snapshot"
+	partMarks    = "marks"
 )
 
 var (
-	sizeParts = []string{partJobs, partSteady}
+	// backlogParts share one backlog. Marks come last, because they update its rows.
+	backlogParts = []string{partRestart, partSnapshot, phasePoll, partMarks}
+	sizeParts    = append([]string{partJobs, partSteady}, backlogParts...)
 
 	colTables     = column{"heap_blocks_per_table", "heap blocks / table", 3}
 	colJobSeconds = column{"seconds", "seconds", 1}
@@ -36,7 +43,20 @@ type sizeJob struct {
 	run     step
 }
 
-// size measures what walpost's jobs cost on outboxes of several sizes, and what cleanup costs in a steady state.
+// parseSizes returns the row counts of a list in ascending order.
+func parseSizes(list string) (sizes []int, err error) {
+	for text := range strings.SplitSeq(list, ",") {
+		rows, err := strconv.Atoi(text)
+		if err != nil || rows < 1 || rows%loadTransactions != 0 {
+			return nil, fmt.Errorf("%q is not a positive multiple of %d", text, loadTransactions)
+		}
+		sizes = append(sizes, rows)
+	}
+	slices.Sort(sizes)
+	return slices.Compact(sizes), nil
+}
+
+// size measures what walpost's jobs and backlogs cost at several sizes, and what cleanup costs in a steady state.
 func (r *rig) size(ctx context.Context, opt options) (*Report, error) {
 	err := r.exec(ctx, "create role "+sizeRole+" login replication", "create table outbox_template (like outbox_events including defaults including identity)",
 		"set track_counts = off", // only walpost's reads count
@@ -61,6 +81,11 @@ func (r *rig) size(ctx context.Context, opt options) (*Report, error) {
 	if opt.wants(partSteady) {
 		if err := r.measureSteadyState(ctx, report); err != nil {
 			return nil, fmt.Errorf("steady state: %w", err)
+		}
+	}
+	if slices.ContainsFunc(backlogParts, opt.wants) {
+		if err := r.measureLargeBacklogs(ctx, opt, report); err != nil {
+			return nil, err
 		}
 	}
 	return report, nil
@@ -112,7 +137,7 @@ func (r *rig) measureJobs(ctx context.Context, rows int, report *Report) (peak f
 		return 0, err
 	}
 	size := number(float64(rows), 0) + " rows"
-	sheet := newSheet(fmt.Sprintf("an outbox of %s, %s heap blocks", size, number(loaded.size, 0)), colTables, colJobSeconds, colMemory)
+	sheet := newSheet(fmt.Sprintf("an outbox of %s, %s heap blocks", size, number(loaded.size, 0)), colTables, colJobSeconds, colMemory, colAnonymous)
 	r.say("loaded %s", sheet.Title)
 	for _, j := range o.jobs() {
 		v, err := o.measureJob(ctx, j)
@@ -130,7 +155,7 @@ func (r *rig) measureJobs(ctx context.Context, rows int, report *Report) (peak f
 
 // measureJob runs a job and stops the relay. The seconds include the job's waits, such as the interval between cleanups.
 func (o *largeOutbox) measureJob(ctx context.Context, j sizeJob) (values, error) {
-	o.peak = 0
+	o.peak = memory{}
 	if j.prepare != nil {
 		if err := j.prepare(ctx); err != nil {
 			return nil, err
@@ -150,6 +175,6 @@ func (o *largeOutbox) measureJob(ctx context.Context, j sizeJob) (values, error)
 	stopErr := o.stopRelay(ctx)
 	after, err := o.readCounters(ctx)
 	return values{
-		colTables: (after.blocks - before.blocks) / after.size / float64(runs), colJobSeconds: seconds / float64(runs), colMemory: o.peak / 1e6,
-	}, errors.Join(stopErr, err)
+		colTables: (after.blocks - before.blocks) / after.size / float64(runs), colJobSeconds: seconds / float64(runs),
+	}.withMemory(o.peak), errors.Join(stopErr, err)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,8 +36,8 @@ func inOrder(steps ...step) step {
 	}
 }
 
-func (o *largeOutbox) execute(statements ...string) step {
-	return func(ctx context.Context) error { return o.exec(ctx, statements...) }
+func (r *rig) execute(statements ...string) step {
+	return func(ctx context.Context) error { return r.exec(ctx, statements...) }
 }
 
 // environment configures a command with the relay's role and settings.
@@ -53,13 +54,13 @@ func (o *largeOutbox) environment() []string {
 
 // output runs a command of walpost, which must succeed, and returns its standard output.
 func (o *largeOutbox) output(ctx context.Context, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, o.walpost, args...)
+	cmd := exec.CommandContext(ctx, o.walpost, slices.Concat(args, o.flags)...)
 	cmd.Env = append(proc.Env(), o.environment()...)
 	e, err := o.measureCommand(cmd, args[0])
 	if err != nil {
 		return nil, err
 	}
-	o.peak = max(o.peak, e.peak)
+	o.peak.include(e.peak)
 	return e.out.Bytes(), nil
 }
 
@@ -75,29 +76,38 @@ func (o *largeOutbox) install() step {
 	return inOrder(o.command("init", "--dsn", o.pg.DSN(database), "--grant-relay", sizeRole), o.execute("grant delete on outbox_events to "+sizeRole))
 }
 
-func (o *largeOutbox) startRelay(flags ...string) step {
+// launchRelay starts a relay, and does not wait for it.
+func (o *largeOutbox) launchRelay(flags ...string) step {
 	return func(ctx context.Context) (err error) {
-		o.relay, err = o.startWalpostAt(ctx, o.pg.DSNAs(database, sizeRole, ""), o.cluster.Addr(), o.name, o.name, append(flags, "--snapshot", "none")...)
-		if err != nil {
-			return err
-		}
+		o.relay, err = o.startWalpostAt(ctx, o.pg.DSNAs(database, sizeRole, ""), o.cluster.Addr(), o.name, o.name,
+			slices.Concat([]string{"--snapshot", "none"}, o.flags, flags)...)
+		return err
+	}
+}
+
+// startRelay starts a relay, and waits until it is ready.
+func (o *largeOutbox) startRelay(flags ...string) step {
+	return inOrder(o.launchRelay(flags...), func(ctx context.Context) error {
 		return o.await(ctx, "the relay to be ready", func() (bool, error) {
 			status, err := o.relay.status(ctx) // fails until the relay listens
 			return err == nil && status.Ready, nil
 		})
-	}
+	})
 }
 
 // stopRelay stops the relay cleanly, if one runs.
 func (o *largeOutbox) stopRelay(ctx context.Context) error {
-	if o.relay != nil {
-		peak, err := peakRSS(o.relay.PID())
-		if err := errors.Join(err, o.relay.stop(ctx)); err != nil {
-			return err
-		}
-		o.peak = max(o.peak, peak)
+	if o.relay == nil {
+		return o.awaitDisconnect(ctx)
 	}
-	return o.killRelay(ctx)
+	return inOrder(o.recordPeak, o.relay.stop, o.killRelay)(ctx)
+}
+
+// recordPeak includes the running relay's memory in the job's peak.
+func (o *largeOutbox) recordPeak(context.Context) error {
+	peak, err := peakMemory(o.relay.PID())
+	o.peak.include(peak)
+	return err
 }
 
 func (o *largeOutbox) killRelay(ctx context.Context) error {

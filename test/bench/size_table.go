@@ -17,14 +17,15 @@ const (
 // largeOutbox is an outbox table with history, and the walpost installation on it.
 type largeOutbox struct {
 	*rig
-	name      string // of the slot and the topic
-	noteBytes int    // the size of a payload
+	name      string   // of the slot and the topic
+	noteBytes int      // the size of a payload
+	flags     []string // for the relay and every command
 
 	relay       *walpost // nil while none runs
 	rows        int      // inserted so far
 	records     int      // expected in the topic
 	lastCleanup float64  // Unix time
-	peak        float64  // the highest RSS of a process in the current job, in bytes
+	peak        memory   // of any process in the current job
 }
 
 // create replaces the outbox table and removes walpost's objects. The table is filled without checks, indexes or WAL.
@@ -35,12 +36,17 @@ func (o *largeOutbox) create(ctx context.Context, fill step) error {
 		return err
 	}
 	return inOrder(
-		o.execute("drop table outbox_events", "drop publication "+publication, "drop schema walpost cascade",
-			"create table outbox_events (like outbox_template including all)", fmt.Sprintf(setPersistence, 'u')),
+		o.dropOutbox,
+		o.execute("create table outbox_events (like outbox_template including all)", fmt.Sprintf(setPersistence, 'u')),
 		fill,
 		o.execute("vacuum outbox_events", fmt.Sprintf(setPersistence, 'p'),
 			"alter table outbox_events add primary key (event_id)", "create index on outbox_events using brin (created_at)", "analyze outbox_events"),
 	)(ctx)
+}
+
+// dropOutbox drops the outbox table and walpost's objects.
+func (r *rig) dropOutbox(ctx context.Context) error {
+	return r.exec(ctx, "drop table outbox_events", "drop publication if exists "+publication, "drop schema walpost cascade")
 }
 
 // loadRows inserts rows whose times, and each aggregate's events, are spread evenly over a period.
@@ -71,11 +77,17 @@ select ($1 || lpad(to_hex(n), 15, '0'))::uuid, 'order', n % $2, 'Placed', '{"not
 }
 
 // tableCounters are the table's size in blocks, and the heap blocks and rows that walpost has read from it.
-type tableCounters struct{ size, blocks, rows float64 }
+type tableCounters struct {
+	size, blocks, rows float64
+	indexBlocks        float64
+	temporary          float64 // bytes of the database's temporary files
+}
 
 func (o *largeOutbox) readCounters(ctx context.Context) (c tableCounters, err error) {
 	err = o.sql.QueryRow(ctx, `
-select pg_relation_size(relid) / 8192, heap_blks_read + heap_blks_hit, seq_tup_read + idx_tup_fetch
-  from pg_statio_user_tables join pg_stat_user_tables using (relid) where relid = 'outbox_events'::regclass`).Scan(&c.size, &c.blocks, &c.rows)
+select pg_relation_size(relid) / 8192, heap_blks_read + heap_blks_hit, seq_tup_read + idx_tup_fetch, idx_blks_read + idx_blks_hit,
+       (select temp_bytes from pg_stat_database where datname = current_database())
+  from pg_statio_user_tables join pg_stat_user_tables using (relid) where relid = 'outbox_events'::regclass`).
+		Scan(&c.size, &c.blocks, &c.rows, &c.indexBlocks, &c.temporary)
 	return c, err
 }

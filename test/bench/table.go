@@ -183,8 +183,8 @@ type view struct {
 // drainTable has a line of each row or, after several runs, three.
 func drainTable(rows []Row) *table {
 	t := &table{left: 3}
-	t.add("", "", "", "rows/s", "rows/s", "whole of", "CPU µs/", "walsender", "peak RSS", "allocs/", "records/", "start to first")
-	t.add("backlog", "drained by", "", "first–last", "whole", "the limit", "event", "µs/row", "MB", "event", "request", "event ms")
+	t.add("", "", "", "rows/s", "rows/s", "whole of", "CPU µs/", "walsender", "peak RSS", "anonymous", "allocs/", "records/", "start to first")
+	t.add("backlog", "drained by", "", "first–last", "whole", "the limit", "event", "µs/row", "MB", "MB", "event", "request", "event ms")
 	for _, row := range rows {
 		views := []view{{"", func(s *Stat) float64 { return s.Median }}}
 		if row.Runs > 1 {
@@ -206,7 +206,8 @@ func drainTable(rows []Row) *table {
 				phase, consumer = "", ""
 			}
 			t.add(phase, consumer, v.name, cell(row.Rate, 0), cell(row.WholeRate, 0), cell(row.Ratio, 2),
-				cell(row.CPUMicros, 2), cell(row.SendMicros, 2), cell(row.PeakRSSMB, 1), cell(row.Allocs, 2), cell(row.PerRequest, 0), cell(row.FirstMillis, 0))
+				cell(row.CPUMicros, 2), cell(row.SendMicros, 2), cell(row.PeakRSSMB, 1), cell(row.AnonMB, 1),
+				cell(row.Allocs, 2), cell(row.PerRequest, 0), cell(row.FirstMillis, 0))
 		}
 	}
 	return t

@@ -76,7 +76,7 @@ func benchWorkers(ctx context.Context, opt options, machine Machine, say func(st
 	report = &Report{At: time.Now().UTC(), Machine: machine, Workers: rates, Floors: []Floor{
 		{Name: "16 workers against one, events per second", Least: true, Limit: 10, Value: median(rates[1].Ratio)},
 	}}
-	return report, report.writeTo(opt.json)
+	return report, nil
 }
 
 // publishForWorkers fills one partition with more events than any measurement takes.

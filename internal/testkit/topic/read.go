@@ -81,6 +81,30 @@ func ReadFrom(ctx context.Context, brokers []string, name string, from map[int]i
 	return all, nil
 }
 
+// Scan visits the records that Read would return, with only one partition in memory at a time.
+func Scan(ctx context.Context, brokers []string, name string, visit func(Record) error) error {
+	found, err := Ranges(ctx, brokers, name)
+	if err != nil {
+		return err
+	}
+	client, done := newClient(brokers)
+	defer done()
+	for partition, r := range found {
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		records, err := readPartition(ctx, client, name, partition, r.Start, r.End)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("read topic %q: %w", name, err)
+		}
+		for _, record := range records {
+			if err := visit(record); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // Ranges returns start and end of each partition, by number.
 func Ranges(ctx context.Context, brokers []string, name string) ([]Range, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)

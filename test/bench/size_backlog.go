@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/topic"
+)
+
+const (
+	// historyRows are published and analyzed before the backlog, so the statistics show no waiting row.
+	historyRows = 10_000
+	// maxGrowth limits the cost of an event in a larger backlog, as a multiple of that in the smallest.
+	maxGrowth = 1.5
+	// chartMemoryMiB is the memory limit of the Helm chart.
+	chartMemoryMiB = 128
+)
+
+var (
+	colEventMicros = column{"us_per_event", "µs/event", 1}
+	colEventBlocks = column{"blocks_per_event", "blocks/event", 3}
+	colScanBlocks  = column{key: "blocks_per_event_of_one_scan"}
+	colTemporary   = column{"temporary_files_mb", "temporary MB", 0}
+	colMissing     = column{"missing", "missing", 0}
+	colDoubled     = column{"doubled", "doubled", 0}
+)
+
+// createNumbered creates a narrow outbox, and a procedure that writes events whose payload is their number.
+const createNumbered = `
+create table outbox_events (
+  seq bigint generated always as identity primary key, event_id uuid not null default gen_random_uuid(),
+  aggregate_type text not null default 'order', aggregate_id text not null, event_type text not null default 'Placed',
+  payload text not null, occurred_at timestamptz not null default now(), published_at timestamptz);
+create index on outbox_events (seq) where published_at is null;
+create or replace procedure write_numbered(first int, total int, per_tx int) language plpgsql as $$
+begin
+  for i in first .. first + total - 1 by per_tx loop
+    insert into outbox_events (aggregate_id, payload) select n % 10000, n from generate_series(i, i + per_tx - 1) n;
+    commit;
+  end loop;
+end $$`
+
+// backlogJob is one way to publish the backlog that all of them share. Each has its own slot or cursor, and topic.
+type backlogJob struct {
+	*largeOutbox
+	part    string
+	prepare step // runs before the backlog is written
+	run     step // publishes the backlog
+}
+
+// newBacklogJob returns the job of one of backlogParts.
+func (r *rig) newBacklogJob(part string, events int) backlogJob {
+	o := &largeOutbox{rig: r, name: fmt.Sprintf("bench_%s_%d", part, events), rows: historyRows + events}
+	settle := o.command("drain")
+	interrupt := inOrder()
+	switch part {
+	case partRestart:
+		interrupt = o.interruptRelay
+	case partSnapshot:
+		o.flags = []string{"--snapshot", "initial"}
+		interrupt = inOrder(o.install(), o.interruptRelay)
+	case phasePoll:
+		o.flags = []string{"--source", "poll"}
+	case partMarks:
+		o.flags = []string{"--source", "poll", "--mark-column", "published_at"}
+		settle = o.awaitSQL("select not exists (select from outbox_events where published_at is null)")
+	}
+	publish := func(rows int) step { return inOrder(o.launchRelay(), o.awaitOffsets(rows), settle) }
+	return backlogJob{o, part, inOrder(publish(historyRows), o.stopRelay), inOrder(interrupt, publish(o.rows))}
+}
+
+// measureLargeBacklogs adds the sheet and the floors of the selected backlogParts to the report.
+func (r *rig) measureLargeBacklogs(ctx context.Context, opt options, report *Report) error {
+	sheet := newSheet("a large backlog, starts included",
+		colJobSeconds, colEventMicros, colEventBlocks, colTemporary, colMissing, colDoubled, colMemory, colAnonymous)
+	for _, events := range opt.backlogs {
+		var jobs []backlogJob
+		for _, part := range backlogParts {
+			if opt.wants(part) {
+				j := r.newBacklogJob(part, events)
+				defer j.closeRelay()
+				jobs = append(jobs, j)
+			}
+		}
+		size := number(float64(events), 0) + " events"
+		if err := r.writeSharedBacklog(ctx, jobs, events); err != nil {
+			return fmt.Errorf("%s: %w", size, err)
+		}
+		r.say("%s written", size)
+		for _, j := range jobs {
+			v, err := j.measure(ctx, float64(events))
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", size, j.part, err)
+			}
+			r.say("%s, %s: %.1f µs and %.3f blocks per event, %.1f MB, %.0f missing, %.0f doubled",
+				size, j.part, v[colEventMicros], v[colEventBlocks], v[colMemory], v[colMissing], v[colDoubled])
+			sheet.add(size, j.part, v)
+		}
+	}
+	report.Sheets = append(report.Sheets, sheet)
+	report.Floors = append(report.Floors, backlogFloors(sheet)...)
+	return nil
+}
+
+// writeSharedBacklog replaces the outbox, lets the jobs publish its history, and then writes the backlog.
+func (r *rig) writeSharedBacklog(ctx context.Context, jobs []backlogJob, events int) error {
+	write := func(first, rows int) step {
+		return r.execute(fmt.Sprintf("call write_numbered(%d, %d, %d)", first, rows, rowsPerTx))
+	}
+	var install, prepare []step
+	for _, j := range jobs {
+		if err := r.offsets.create(ctx, topic.Spec{Name: j.name, Partitions: partitions}); err != nil {
+			return err
+		}
+		if j.part != partSnapshot { // a snapshot is installed on the filled table
+			install = append(install, j.install())
+			prepare = append(prepare, j.prepare)
+		}
+	}
+	return inOrder(r.dropOutbox, r.execute(createNumbered), inOrder(install...), write(0, historyRows), inOrder(prepare...),
+		r.execute("vacuum analyze outbox_events"), write(historyRows, events))(ctx)
+}
+
+// measure runs the job, checks its topic, and deletes the topic and the slot.
+func (j backlogJob) measure(ctx context.Context, events float64) (values, error) {
+	before, err := j.readCounters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	if err := j.run(ctx); err != nil {
+		return nil, err
+	}
+	seconds := time.Since(start).Seconds()
+	if err := j.stopRelay(ctx); err != nil {
+		return nil, err
+	}
+	after, err := j.readCounters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	copies := make(eventCopies, j.rows)
+	if err := topic.Scan(ctx, j.cluster.Addr(), j.name, copies.add); err != nil {
+		return nil, err
+	}
+	missing, doubled := copies.faults()
+	return values{
+		colJobSeconds:  seconds,
+		colEventMicros: seconds * 1e6 / events,
+		colEventBlocks: (after.blocks + after.indexBlocks - before.blocks - before.indexBlocks) / events,
+		colScanBlocks:  before.size / events,
+		colTemporary:   (after.temporary - before.temporary) / 1e6,
+		colMissing:     float64(missing),
+		colDoubled:     float64(doubled),
+	}.withMemory(j.peak), errors.Join(j.dropSlot(ctx), topic.Delete(ctx, j.cluster.Addr(), j.name))
+}
+
+// interruptRelay starts a relay and kills it after three quarters of the rows. Of three million, that is more
+// than a deduplication scan remembers.
+func (o *largeOutbox) interruptRelay(ctx context.Context) error {
+	if err := inOrder(o.launchRelay(), o.awaitOffsets(o.rows*3/4), o.recordPeak, o.killRelay)(ctx); err != nil {
+		return err
+	}
+	offsets, err := o.offsets.count(ctx, o.name)
+	if offsets >= int64(o.rows) {
+		return errors.New("the relay finished before it was killed: raise -backlogs")
+	}
+	return err
+}
+
+// awaitOffsets waits until the topic has that many offsets, which include the few markers of fences.
+func (o *largeOutbox) awaitOffsets(want int) step {
+	return func(ctx context.Context) error {
+		return testkit.AwaitFor(ctx, sizePatience, 25*time.Millisecond, fmt.Sprint(want, " records"), func() (bool, error) {
+			offsets, err := o.offsets.count(ctx, o.name)
+			return offsets >= int64(want), errors.Join(err, o.relay.ended())
+		})
+	}
+}
+
+// eventCopies counts the records of each event, by its number.
+type eventCopies []int32
+
+func (c eventCopies) add(r topic.Record) error {
+	n, err := strconv.Atoi(string(r.Value))
+	if err != nil || n < 0 || n >= len(c) {
+		return fmt.Errorf("unexpected record %q", r.Value)
+	}
+	c[n]++
+	return nil
+}
+
+// faults returns the events without a record, and the surplus records.
+func (c eventCopies) faults() (missing, doubled int) {
+	for _, records := range c {
+		if records == 0 {
+			missing++
+		} else {
+			doubled += int(records) - 1
+		}
+	}
+	return missing, doubled
+}
+
+// backlogFloors checks each row of the sheet, and compares it with the same job on the first, smallest backlog.
+func backlogFloors(sheet *Sheet) (floors []Floor) {
+	for _, row := range sheet.Rows {
+		name := row.Case + ", " + row.Consumer + ": "
+		own := func(c column) float64 { return row.Values[c.key].Median }
+		floors = append(floors,
+			Floor{Name: name + "missing or doubled", Limit: 0, Value: new(own(colMissing) + own(colDoubled))},
+			Floor{Name: name + "peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: new(own(colMemory) * 1e6 / (1 << 20))})
+		if row.Case == sheet.Rows[0].Case {
+			continue
+		}
+		smallest := func(c column) float64 { return *sheet.median(sheet.Rows[0].Case, row.Consumer, c) }
+		// A slot's relay reads no block, except for one background scan after a kill, which a short job can outrun.
+		blocks := max(smallest(colEventBlocks), smallest(colScanBlocks))
+		floors = append(floors,
+			Floor{Name: name + "growth of blocks per event", Limit: maxGrowth, Value: new(own(colEventBlocks) / blocks)},
+			Floor{Name: name + "growth of time per event", Limit: maxGrowth, Value: new(own(colEventMicros) / smallest(colEventMicros))})
+	}
+	return floors
+}
