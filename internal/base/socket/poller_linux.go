@@ -145,7 +145,7 @@ func (p *poller) setLowWater(size int) error {
 }
 
 // ReadInBulk sets whether a long answer or a backlog is arriving on a connection, which may be inside TLS. To wake
-// the process for each of its pieces costs more than to read the piece. Meanwhile a Read may be up to 25 ms late.
+// the process for each of its pieces costs more than to read the piece. Meanwhile a Read may be up to 100 ms late.
 func ReadInBulk(c net.Conn, on bool) {
 	if p := pollerOf(c); p != nil {
 		p.bulk.Store(on)

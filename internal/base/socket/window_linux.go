@@ -16,16 +16,6 @@ const (
 	maxSegment = 9000
 	// nearRoundTrip is the longest round trip at which that window carries over 200 MB/s.
 	nearRoundTrip = 300 * time.Microsecond
-
-	// pauseBytes is what a pause should collect: many windows, but no more than fits the server's send buffer.
-	pauseBytes = 512 << 10
-	maxPause   = 25 * time.Millisecond
-	// pacedBytes is how much is read at the server's own rate after a pause, before the reader catches up.
-	pacedBytes = 4 * pauseBytes
-	// smallRead is less than a full TCP segment.
-	smallRead = 1 << 10
-	// restAfterMiss is the time without pauses after one that collected too little.
-	restAfterMiss = 250 * time.Millisecond
 )
 
 // LimitSegment prepares a TCP socket for LimitWindow, before it connects. It changes nothing on Ethernet.
@@ -85,61 +75,4 @@ func lockBuffer(fd uintptr) {
 
 func unlockBuffer(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
-}
-
-// pacer decides when a bulk read with a limited window waits. In each cycle it pauses so that a queue builds
-// up at the server, keeps that queue by reading at the server's rate, and then catches up, which measures the
-// rate again. Only small reads show that it has caught up: a server with a queue sends full segments, and
-// the socket is also empty while that queue waits for the window to open.
-type pacer struct {
-	smallReads int           // in a row
-	pause      time.Duration // the last pause; zero after a rest
-	pausedAt   time.Duration // by clock
-	collected  int           // bytes since that pause
-	restUntil  time.Duration // by clock
-}
-
-// received counts the bytes of one read.
-func (p *pacer) received(n int) {
-	p.collected += n
-	if n < smallRead {
-		p.smallReads++
-	} else {
-		p.smallReads = 0
-	}
-}
-
-// nextPause returns how long to pause before the next read, or zero.
-func (p *pacer) nextPause(now time.Duration) time.Duration {
-	if p.smallReads < 2 || now < p.restUntil { // one small read can be the end of a full window
-		return p.keepQueue(now)
-	}
-	queued := p.collected
-	if queued > pacedBytes {
-		queued -= pacedBytes
-	}
-	switch {
-	case p.pause == 0:
-		p.pause = maxPause
-	case p.pause == maxPause && queued < pauseBytes/2:
-		// Either the server has little to send, or the pause filled its send buffer and stopped it.
-		p.pause, p.restUntil = 0, now+restAfterMiss
-	default:
-		cycle := min(now-p.pausedAt, time.Minute) // longer ones could overflow
-		p.pause = min(cycle*pauseBytes/time.Duration(p.collected), maxPause)
-	}
-	p.smallReads, p.collected, p.pausedAt = 0, 0, now
-	return p.pause
-}
-
-// keepQueue returns how long to wait so as to read no more than pauseBytes in the time of one pause.
-func (p *pacer) keepQueue(now time.Duration) time.Duration {
-	if p.collected > pacedBytes {
-		return 0
-	}
-	due := p.pausedAt + p.pause + p.pause*time.Duration(p.collected)/pauseBytes
-	if due-now < p.pause/4 { // not worth a wake-up
-		return 0
-	}
-	return due - now
 }

@@ -53,8 +53,8 @@ func TestBulkReadPausesAfterSmallReads(t *testing.T) {
 		_, err = c.Read(make([]byte, 1))
 		must.OK(t, err)
 	}
-	if took := time.Since(began); took < maxPause { // a slow machine cannot fail this
-		t.Errorf("three small reads took %v, want a pause of %v", took, maxPause)
+	if took := time.Since(began); took < firstPause { // a slow machine cannot fail this
+		t.Errorf("three small reads took %v, want a pause of %v", took, firstPause)
 	}
 }
 
@@ -77,41 +77,6 @@ func TestLimitWindowDoesNotWaitForARead(t *testing.T) {
 	_, err := peer.Write([]byte("x"))
 	must.OK(t, err)
 	must.OK(t, <-read)
-}
-
-func TestPacer(t *testing.T) {
-	t.Parallel()
-	const ms = time.Millisecond
-	var p pacer
-	var now time.Duration
-	for _, step := range []struct {
-		name  string
-		after time.Duration
-		reads []int
-		want  time.Duration
-	}{
-		{"full segments", ms, []int{1448, 1448, windowBytes}, 0},
-		{"one small read ends a window", ms, []int{windowBytes, 100}, 0},
-		{"single messages", ms, []int{100, 100}, maxPause},
-		{"slightly ahead of the server's rate", maxPause, []int{pauseBytes / 8}, 0},
-		{"far ahead of it", 0, []int{pauseBytes * 3 / 8}, maxPause / 2},
-		{"catching up", 0, []int{pacedBytes}, 0},
-		{"a fast server", 32*ms - maxPause, []int{pauseBytes*15/2 - pacedBytes - 200, 100, 100}, 4 * ms},
-		{"a slower server", 5 * ms, []int{pauseBytes/4 - 200, 100, 100}, 20 * ms},
-		{"after a long silence", 1000 * time.Hour, []int{1, 1}, maxPause},
-		{"the pause collected only a window", maxPause, []int{2 * windowBytes, 100, 100}, 0},
-		{"during the rest", restAfterMiss - ms, []int{100, 100}, 0},
-		{"after the rest", ms, []int{100}, maxPause},
-		{"the server could queue only a window", 5 * maxPause, []int{pacedBytes, 2 * windowBytes, 100, 100}, 0},
-	} {
-		now += step.after
-		for _, n := range step.reads {
-			p.received(n)
-		}
-		if got := p.nextPause(now); got != step.want {
-			t.Fatalf("%s: pause of %v, want %v", step.name, got, step.want)
-		}
-	}
 }
 
 // TestBulkReadsKeepTheData switches ReadInBulk on and off while data has been read ahead.
