@@ -42,6 +42,7 @@ type lane struct {
 	written       written // the newest batch
 	looked        written // the newest that was there at the last look, or the first since; see expectedBatch
 	shared        bool    // others write here, too
+	refusals      refusalSpacing
 	doubt         *inDoubt
 	readBack      *readBack
 	leaderChanged time.Time // when the leader changed, or there was none any more
@@ -144,7 +145,8 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	if l.headRefused {
 		l.topic.maxBatch = 0 // what was refused passes now: the limits have changed
 	}
-	l.limit, l.attempts = 0, 0
+	l.limit = l.refusals.onAccepted(b.n)
+	l.attempts = 0
 	l.headRefused, l.troubled = false, false
 	if l.hold != nil && isTopicWide(l.hold.Reason) {
 		k.retries.expedite(l.topic, l.hold.Reason)

@@ -254,7 +254,8 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	if l.queue.count == 0 {
 		k.buffer.queues--
 	}
-	l.limit, l.attempts, l.headRefused = 0, 0, false
+	l.limit = l.refusals.onRefused()
+	l.attempts, l.headRefused = 0, false
 	k.holds.endLane(l)
 	k.limiter.log("quarantine", zapcore.WarnLevel, "event refused and quarantined", zap.String("topic", l.topic.name),
 		zap.Int32("partition", l.partition), zap.String("reason", v.Reason), zap.String("hint", `"walpost quarantine list" shows it`))
