@@ -44,10 +44,6 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 		return nil, err
 	}
 	opt.Topics = writtenTopics(opt.Written, outbox)
-	opt.Known = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		known, _, err := outbox.KnownIn(ctx, conn, set, cfg.Postgres.Slot, ids)
-		return known, err
-	}
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
 		there, _, err := outbox.KnownIn(ctx, conn, set, "", ids) // no slot has this name, and so no quarantine
 		return there, err

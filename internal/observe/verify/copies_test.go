@@ -103,7 +103,7 @@ func TestForgedRecords(t *testing.T) {
 	testkit.ExecOn(t, base.Conn, `insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain)
 		values ($1, 'order', 7, 0, 1, $2, 'a', now(), false)`, base.Slot, string(own.Headers[0].Value))
 	base.Topics = func(string) bool { return true }
-	base.Known = func(context.Context, []string) (map[string]bool, error) {
+	base.InTables = func(context.Context, []string) (map[string]bool, error) {
 		return map[string]bool{string(own.Headers[0].Value): true, "old": true}, nil
 	}
 	of := func(run string, rec sink.Record) sink.Record {

@@ -36,10 +36,14 @@ func (r *comparison) resolvedAndDeleted(ctx context.Context, where string) (map[
 		return nil, nil
 	}
 	var list []resolved
-	rows, err := r.Conn.Query(ctx, resolvedSQL+where, r.Slot)
-	if err == nil {
-		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[resolved])
-	}
+	var d resolved
+	rows, _ := r.Conn.Query(ctx, resolvedSQL+where, r.Slot)
+	_, err := pgx.ForEachRow(rows, []any{&d.ID, &d.State, &d.By, &d.Reason, &d.Committed, &d.Table, &d.Code, &d.TakenBack}, func() error {
+		if !r.quarantine.hasRow(d.ID) {
+			list = append(list, d)
+		}
+		return nil
+	})
 	if pg.IsMissingTable(err) || err == nil && len(list) == 0 {
 		return nil, nil
 	}

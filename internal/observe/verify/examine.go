@@ -31,37 +31,6 @@ const longestNamed = 4096
 // longestRun is how much of a replay's name a finding keeps. walpost's own names are shorter.
 const longestRun = 64
 
-// decision is what the quarantine says of an event.
-type decision struct {
-	state, by, reason string
-	topic             string
-	partition         int32
-	key               []byte
-	source            int // its table, as the Translator has them; -1: none of them
-}
-
-const decidedSQL = `select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, ''), topic, partition, key, source_table from walpost.quarantine where slot = $1 and event_id = any ($2) order by id desc`
-
-// decided gives the newest first. Events of different tables can have one id.
-func (r *comparison) decided(ctx context.Context, ids []string) (map[string][]decision, error) {
-	list := make(map[string][]decision)
-	sources := r.Translator.Tables()
-	rows, err := r.Conn.Query(ctx, decidedSQL, r.Slot, ids)
-	if err == nil {
-		var id, table string
-		var d decision
-		_, err = pgx.ForEachRow(rows, []any{&id, &d.state, &d.by, &d.reason, &d.topic, &d.partition, &d.key, &table}, func() error {
-			d.source = slices.Index(sources, table)
-			list[id] = append(list[id], d)
-			return nil
-		})
-	}
-	if pg.IsMissingTable(err) {
-		return list, nil // there is no quarantine
-	}
-	return list, err
-}
-
 // about gives the newest decision on an event of a table.
 func about(list []decision, source uint32) decision {
 	for _, d := range list {
@@ -75,6 +44,12 @@ func about(list []decision, source uint32) decision {
 // examineRows looks at rows again that have no record, or another one than they make: an operator
 // may have decided on them.
 func (r *comparison) examineRows(ctx context.Context) error {
+	if len(r.doubts) == 0 {
+		return nil
+	}
+	if err := r.readQuarantine(ctx); err != nil {
+		return err
+	}
 	places, doubts := make(map[uint64][]string), make(map[uint64]doubt)
 	for _, d := range r.doubts {
 		n := d.at >> heapShift
@@ -93,13 +68,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		subject     *quarantine.Row // nil: the id alone tells whether a decision applies
 	}
 	store, sources := checkpoint.DecisionReader{Conn: r.Conn, Slot: r.Slot}, r.Translator.Tables()
-	var decisions quarantine.Decisions
-	if len(places) > 0 {
-		var err error
-		if decisions, err = quarantine.ReadDecisions(ctx, store); err != nil {
-			return pg.Describe(err)
-		}
-	}
+	decisions := r.quarantine.decisions
 	seen := make(map[uint64]bool)
 	var list []again
 	var ids []string
@@ -125,6 +94,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 					of.Key, of.Partition = string(f.Key), f.Partition
 				}
 			}
+			r.quarantine.noteRow(of.ID)
 			list, ids = append(list, of), append(ids, of.ID)
 			return nil
 		}); err != nil {
@@ -136,10 +106,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			r.report.unproven(Finding{Kind: Unproven, Why: WhyGone, Partition: -1, Offset: -1, Time: r.From, Until: r.To, Deleted: 1})
 		}
 	}
-	known, err := r.decided(ctx, ids)
-	if err != nil {
-		return pg.Describe(err)
-	}
+	known := r.quarantine.decided(ids)
 	var topics, own []string
 	for i := range list {
 		if f := &list[i]; f.Kind == Missing {
@@ -170,7 +137,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		if f.formed && d.state == string(checkpoint.StatePublished) {
 			f.topic, f.odd, f.behind = d.topic, false, false
 			if missing {
-				f.Topic, f.Key, f.Partition = d.topic, string(d.key), d.partition
+				f.Topic, f.Key, f.Partition = d.topic, d.key, d.partition
 			}
 		}
 		dated := r.firstRun != nil && !f.Time.IsZero()
@@ -451,18 +418,14 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	if err != nil {
 		return err
 	}
-	known, err := r.Known(ctx, ids)
+	inTables, err := r.InTables(ctx, ids)
 	if err != nil {
 		return err
 	}
-	decided, err := r.decided(ctx, ids)
-	if err != nil {
-		return pg.Describe(err)
-	}
-	deleted, err := r.publishedAndDeleted(ctx, decided)
-	if err != nil {
+	if err := r.readQuarantine(ctx); err != nil {
 		return err
 	}
+	decided := r.quarantine.decided(ids)
 	// By their places: a sequence may have given their ids to other events since.
 	type place struct {
 		dedup.Partition
@@ -483,12 +446,15 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	}
 	for i, f := range list {
 		e, at := &records[i], place{dedup.Partition{Topic: f.Topic, Number: f.Partition}, f.Offset}
-		if !known[f.ID] && decided[f.ID] == nil {
+		known := inTables[f.ID] || decided[f.ID] != nil
+		// Only the ledger can account for the deleted row of an event that was published from quarantine.
+		deleted := known && !inTables[f.ID] && decided[f.ID][0].state == string(checkpoint.StatePublished)
+		if !known {
 			f.ID = shortened(f.ID)
 		}
 		switch {
 		case e.flags&claimed != 0:
-			if !r.Shared || e.flags&copied != 0 || known[f.ID] { // else it may be a replay of others
+			if !r.Shared || e.flags&copied != 0 || known { // else it may be a replay of others
 				r.report.add(f, r.Limit)
 			}
 		case lost[at]:
@@ -509,9 +475,9 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 			} else {
 				r.report.add(f, r.Limit)
 			}
-		case deleted[f.ID] && r.slices[e.slice] != nil:
+		case deleted && r.slices[e.slice] != nil:
 			r.slices[e.slice].add(e)
-		case known[f.ID]:
+		case known:
 		case uncertain[at]:
 			r.report.settle("kafka_only", "", "")
 		case r.slices[e.slice] != nil:
@@ -524,24 +490,4 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 		}
 	}
 	return nil
-}
-
-// publishedAndDeleted says which of these events were published from quarantine, and have no row. The database still knows
-// them, but only the ledger can tell of their rows.
-func (r *comparison) publishedAndDeleted(ctx context.Context, decided map[string][]decision) (map[string]bool, error) {
-	var ids []string
-	for id, list := range decided {
-		if list[0].state == string(checkpoint.StatePublished) {
-			ids = append(ids, id)
-		}
-	}
-	if len(ids) == 0 {
-		return nil, nil
-	}
-	there, err := r.InTables(ctx, ids)
-	deleted := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		deleted[id] = !there[id]
-	}
-	return deleted, err
 }

@@ -75,9 +75,7 @@ type Options struct {
 	// Limit is how many findings of a kind are named.
 	Limit   int
 	TempDir string
-	// Known says which of the ids are in the database, in whatever table or state.
-	Known func(ctx context.Context, ids []string) (map[string]bool, error)
-	// InTables says which of them have a row.
+	// InTables says which of the ids have a row, in whatever table.
 	InTables func(ctx context.Context, ids []string) (map[string]bool, error)
 	// SnapshotCondition returns a table's snapshot_condition as SQL, or "". It may be nil.
 	SnapshotCondition func(context.Context, *slot.Definition) (string, error)
@@ -129,6 +127,8 @@ type comparison struct {
 	lastTopic uint16 // of the row before
 	oneByOne  bool   // a row cannot be read with the others
 	forms     bool   // there are entries of that kind
+
+	quarantine *quarantineIndex // nil until it is needed
 
 	doubts []doubt // still to be looked at
 	extra  *sorter // records without a row, and copies

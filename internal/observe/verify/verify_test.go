@@ -57,7 +57,7 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	translator, err := outbox.NewTranslator()
 	must.OK(t, err)
 	none := func(context.Context, []string) (map[string]bool, error) { return nil, nil }
-	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}
+	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translator, Timed: true, InTables: none, Kafka: empty(func() {})}
 	set, err := outbox.Resolve(t.Context(), opt.Conn, tables.ForSnapshot)
 	must.OK(t, err)
 	opt.Tables = set.Readable()
