@@ -20,7 +20,7 @@ func (r DecisionReader) Read(ctx context.Context) (*InQuarantine, error) {
 	q := &InQuarantine{}
 	var b pg.Batch
 	q.queueDecisions(&b, r.Slot)
-	return q, classify(b.Run(ctx, r.Conn))
+	return q, classify(pg.WithTimeout(ctx, r.Conn, 0, func() error { return b.Run(ctx, r.Conn) }))
 }
 
 func (q *InQuarantine) queueDecisions(b *pg.Batch, slot string) {

@@ -42,7 +42,14 @@ func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
 // An operator creates such a key by replacing an event that waited for its topic.
 func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err error) {
 	return fetch(ctx, s, "read the blocked keys from the quarantine", func(conn *pgx.Conn) ([]Group, error) {
-		return all[Group](ctx, conn, s.bind("listBlockedKeys", args{"topic": topic}))
+		keys := []Group{}
+		b := newLongRead()
+		queue(b, s.bind("listBlockedKeys", args{"topic": topic}), func(g *Group) error {
+			keys = append(keys, *g)
+			return nil
+		})
+		err := b.Run(ctx, conn)
+		return keys, err
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -107,10 +106,11 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		Ordinal         int64
 		Remade, NoTable bool
 	}
-	return fetch(ctx, s, "read the quarantine", func(conn *pgx.Conn) (*InQuarantine, error) {
+	var releasing []int64
+	q, err = fetch(ctx, s, "read the quarantine", func(conn *pgx.Conn) (*InQuarantine, error) {
 		q := &InQuarantine{Known: make(map[Position]struct{}), Committed: make(map[Position][]time.Time)}
-		var b pg.Batch
-		queue(&b, s.bind("listOpenGroups", args{"hashed": true}), func(g *Group) error {
+		b := newLongRead()
+		queue(b, s.bind("listOpenGroups", args{"hashed": true}), func(g *Group) error {
 			g.Topic = shortTopic(g.Topic)
 			if n := len(q.Groups); n > 0 && q.Groups[n-1].Topic == g.Topic {
 				g.Topic = q.Groups[n-1].Topic // share the string's memory
@@ -118,33 +118,36 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 			q.Groups = append(q.Groups, *g)
 			return nil
 		})
-		queue(&b, s.bind("listKnownPositions", args{"from": from.String()}), func(r *knownRow) error {
+		queue(b, s.bind("listKnownPositions", args{"from": from.String()}), func(r *knownRow) error {
 			at := binaryPosition(r.Commit, r.Ordinal)
 			q.Known[at], q.Committed[at] = struct{}{}, append(q.Committed[at], zeroIfNull(r.CommittedAt))
 			return nil
 		})
-		q.queueDecisions(&b, s.slot)
-		queue(&b, s.bind("listUnpublished", nil), func(r *openRow) error {
+		q.queueDecisions(b, s.slot)
+		queue(b, s.bind("listUnpublished", nil), func(r *openRow) error {
 			q.Open = append(q.Open, Unpublished{
 				ID: r.ID, Digest: r.Digest, Key: orderingKey(r.Topic, r.Partition, r.Key), Remade: r.Remade, NoTable: r.NoTable, At: binaryPosition(r.Commit, r.Ordinal),
 			})
 			return nil
 		})
-		var releasing []int64
-		queue(&b, s.bind("readReleasing", nil), func(ids *[]int64) error {
+		queue(b, s.bind("readReleasing", nil), func(ids *[]int64) error {
 			releasing = *ids
 			return nil
 		})
 		// This query has no rows. It fails if the table lacks a column.
-		queue(&b, s.bind("listOpenEvents", args{"limit": 0}), func(*eventRow) error { return nil })
-		err := b.Run(ctx, conn)
-		if err == nil && len(releasing) > 0 {
-			q.Releasing, err = s.readReleasing(ctx, conn, releasing)
-		}
-		if err == nil {
-			err = s.deleteUnusedPieces(ctx, conn)
-		}
+		queue(b, s.bind("listOpenEvents", args{"limit": 0}), func(*eventRow) error { return nil })
+		return q, b.Run(ctx, conn)
+	})
+	if err != nil {
 		return q, err
+	}
+	return q, s.do(ctx, "read the quarantine", func(conn *pgx.Conn) (err error) {
+		if len(releasing) > 0 {
+			if q.Releasing, err = s.readReleasing(ctx, conn, releasing); err != nil {
+				return err
+			}
+		}
+		return s.deleteUnusedPieces(ctx, conn)
 	})
 }
 

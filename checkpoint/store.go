@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -39,6 +40,7 @@ type Store struct {
 	readsStandby atomic.Bool
 	standbyWait  atomic.Pointer[standbyWait]
 	references   references
+	listener     silence.Listener
 
 	mu         sync.Mutex
 	conn       *pgx.Conn
@@ -119,6 +121,7 @@ func (s *Store) bind(name string, a args) query {
 // do calls f with the connection. Each statement commits by itself, but behind a pooler all of f is one transaction.
 // doing names the operation in errors.
 func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) error {
+	defer s.listener.Add(ctx)()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.connect(ctx)
@@ -149,6 +152,14 @@ func fetch[T any](ctx context.Context, s *Store, doing string, f func(*pgx.Conn)
 		return err
 	})
 	return result, err
+}
+
+// newLongRead returns a batch for queries whose results grow with the quarantine. Only the caller's context limits it.
+// Behind a pooler that holds for the rest of do, which therefore must not write.
+func newLongRead() *pg.Batch {
+	var b pg.Batch
+	b.Add(bind("allowLongRead", nil).sql(), nil, []any{nil, nil}, nil)
+	return &b
 }
 
 // doJoins is do for statements that join the quarantine with a list.
@@ -196,6 +207,7 @@ func (s *Store) connect(ctx context.Context) error {
 		return fmt.Errorf("check the checkpoint's owner: %w", pg.Describe(err))
 	}
 	s.conn, s.connConfig, s.lacking = conn, config, lacking
+	pg.OnData(conn, s.listener.Restart)
 	pg.KeepAlive(conn, &s.mu)
 	return nil
 }

@@ -53,6 +53,7 @@ var mayImport = map[string][]string{
 	"internal/base/process":      {"internal/base/socket"},
 	"internal/base/retry":        {},
 	"internal/base/shell":        {},
+	"internal/base/silence":      {},
 	"internal/base/singleflight": {},
 	"internal/base/smallfile":    {},
 	"internal/base/socket":       {},
@@ -80,7 +81,7 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/pg/stored", "internal/record/route", "internal/record/rows",
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows",
 		"internal/relay/health", "internal/source/setup", "sink", "slot",
 	},
 	"internal/command/recovercmd": {

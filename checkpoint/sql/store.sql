@@ -34,6 +34,11 @@ set {{if transaction}}local{{else}}session{{end}} enable_nestloop = off;
 -- enableNestedLoops undoes disableNestedLoops.
 set {{if transaction}}local{{else}}session{{end}} enable_nestloop to default;
 
+-- name: allowLongRead
+-- allowLongRead lifts the limits that a large result would exceed. statement_timeout includes the time to send it, and the
+-- transaction is idle while the network's buffers drain.
+select set_config('statement_timeout', '0', true), set_config('idle_in_transaction_session_timeout', '5min', true);
+
 -- name: readServer
 -- readServer identifies the server. The result changes with a restart.
 select {{pg.Server()}};

@@ -86,13 +86,15 @@ func (g *greeting) hear(p []byte) error {
 func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context) (*pgconn.PgConn, error)) (begun func(), err error) {
 	build, most := cfg.BuildFrontend, cfg.MaxProtocolMessageBodyLen
 	var said *greeting // of the address that was tried last
+	var arriving *notifyingReader
 	cfg.MaxProtocolMessageBodyLen = greetingBytes
 	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		if again, ok := r.(*greeting); ok { // the configuration is that of another connection
 			return build(again, w)
 		}
 		if cfg.RuntimeParams["replication"] == "" {
-			r = &freeing{Reader: bufio.NewReaderSize(r, readBytes)}
+			arriving = &notifyingReader{Reader: r}
+			r = &freeing{Reader: bufio.NewReaderSize(arriving, readBytes)}
 		}
 		said = &greeting{Reader: r, left: greetingBytes}
 		return build(said, w)
@@ -101,6 +103,7 @@ func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context)
 	if err != nil {
 		return nil, err
 	}
+	conn.CustomData()[notifyingKey] = arriving
 	if most == 0 || most == greetingBytes {
 		most = messageBytes
 	}

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -46,9 +47,9 @@ func (e *env) restartSession(why error) {
 	}
 }
 
-// callStore bounds a call of the store.
+// callStore ends a call of the store if the server is silent. The call may wait for a long read of the quarantine.
 func callStore(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	return call(ctx)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
@@ -224,6 +225,15 @@ func (r *Selected) warnOfStranded(ctx context.Context) (list []*slot.Error) {
 	return list
 }
 
+// readSelected returns the oldest selected events. It has no statement_timeout, which includes the time to send them.
+func (r *Selected) readSelected(ctx context.Context, limit int) (list []checkpoint.Quarantined, err error) {
+	err = pg.WithTimeout(ctx, r.Conn, 0, func() (err error) {
+		list, err = checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, limit)
+		return err
+	})
+	return list, err
+}
+
 // Listing is the result of list.
 type Listing struct {
 	Slot      string
@@ -241,7 +251,7 @@ func (r *Selected) list(ctx context.Context) (*Listing, error) {
 			return nil, err
 		}
 		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
-		found, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, r.flags.Limit-len(events))
+		found, err := r.readSelected(ctx, r.flags.Limit-len(events))
 		if err != nil {
 			return nil, err
 		}

@@ -136,7 +136,7 @@ func (r *Selected) countWith(ctx context.Context, reason string) (events int64, 
 
 // finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
 func (r *Selected) finishTry(ctx context.Context, events int64) (string, error) {
-	list, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, int(events))
+	list, err := r.readSelected(ctx, int(events))
 	if err != nil {
 		return "", err
 	}

@@ -250,7 +250,10 @@ func (r *replaying) prepare(ctx context.Context) error {
 		}
 	}
 	// Only now: what is not confirmed yet can still come into quarantine.
-	r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.Conn, slotName)
+	err = pg.WithTimeout(ctx, r.Conn, 0, func() (err error) {
+		r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.Conn, slotName)
+		return err
+	})
 	if err := command.OptionalStore(err); err != nil {
 		return err
 	}

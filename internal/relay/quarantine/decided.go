@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -46,13 +47,13 @@ func (q *Keeper) ApplyDecision(ctx context.Context, c *decoder.Change, r *sink.R
 type timedStore struct{ store Store }
 
 func (s timedStore) Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	return s.store.Changed(ctx, id)
 }
 
 func (s timedStore) PayloadSum(ctx context.Context, id int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	return s.store.PayloadSum(ctx, id)
 }

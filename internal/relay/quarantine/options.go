@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -55,11 +56,11 @@ type Store interface {
 	NoteReplaced(context.Context, *checkpoint.Quarantined) error
 }
 
-// storeTimeout bounds a call of the Store.
+// storeTimeout is how long a call of the Store may go without data from the server.
 const storeTimeout = continuity.StoreTimeout
 
 func callStore(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	return call(ctx)
 }

@@ -120,7 +120,11 @@ func (q *Keeper) heldKeys(ctx context.Context, groups []checkpoint.Group) (held 
 	if !groups[0].All {
 		return nil, nil
 	}
-	keys, err := q.opt.Store.HeldKeys(ctx, groups[0].Topic)
+	var keys []checkpoint.Group
+	err = callStore(ctx, func(ctx context.Context) (err error) {
+		keys, err = q.opt.Store.HeldKeys(ctx, groups[0].Topic)
+		return err
+	})
 	for _, g := range keys {
 		held = append(held, sink.Group(g))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -28,7 +29,7 @@ func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSin
 		q.exists.Store(false)
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	if q.opt.Off {
 		left, err := q.opt.Store.Quarantine(ctx)
@@ -188,7 +189,7 @@ func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	if len(unread) > 0 {
 		if err = q.opt.Store.Keep(ctx, unread); err != nil {
