@@ -77,7 +77,6 @@ func wantCost(t *testing.T, dsn, what string, most cost, f func(conn *pgx.Conn))
 
 // withAnyStatistics runs a test on tables that were analyzed never, before their backlog, and with it. Each has old published rows.
 func withAnyStatistics(t *testing.T, tables map[string]string, marks string, backlog int, test func(t *testing.T, dsn string)) {
-	tier.Long(t, tier.Sources)
 	for name, create := range tables {
 		for _, analyzed := range []string{"never", "before", "after"} {
 			t.Run(name+"/"+analyzed, func(t *testing.T) {
@@ -104,6 +103,7 @@ func withAnyStatistics(t *testing.T, tables map[string]string, marks string, bac
 
 // TestCostOfWindow reads one large transaction, with a restart in the middle.
 func TestCostOfWindow(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	const rows = 80_000 // more than a span
 	withAnyStatistics(t, map[string]string{"plain": plainTable, "partitioned": partitionedTable}, "", rows, func(t *testing.T, dsn string) {
 		wantCost(t, dsn, "drain", cost{rows: 20, blocks: 100}, func(conn *pgx.Conn) {
@@ -123,6 +123,7 @@ func TestCostOfWindow(t *testing.T) {
 
 // TestCostOfMarks reads and marks a backlog, with a restart in the middle. An old snapshot keeps the index entries of the marked rows alive.
 func TestCostOfMarks(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	const rows = 40_000
 	tables := map[string]string{
 		"plain":         plainTable + unmarkedIndex,
