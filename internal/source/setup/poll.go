@@ -272,6 +272,8 @@ func PollSQL(opt Options) (string, error) {
 	const columns = "-- The transaction id tx identifies new rows, and the sequence column seq determines their order."
 	if opt.Marks == "" && !opt.CreateTables {
 		line("-- The indexes are built concurrently, so use psql on a direct connection, without --single-transaction.",
+			"-- For a migration tool or a driver, delete everything before the transaction: the rest is plain SQL.",
+			"-- See "+plainScriptPage,
 			`\set ON_ERROR_STOP on`, pg.SafePath+";", "set statement_timeout = 0;", "set lock_timeout = 0;", "",
 			columns, table.addColumnSQL()+";", "",
 			"-- Index the table or its partitions, and replace the invalid indexes of an interrupted run.",
@@ -301,9 +303,8 @@ func PollSQL(opt Options) (string, error) {
 		line("", "-- Marked rows count as published. If walpost's tables were dropped, rows that were quarantined",
 			"-- are marked but not in Kafka: clear their marks.")
 	} else {
-		if opt.CreateTables {
-			line("", columns, table.refuseFilledSQL()+";", table.addColumnSQL()+";", table.addIndexesSQL()+";")
-		}
+		// This also follows the part for psql, so that the transaction is complete without it.
+		line("", columns, table.refuseFilledSQL()+";", table.addColumnSQL()+";", table.addIndexesSQL()+";")
 		line("", "-- This comment lets init report a gap if walpost's tables are dropped.", localLockTimeout, table.addCommentSQL()+";")
 	}
 	line("", "-- The relay's state, which lets the next relay resume without duplicates.", localLockTimeout)

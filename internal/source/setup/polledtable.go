@@ -106,11 +106,14 @@ func (t polledTable) addIndexesSQL() string {
 	return doBlock(fmt.Sprintf(briefLockSQL, t.quoted(), t.missingIndexesSQL(), create))
 }
 
+// plainScriptPage explains how to run the printed script without psql.
+const plainScriptPage = "docs/reference/polling-migrations.md"
+
 // refuseFilledSQL fails if addIndexesSQL would have to index rows.
 func (t polledTable) refuseFilledSQL() string {
 	return doBlock(`begin if exists (` + t.missingIndexesSQL() + `) and exists (select from ` + t.quoted() + `) then
   raise exception 'the outbox already has rows, so this script would block writes while it builds indexes'
-    using errcode = 'object_in_use', hint = 'print the script without --create-table';
+    using errcode = 'object_in_use', hint = 'build them concurrently first: see ` + plainScriptPage + `';
 end if; end`)
 }
 

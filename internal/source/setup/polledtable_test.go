@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -120,6 +121,48 @@ func TestCreateTableScriptRefusesToIndexRows(t *testing.T) {
 	must.OK(t, err)
 	if _, err := db.Exec(t.Context(), script); pg.SQLState(err) != pgerrcode.ObjectInUse {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestPollScriptWithoutPsql follows the manual's steps with a driver.
+func TestPollScriptWithoutPsql(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../" + plainScriptPage)
+	must.OK(t, err)
+	_, preparation, _ := strings.Cut(string(page), "```sql\n")
+	preparation, _, _ = strings.Cut(preparation, "```")
+	table := slot.Table{Schema: "public", Name: "outbox_events"}
+	script, err := PollSQL(Options{Slot: "walpost.poll", Tables: []slot.Table{table}})
+	must.OK(t, err)
+	_, script, _ = strings.Cut(script, "\nbegin;")
+	script = "begin;" + script
+
+	for name, filled := range map[string]bool{"empty": false, "filled": true} {
+		t.Run(name, func(t *testing.T) {
+			db := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+			testkit.ExecOn(t, db, "create table outbox_events (seq bigserial)")
+			if filled {
+				testkit.ExecOn(t, db, "insert into outbox_events default values")
+				if _, err := db.Exec(t.Context(), script); pg.SQLState(err) != pgerrcode.ObjectInUse {
+					t.Fatalf("before the preparation: %v", err)
+				}
+				testkit.ExecOn(t, db, "rollback")
+				for statement := range strings.Lines(preparation) {
+					testkit.ExecOn(t, db, statement)
+				}
+			}
+			testkit.ExecOn(t, db, script)
+			testkit.ExecOn(t, db, "insert into outbox_events default values")
+			testkit.ExecOn(t, db, script) // as for an upgrade
+			has, err := lacking(t.Context(), db, table, "")
+			must.OK(t, err)
+			if !has.IsPrepared() {
+				t.Errorf("the table has %+v", has)
+			}
+			if n := selectOne[int](t, db, "select count(*) from outbox_events where tx > '3'"); n != 1 {
+				t.Errorf("%d rows count as new, want 1", n)
+			}
+		})
 	}
 }
 
