@@ -86,3 +86,17 @@ func TestSnapshotResumesOnlyWithItsSlotAndRecords(t *testing.T) {
 		}
 	}
 }
+
+// TestResumedSnapshotScansEarlierStream: unread rows that a stream has published lie before the checkpoint's offsets.
+func TestResumedSnapshotScansEarlierStream(t *testing.T) {
+	t.Parallel()
+	term := setup(t).relay.current()
+	term.opt.Predecessor = func() *sink.Since { return &sink.Since{All: true} }
+	term.resumed = &stored.SnapshotProgress{}
+	if got := term.afterOtherTool(t.Context(), &scanPlan{}, &checkpoint.Checkpoint{LSN: 100}); len(got) != 1 || !got[0].lower {
+		t.Errorf("after a stream, the scan is widened by %+v, want lower offsets", got)
+	}
+	if got := term.afterOtherTool(t.Context(), &scanPlan{}, &checkpoint.Checkpoint{}); len(got) != 0 {
+		t.Errorf("without a stream, the scan is widened by %+v, want the first attempt's offsets", got)
+	}
+}

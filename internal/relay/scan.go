@@ -154,10 +154,11 @@ func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *check
 	if t.opt.Predecessor == nil {
 		return nil
 	}
-	if t.resumed != nil || t.followsSnapshot.Load() && lsnOf(stored) < t.inherited.overlapEnd {
-		return nil // the snapshot's first attempt has stored those offsets
-	}
 	since, published := t.opt.Predecessor(), lsnOf(stored) > 0
+	// A snapshot's first attempt stores those offsets, but cannot lower the ones that an earlier stream has left.
+	if t.resumed != nil && !published || t.followsSnapshot.Load() && lsnOf(stored) < t.inherited.overlapEnd {
+		return nil
+	}
 	if since == nil || published && len(plan.producers) > 0 && !since.All {
 		return nil // in the second case a relay has come to the end of what the tool left
 	}
