@@ -26,7 +26,7 @@ func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](readiness.md) and the metric `walpost_finding` report these codes. " +
-		"A finding's own hint is more specific than the next step given here. [`check` and `verify`](findings.md) have codes of their own.\n\n" +
+		"A finding's own hint is more specific than the next step given here. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information.\n")
 	for _, code := range health.Codes() {
 		k := code.Kind()

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,11 +53,13 @@ func TestReferencePageOfCommands(t *testing.T) {
 	}
 	var b strings.Builder
 	b.WriteString("# Commands\n\nThis page has every command and flag, and details that `--help` leaves out. " +
-		"[Configuration keys](configuration.md) gives the environment variable and key of each setting.\n\n")
+		"Flags that are settings are only named here: [Configuration keys](configuration.md) describes them.\n\n")
+	described := map[familyFlag]*cobra.Command{}
 	for _, c := range listedCommands() {
 		writeCommand(&b, c)
+		writeFlags(&b, c, described)
 		if text := details[c.CommandPath()]; text != "" {
-			fmt.Fprintf(&b, "**Details**\n\n%s\n\n", text)
+			fmt.Fprintf(&b, "%s\n\n", text)
 		}
 		delete(details, c.CommandPath())
 	}
@@ -70,17 +74,40 @@ func writeCommand(b *strings.Builder, c *cobra.Command) {
 	for paragraph := range strings.SplitSeq(description(c), "\n\n") {
 		b.WriteString(markdown(paragraph) + "\n\n")
 	}
-	fmt.Fprintf(b, "Usage: `%s`\n\n", strings.Join(usageLines(c), "` or `"))
+	if hasArguments := strings.TrimSuffix(c.Use, " [flags]") != c.Name(); hasArguments {
+		fmt.Fprintf(b, "Usage: `%s`\n\n", strings.Join(usageLines(c), "` or `"))
+	}
 	if c.HasExample() {
 		fmt.Fprintf(b, "```sh%s\n```\n\n", strings.ReplaceAll("\n"+c.Example, "\n  ", "\n"))
 	}
 	for _, section := range commandSections(c) {
-		fmt.Fprintf(b, "| %s | Description |\n|---|---|\n", section.title)
+		var links, rows []string
 		for _, row := range section.rows {
-			fmt.Fprintf(b, "| [`%s`](#%s-%[1]s) | %[3]s |\n", row.name, strings.ReplaceAll(c.CommandPath(), " ", "-"), markdown(row.text))
+			link := commandLink(subcommand(c, row.name))
+			links = append(links, link)
+			rows = append(rows, fmt.Sprintf("| %s | %s |\n", link, markdown(row.text)))
 		}
-		b.WriteString("\n")
+		if c.HasParent() { // the descriptions follow directly
+			fmt.Fprintf(b, "Subcommands: %s.\n\n", strings.Join(links, ", "))
+		} else {
+			fmt.Fprintf(b, "| %s | Description |\n|---|---|\n%s\n", section.title, strings.Join(rows, ""))
+		}
 	}
+}
+
+func commandLink(c *cobra.Command) string {
+	return fmt.Sprintf("[`%s`](#%s)", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"))
+}
+
+// familyFlag is a flag of a top-level command or of its subcommands.
+type familyFlag struct {
+	family string
+	row    helpRow
+}
+
+// writeFlags describes the flags of c, and records them in described. It only names
+// settings, and the flags that an earlier command of the same family has described.
+func writeFlags(b *strings.Builder, c *cobra.Command, described map[familyFlag]*cobra.Command) {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	own.SortFlags = false
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -88,18 +115,40 @@ func writeCommand(b *strings.Builder, c *cobra.Command) {
 			own.AddFlag(f)
 		}
 	})
-	if !c.HasParent() {
-		b.WriteString("Every command accepts these flags, except `--version`.\n\n")
+	family := ""
+	if c.HasParent() {
+		family = wordsOf(c)[0]
+	} else {
+		b.WriteString("Every command accepts these flags and settings, except `--version`.\n\n")
 	}
+	var rows, settings []string
+	shared := map[string][]string{}
 	for _, section := range groupFlags(own) {
-		fmt.Fprintf(b, "| %s | Description |\n|---|---|\n", section.title)
 		for _, row := range section.rows {
-			fmt.Fprintf(b, "| %s | %s |\n", codeCell(row.name), markdown(envSuffix.ReplaceAllString(row.text, "")))
+			name, _, _ := strings.Cut(row.name, " ")
+			switch earlier := described[familyFlag{family, row}]; {
+			case section.title != "Flags":
+				settings = append(settings, codeCell(name))
+			case earlier != nil:
+				link := commandLink(earlier)
+				shared[link] = append(shared[link], codeCell(name))
+			default:
+				described[familyFlag{family, row}] = c
+				rows = append(rows, fmt.Sprintf("| %s | %s |\n", codeCell(row.name), markdown(envSuffix.ReplaceAllString(row.text, ""))))
+			}
 		}
-		b.WriteString("\n")
 	}
-	if f := c.Flag("sink"); f != nil && f.Hidden { // see addRelayFlags
-		b.WriteString("The flags of [`walpost run`](#walpost-run) are also accepted.\n\n")
+	if len(rows) > 0 {
+		fmt.Fprintf(b, "| Flags | Description |\n|---|---|\n%s\n", strings.Join(rows, ""))
+	}
+	for _, link := range slices.Sorted(maps.Keys(shared)) {
+		fmt.Fprintf(b, "Flags shared with %s: %s.\n\n", link, strings.Join(shared[link], ", "))
+	}
+	if c.Flag("sink") != nil { // run, and the commands that call addRelayFlags
+		settings = []string{"all"}
+	}
+	if len(settings) > 0 {
+		fmt.Fprintf(b, "[Settings](configuration.md): %s.\n\n", strings.Join(settings, ", "))
 	}
 }
 

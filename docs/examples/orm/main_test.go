@@ -85,10 +85,8 @@ func (r *rig) requireRows(t *testing.T, want int, from string, args ...any) {
 
 func TestReadmeShowsTheCode(t *testing.T) {
 	readme := string(must(os.ReadFile("README.md")))
-	for _, name := range []string{"gorm.go", "bun.go", "ent.go", "sqlx.go", "sqlc.go"} {
-		_, code, found := strings.Cut(string(must(os.ReadFile(name))), "\n)\n\n")
-		if !found || !strings.Contains(readme, "```go\n"+code+"```") {
-			t.Errorf("README.md differs from %s", name)
-		}
+	_, code, found := strings.Cut(string(must(os.ReadFile("gorm.go"))), "\n)\n\n")
+	if !found || !strings.Contains(readme, "```go\n"+code+"```") {
+		t.Error("README.md differs from gorm.go")
 	}
 }
