@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -152,6 +153,8 @@ type Trouble struct {
 	Reason string `json:"reason"`
 	Detail string `json:"detail"`
 	Hint   string `json:"hint"`
+	// HintLayout lets walpost restore the steps and commands of Hint.
+	HintLayout problem.Layout `json:"hint_layout,omitempty"`
 }
 
 // Workers is one instance's view of all instances that divide a cursor's shares.

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -48,54 +50,67 @@ func (g Gap) String() string {
 }
 
 // Hint returns the operator's next step. A command that gives events up names the gap, because others may be open.
-func (g Gap) Hint() string {
-	giveUp := `"walpost recover --give-up REASON` + g.gapFlag() + `"`
-	fill := `"walpost recover"`
+func (g Gap) Hint() string { return g.Remedy().String() }
+
+// Remedy returns the hint as steps, for walpost's own output.
+func (g Gap) Remedy() *problem.Remedy {
+	giveUp := walpost.GiveUp.ForGap(g.ID)
+	fill := walpost.Recover
 	if g.Apart {
-		fill = `"walpost recover` + g.gapFlag() + `"`
+		fill = fill.ForGap(g.ID)
 	}
 	switch {
 	case g.Unproven():
 		_, hint := g.explainUnproven()
 		return hint
 	case g.Reason == OldPrimary:
-		return "after a failover, keep applications off the old primary, and save the business rows and events that exist only there before you rewind it. " +
-			"Write those that you want to keep to this server: walpost publishes these events" + g.asNewRows() + ". Then close the gap: " + giveUp +
-			". But if the old primary is still the correct one, as after a test promotion, just remove the newer server from --dsn and restart the relay"
+		return problem.Do("after a failover, keep applications off the old primary, and save the business rows and events that exist only there before you rewind it").
+			Else("But if the old primary is still the correct one, as after a test promotion, just remove the newer server from --dsn and restart the relay").
+			Then("Write the saved rows that you want to keep to this server: walpost publishes these events%s", g.asNewRows()).
+			Then("Then close the gap: %q", giveUp)
 	case g.Unconfigured() && len(g.Dropped) > 0:
-		return "if the dropped table was not an outbox (a backup table, for example), nothing is missing; otherwise have the application write its events again. Then close the gap: " + giveUp
+		return problem.If("the dropped table was not an outbox (a backup table, for example)", "nothing is missing").
+			Else("otherwise have the application write its events again").
+			Then("Then close the gap: %q", giveUp)
 	case g.Unconfigured():
-		return "if the table is an outbox, add it to the configuration (" + shell.Flags("--table", g.tableNames()) + ") and restart walpost; " +
-			"for the alternative (--give-up" + g.gapFlag() + "), see docs/operator-commands.md#when-a-gap-closes"
+		return problem.If("the table is an outbox", "add it to the configuration (%s) and restart walpost", shell.Flags("--table", g.tableNames())).
+			Or("for the alternative (--give-up%s), see docs/operator-commands.md#when-a-gap-closes", g.gapFlag())
 	case g.Messages:
-		again := "compare Kafka with the application's data, have the application write the missing events again, and then close the gap: " + giveUp +
-			". Logical messages are not stored in a table, so walpost cannot backfill them"
+		again := problem.Do("compare Kafka with the application's data, have the application write the missing events again, and then close the gap: %q", giveUp)
 		if g.Reason == Upgraded {
-			return `nothing is missing if you stopped the application, "walpost drain" then exited with code 0, and writes resumed only after the new cluster had the slot; then close the gap: ` + giveUp + ". Otherwise, " + again
+			again = problem.Do("nothing is missing if you stopped the application, %q then exited with code 0, "+
+				"and writes resumed only after the new cluster had the slot; then close the gap: %q", walpost.Drain, giveUp).Else("Otherwise, %s", again)
 		}
-		return again
+		return again.Then("Logical messages are not stored in a table, so walpost cannot backfill them")
 	case g.Polled:
 		return g.polledHint()
 	case g.Problem != "":
-		_, hint := g.ProblemParts()
-		return cmp.Or(hint, "fix the cause, then run "+fill+g.waitHint())
+		_, hint := g.explainProblem()
+		return cmp.Or(hint, problem.Do("fix the cause, then run %q", fill).Append(g.waitHint()))
 	case g.Reason == AnotherKafka:
-		return "if this is the wrong cluster, correct kafka.brokers and restart the relay. Otherwise " + fill +
-			" backfills the events that this cluster lacks (preview it with --plan); to continue without them, see docs/high-availability.md#another-kafka-cluster" + g.waitHint()
+		return wrongCluster.Else("Otherwise %q backfills the events that this cluster lacks (preview it with --plan)", fill).
+			Or("to continue without them, see docs/high-availability.md#another-kafka-cluster").Append(g.waitHint())
 	case g.Reason == KafkaLost:
-		return fill + " backfills the events that these topics lack, which consumers may already have seen; " +
-			"preview it with --plan. To continue without them, see docs/operator-commands.md#when-kafka-has-lost-records" + g.waitHint()
+		return problem.Do("%q backfills the events that these topics lack, which consumers may already have seen; preview it with --plan", fill).
+			Or("To continue without them, see docs/operator-commands.md#when-kafka-has-lost-records").Append(g.waitHint())
 	}
-	hint := fill + " backfills the missing events from the table; preview it with --plan"
+	hint := problem.Describe("%q backfills the missing events from the table; preview it with --plan", fill)
 	if g.Reason == SlotMoved {
-		hint += ". If these events were skipped or deleted from Kafka on purpose, see docs/operator-commands.md#when-a-gap-closes"
+		return hint.Or("If these events were skipped or deleted from Kafka on purpose, see docs/operator-commands.md#when-a-gap-closes")
 	}
 	return hint
 }
 
+var wrongCluster = problem.If("this is the wrong cluster", "correct kafka.brokers and restart the relay")
+
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
 // name the gap.
 func (g Gap) ProblemParts() (cause, hint string) {
+	cause, remedy := g.explainProblem()
+	return cause, remedy.String()
+}
+
+func (g Gap) explainProblem() (cause string, hint *problem.Remedy) {
 	shown := stored.Explanation(stored.Reword(string(g.failure())))
 	switch {
 	case g.Unproven():
@@ -103,11 +118,11 @@ func (g Gap) ProblemParts() (cause, hint string) {
 		return shown.Cause() + ", so " + cause, hint
 	case stored.GapProblem(g.Problem).Published() && shown.Hint() != "":
 		doubt := stored.Explanation(shown.Hint())
-		return shown.Cause() + ", but " + doubt.Cause(), doubt.Hint()
+		return shown.Cause() + ", but " + doubt.Cause(), doubt.Remedy()
 	case shown.Hint() == "":
-		return shown.Cause(), ""
+		return shown.Cause(), nil
 	}
-	return shown.Cause(), shown.Hint() + g.waitHint()
+	return shown.Cause(), shown.Remedy().Append(g.waitHint())
 }
 
 // failure returns Problem with commands that name the gap.
@@ -126,62 +141,66 @@ func (g Gap) gapFlag() string {
 	return fmt.Sprintf(" --gap %d", g.ID)
 }
 
-// waitHint returns the sentence about topics that wait for the gap, or "".
-func (g Gap) waitHint() string {
+// waitHint returns the sentence about topics that wait for the gap, or nil.
+func (g Gap) waitHint() *problem.Remedy {
 	if !g.HoldsTopics() {
-		return ""
+		return nil
 	}
 	topics := "these topics"
 	if g.Reason == AnotherKafka {
 		topics = "all topics"
 	}
-	return ". Until then new events of " + topics + " wait in quarantine, unless kafka.on_lost_records is continue"
+	return problem.Do("Until then new events of %s wait in quarantine, unless kafka.on_lost_records is continue", topics)
 }
 
 // polledHint returns how an operator fills the gap of a polling relay.
-func (g Gap) polledHint() string {
+func (g Gap) polledHint() *problem.Remedy {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
 	anyAge := stored.KindOf(g.Reason).WasPublished
-	var hint string
+	var hint *problem.Remedy
 	switch {
 	case g.Marks.Column != "":
-		hint = g.Marks.hint(g.Reason, anyAge)
+		hint = problem.Plain(g.Marks.hint(g.Reason, anyAge))
 	case anyAge:
-		hint = `"walpost replay --in-topic ` + g.lackingTopics() + `" republishes all of the table's events for these topics`
+		hint = problem.Do("%q republishes all of the table's events for these topics", walpost.ReplayTopics.With(g.lackingTopics()))
 	default:
-		hint = `"walpost replay --from TIME" republishes the events written since TIME: choose a time before the first missing event`
+		hint = problem.Do("%q republishes the events written since TIME: choose a time before the first missing event", walpost.ReplayFrom)
 	}
 	if anyAge {
-		hint = "events of any age may be missing: " + hint
+		hint = hint.Prefix("events of any age may be missing: ")
 	} else if !g.NotedAt.IsZero() {
-		hint += "; the gap was recorded at " + g.NotedAt.UTC().Format(time.RFC3339) + " but began earlier"
+		hint = hint.Warn("the gap was recorded at %s but began earlier", g.NotedAt.UTC().Format(time.RFC3339))
 	}
 	if g.Reason == CheckpointMissing {
-		hint += ", possibly as early as the oldest event in quarantine"
+		hint = problem.Do("%s, possibly as early as the oldest event in quarantine", hint)
 	}
 	if g.Reason == AnotherKafka {
-		hint = "if this is the wrong cluster, correct kafka.brokers and restart the relay; otherwise " + hint
+		hint = wrongCluster.Else("otherwise %s", hint)
 	}
-	hint += ". These events arrive after newer events of their aggregates"
-	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON` + g.gapFlag() + `"`
+	return hint.Warn("These events arrive after newer events of their aggregates").
+		Append(g.check()).
+		Then("Then close the gap: %q", walpost.GiveUpPolled.ForGap(g.ID))
 }
 
 // check returns how an operator confirms that nothing is missing. "walpost verify" proves nothing about rows that it cannot
 // read, and a gap does not know of all such rows.
-func (g Gap) check() string {
+func (g Gap) check() *problem.Remedy {
 	const compare = "compare Kafka with the application's data, and have the application write the missing events again"
 	switch {
 	case len(g.Replaced) > 0:
-		return "walpost does not read the other table that had the outbox's name: copy its rows into the outbox, omitting server-generated columns. If it was dropped, " + compare
+		return problem.Do("walpost does not read the other table that had the outbox's name: copy its rows into the outbox, omitting server-generated columns").
+			Or("If it was dropped, %s", compare)
 	case len(g.Others) > 0:
-		return "walpost does not read " + strings.Join(g.Others, ", ") + ": if events were written there, copy the rows into the outbox, omitting server-generated columns. If a table was dropped, " + compare
+		return problem.Do("walpost does not read %s: if events were written there, copy the rows into the outbox, omitting server-generated columns",
+			strings.Join(g.Others, ", ")).
+			Or("If a table was dropped, %s", compare)
 	case g.Unseen() != "":
-		return "walpost cannot publish the rows of a dropped table, or check whether they are in Kafka: " + compare
+		return problem.Do("walpost cannot publish the rows of a dropped table, or check whether they are in Kafka: %s", compare)
 	case g.Marks.Column != "": // verify cannot read rows with marks
-		return "If rows of the gap were deleted, or their table was dropped, " + compare
+		return problem.Do("If rows of the gap were deleted, or their table was dropped, %s", compare)
 	}
-	return `Check that "walpost verify --settle 0s" reports no missing events; it covers only rows that are still in the outbox and within their topic's retention. ` +
-		"If rows of the gap were deleted, or were in another table or database, " + compare
+	return problem.Do("Check that %q reports no missing events; it covers only rows that are still in the outbox and within their topic's retention", walpost.VerifyNow).
+		Then("If rows of the gap were deleted, or were in another table or database, %s", compare)
 }
 
 // Unseen describes the events of a polled gap that neither "walpost replay" nor "walpost verify" can read, or returns "".
@@ -215,7 +234,7 @@ func (g Gap) lackingTopics() string {
 	if len(list) > 500 || strings.Trim(list, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-,") != "" {
 		list = ""
 	}
-	return cmp.Or(list, "'*'")
+	return cmp.Or(list, "*")
 }
 
 // hint returns how to make the relay publish marked rows again. "walpost replay" cannot select them: marking rewrites a row,
@@ -233,9 +252,10 @@ func (m Marks) hint(reason string, anyAge bool) string {
 }
 
 // asNewRows returns how to copy rows into a polled table, where a row with its old tx or mark would count as published.
-func (g Gap) asNewRows() string {
+func (g Gap) asNewRows() *problem.Remedy {
 	if !g.Polled {
-		return ""
+		return nil
 	}
-	return ", but only if you insert them in their original order and omit two columns: " + cmp.Or(g.Marks.Column, "tx") + " and the sequence-generated column. " + g.check()
+	return problem.Do(", but only if you insert them in their original order and omit two columns: %s and the sequence-generated column. %s",
+		cmp.Or(g.Marks.Column, "tx"), g.check())
 }

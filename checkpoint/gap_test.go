@@ -51,9 +51,9 @@ func TestHintOfWhatKafkaLacks(t *testing.T) {
 	t.Parallel()
 	lost := map[checkpoint.Partition]int64{{Topic: "b"}: 0, {Topic: "a"}: 0, {Topic: "a", Number: 1}: 0}
 	for want, g := range map[string]checkpoint.Gap{
-		`"walpost replay --in-topic a,b".*"walpost verify --settle 0s".*--give-up`:  {Reason: checkpoint.KafkaLost, Lost: lost},
-		`"walpost replay --in-topic '\*'".*"walpost verify --settle 0s".*--give-up`: {Reason: checkpoint.AnotherKafka, Offsets: lost},
-		`any age.*use -infinity.*--give-up`:                                         {Reason: checkpoint.KafkaLost, Marks: checkpoint.Marks{Table: "t", Column: "sent"}},
+		`"walpost replay --in-topic 'a,b'".*"walpost verify --settle 0s".*--give-up`: {Reason: checkpoint.KafkaLost, Lost: lost},
+		`"walpost replay --in-topic '\*'".*"walpost verify --settle 0s".*--give-up`:  {Reason: checkpoint.AnotherKafka, Offsets: lost},
+		`any age.*use -infinity.*--give-up`:                                          {Reason: checkpoint.KafkaLost, Marks: checkpoint.Marks{Table: "t", Column: "sent"}},
 	} {
 		if g.Polled = true; !regexp.MustCompile(want).MatchString(g.Hint()) || strings.Contains(g.Hint(), "before the first missing event") {
 			t.Errorf("%s: %s", g.Reason, g.Hint())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -22,7 +23,7 @@ func (g Gap) Unproven() bool {
 }
 
 // explainUnproven returns what is known about an unproven gap and what is not, and the operator's next step.
-func (g Gap) explainUnproven() (text, hint string) {
+func (g Gap) explainUnproven() (text string, hint *problem.Remedy) {
 	u, hint, _ := stored.GapProblem(g.failure()).Unproven()
 	return fmt.Sprintf("no event of gap %d is missing unless its row was deleted before the backfill. "+
 		"walpost cannot rule that out, because %s", g.ID, u.Because), hint

@@ -36,7 +36,7 @@ func TestNumbersAfterLogicalReplication(t *testing.T) {
 	must.OK(t, err)
 	op := checkpoint.Operation{Run: "new", Slot: "orders"}
 	err = op.Log(t.Context(), tx, "")
-	if e, ok := errors.AsType[*pg.Error](err); !ok || !strings.Contains(e.HintText, "walpost init") {
+	if e, ok := errors.AsType[*pg.Error](err); !ok || !strings.Contains(e.Hint(), "walpost init") {
 		t.Errorf("in a transaction: %v", err)
 	}
 	must.OK(t, tx.Rollback(t.Context()))
@@ -77,7 +77,7 @@ func TestLogKeepsItsNumbers(t *testing.T) {
 	testkit.Exec(t, dsn, `insert into walpost.gap (id, slot, from_lsn, reason, detail) overriding system value values (1, 'other', '0/1', 'slot_missing', '')`)
 	must.OK(t, note("first"))
 	testkit.ExecOn(t, conn, "select setval('walpost.gap_id_seq', 9223372036854775807)")
-	_, mend, _ := strings.Cut(pg.Describe(note("second")).HintText, ": ")
+	_, mend, _ := strings.Cut(pg.Describe(note("second")).Hint(), ": ")
 	testkit.Exec(t, dsn, mend)
 	must.OK(t, note("second"))
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -184,9 +186,13 @@ func (newerInKafkaError) Error() string {
 }
 
 // Hint returns the operator's next step.
-func (newerInKafkaError) Hint() string {
-	return `review them with "walpost quarantine list --code newer_in_kafka". If an event was never discarded, "walpost quarantine retry ID" publishes it after the newer ones; ` +
-		`for the others, see "A restore lost a quarantine decision" in docs/reference/rare-incidents.md`
+func (e newerInKafkaError) Hint() string { return e.Remedy().String() }
+
+// Remedy returns the hint as steps, for walpost's own output.
+func (e newerInKafkaError) Remedy() *problem.Remedy {
+	return problem.Do("review them with %q", walpost.QuarantineListCode.With("newer_in_kafka")).
+		Or("If an event was never discarded, %q publishes it after the newer ones; "+
+			`for the others, see "A restore lost a quarantine decision" in docs/reference/rare-incidents.md`, walpost.RetryEvent)
 }
 
 // Overtaken is an open event that Kafka lacks although it has a record of the same key.

@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -150,9 +152,13 @@ func (rowMissingError) Error() string {
 }
 
 // Hint returns the operator's next step.
-func (rowMissingError) Hint() string {
-	return `revert the change to the row, the SELECT privilege or the payload's mapping, then run "walpost quarantine retry --code row_missing". ` +
-		`If the row is deleted, restore the payload from a backup with "walpost quarantine replace ID --payload FILE --reason WHY"`
+func (e rowMissingError) Hint() string { return e.Remedy().String() }
+
+// Remedy returns the hint as steps, for walpost's own output.
+func (e rowMissingError) Remedy() *problem.Remedy {
+	return problem.Do("revert the change to the row, the SELECT privilege or the payload's mapping, then run %q",
+		walpost.RetryCode.With("row_missing")).
+		Or("If the row is deleted, restore the payload from a backup with %q", walpost.ReplacePayload)
 }
 
 // Values reads the outbox rows with some event ids, within an open transaction, and calls each with the value of each

@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -94,13 +96,13 @@ func (s Schema) upgradable() bool { return s.owned && (!s.stored || s.Version < 
 
 // Check returns an error if the tables are too old for this release, or incomplete.
 func (s Schema) Check() error {
-	const hint = `run "walpost init" as the owner of the tables`
+	hint := problem.Do("run %q as the owner of the tables", walpost.Init)
 	switch {
 	case s.outdated():
-		return &pg.Error{HintText: hint, Text: fmt.Sprintf(
+		return &pg.Error{Fix: hint, Text: fmt.Sprintf(
 			"the tables in schema walpost have version %d, and this release needs version %d: a crash of the relay can duplicate events", s.Version, requiredVersion)}
 	case s.incomplete:
-		return &pg.Error{HintText: hint, Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
+		return &pg.Error{Fix: hint, Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
 	}
 	return nil
 }
@@ -170,8 +172,8 @@ func advanceSequence(ctx context.Context, db Executor, taken *pgconn.PgError) er
 		return nil
 	}
 	return &pg.Error{
-		Text:     "the sequences of walpost's tables are behind the existing rows, for example after logical replication: " + taken.Error(),
-		HintText: `run "walpost init" as the owner of schema walpost to advance the sequences`,
+		Text: "the sequences of walpost's tables are behind the existing rows, for example after logical replication: " + taken.Error(),
+		Fix:  problem.Do("run %q as the owner of schema walpost to advance the sequences", walpost.Init),
 	}
 }
 
@@ -218,16 +220,16 @@ func (s *Store) Usable(ctx context.Context) error {
 }
 
 // accessHint returns the remedy for an ErrNoStore.
-func accessHint(err error, conn *pgx.Conn) string {
+func accessHint(err error, conn *pgx.Conn) *problem.Remedy {
 	switch state := pg.SQLState(err); {
 	case state == pgerrcode.InsufficientPrivilege && strings.Contains(err.Error(), "row-level security"):
-		return "alter table " + strings.Join(Tables, " disable row level security; alter table ") + " disable row level security"
+		return problem.Do("alter table %s disable row level security", strings.Join(Tables, " disable row level security; alter table "))
 	case state == pgerrcode.InsufficientPrivilege:
-		return strings.Join(Grants(pg.QuoteIdent(conn.Config().User)), "; ")
+		return problem.SQL(strings.Join(Grants(pg.QuoteIdent(conn.Config().User)), "; "))
 	case state == pgerrcode.ReadOnlySQLTransaction, conn.PgConn().ParameterStatus("in_hot_standby") == "on":
-		return "also name the primary in postgres.dsn: a standby is read-only"
+		return problem.Do("also name the primary in postgres.dsn: a standby is read-only")
 	}
-	return `run "walpost init" to create or upgrade walpost's tables`
+	return problem.Do("run %q to create or upgrade walpost's tables", walpost.Init)
 }
 
 // Hidden is what a role can tell about walpost's tables without reading them. It covers all slots of the database.

@@ -373,5 +373,5 @@ func (s *Store) explainTimeout(err error) error {
 	if why == nil || !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return &pg.Error{Text: why.Error(), HintText: problem.Hint(why), Err: errors.Join(why, err)}
+	return &pg.Error{Text: why.Error(), Fix: problem.RemedyOf(why), Err: errors.Join(why, err)}
 }

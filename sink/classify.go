@@ -31,21 +31,25 @@ func Answered(reason string) bool { return client.IsCode(reason) }
 
 // What holds records without an error of the cluster.
 var (
-	noLeader        = client.ClassifyCode(kafka.LeaderNotAvailable)
-	noAnswer        = client.Verdict{Class: client.Passing, Reason: "no_answer", MaybeStored: true, StaleMetadata: true, Hint: "check the broker's log, and please report this as a bug"}
-	noSuchPartition = client.Verdict{Class: client.Poison, Reason: NoSuchPartition, Hint: "correct the partition column, or add partitions to the topic"}
-	notRegistered   = client.Verdict{Class: client.Passing, Reason: NotRegistered, Hint: "check what blocks writes to walpost.checkpoint and walpost.checkpoint_offset, such as a lock or a full disk"}
-	movedAway       = client.Verdict{Class: client.Passing, Reason: Moved, Hint: "restart walpost to publish to the new cluster; it then reports what is missing there. " +
-		"If the move was unintended, point the addresses back at the original cluster"}
-	throttled = client.Verdict{Class: client.Passing, Reason: Throttled, Hint: "raise the producer_byte_rate or request_percentage quota of walpost's principal or client id. " +
-		"A throttle delay that is already imposed still applies: restart walpost to end it"}
+	noLeader = client.ClassifyCode(kafka.LeaderNotAvailable)
+	noAnswer = client.Verdict{Class: client.Passing, Reason: "no_answer", MaybeStored: true, StaleMetadata: true,
+		Hint: problem.Do("check the broker's log, and please report this as a bug")}
+	noSuchPartition = client.Verdict{Class: client.Poison, Reason: NoSuchPartition, Hint: problem.Do("correct the partition column, or add partitions to the topic")}
+	notRegistered   = client.Verdict{Class: client.Passing, Reason: NotRegistered,
+		Hint: problem.Do("check what blocks writes to walpost.checkpoint and walpost.checkpoint_offset, such as a lock or a full disk")}
+	movedAway = client.Verdict{Class: client.Passing, Reason: Moved,
+		Hint: problem.Do("restart walpost to publish to the new cluster; it then reports what is missing there").
+			Else("If the move was unintended, point the addresses back at the original cluster")}
+	throttled = client.Verdict{Class: client.Passing, Reason: Throttled,
+		Hint: problem.Do("raise the producer_byte_rate or request_percentage quota of walpost's principal or client id").
+			Then("A throttle delay that is already imposed still applies: restart walpost to end it")}
 )
 
 // notRegisteredFor is notRegistered with the error's own hint where the server is gone: no lock and no disk is at fault then.
 func notRegisteredFor(err error) client.Verdict {
 	v := notRegistered
 	if errors.Is(err, net.ErrClosed) {
-		v.Hint = problem.HintOr(err, v.Hint)
+		v.Hint = problem.RemedyOr(err, v.Hint)
 	}
 	return v
 }
@@ -69,6 +73,8 @@ type DeliveryError struct {
 	//
 	// Deprecated: Use HintText or Hint.
 	Way string
+
+	remedy *problem.Remedy
 }
 
 func (e *DeliveryError) Error() string {
@@ -78,8 +84,12 @@ func (e *DeliveryError) Error() string {
 // Hint is what to do about it; it may be empty.
 func (e *DeliveryError) Hint() string { return cmp.Or(e.HintText, e.Way) }
 
+// Remedy returns the hint as steps, for walpost's own output.
+func (e *DeliveryError) Remedy() *problem.Remedy { return cmp.Or(e.remedy, problem.Plain(e.Hint())) }
+
 func failure(topic string, partition int32, v client.Verdict, detail string) *DeliveryError {
-	return &DeliveryError{Topic: topic, Partition: partition, Class: Class(v.Class), Reason: v.Reason, Detail: detail, HintText: v.Hint, Way: v.Hint}
+	hint := v.Hint.String()
+	return &DeliveryError{Topic: topic, Partition: partition, Class: Class(v.Class), Reason: v.Reason, Detail: detail, HintText: hint, Way: hint, remedy: v.Hint}
 }
 
 // exportError replaces the client's error types by those that this package documents.
@@ -88,7 +98,7 @@ func exportError(err error) error {
 		return failure(e.Topic, e.Partition, e.Verdict, e.Detail)
 	}
 	if e, ok := errors.AsType[*client.StalledError](err); ok {
-		return &problem.Error{Text: err.Error(), Err: &StalledError{*e}}
+		return &problem.Error{Text: err.Error(), Fix: e.Remedy(), Err: &StalledError{*e}}
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -12,10 +13,12 @@ import (
 var (
 	// produceThrottled is how Azure Event Hubs answers a request that it would have to delay beyond its timeout.
 	produceThrottled = client.Verdict{Class: client.Passing, Reason: "POLICY_VIOLATION", MaybeStored: true,
-		Hint: "if this persists, raise the service's capacity, such as the throughput units of an Event Hubs namespace, and check its other quotas"}
+		Hint: problem.If("this persists",
+			"raise the service's capacity, such as the throughput units of an Event Hubs namespace, and check its other quotas")}
 	// unexplainedDuplicate is for a batch that the broker claims to have, although it was sent only once. The
 	// batch goes again as it is. If the answer stays the same, the sequence counts as lost.
-	unexplainedDuplicate = client.Verdict{Class: client.Passing, Reason: "DUPLICATE_SEQUENCE_NUMBER", MaybeStored: true, Hint: "no action is needed: the batch is sent again"}
+	unexplainedDuplicate = client.Verdict{Class: client.Passing, Reason: "DUPLICATE_SEQUENCE_NUMBER", MaybeStored: true,
+		Hint: problem.Do("no action is needed: the batch is sent again")}
 )
 
 // explainsDuplicate reports whether an earlier attempt may have stored the lane's batch. Only then does
@@ -34,7 +37,8 @@ func (l *lane) classifyProduce(code kafka.Error, compression string) (v client.V
 	case code == kafka.DuplicateSequenceNumber && l.maybeStored == 0:
 		return unexplainedDuplicate, text
 	case code == kafka.UnsupportedForMessageFormat && compression != "" && compression != "none":
-		v.Hint = "set kafka.compression to none: some services return this error for an unsupported codec, and Event Hubs supports at most gzip. On Apache Kafka, " + v.Hint
+		v.Hint = problem.Do("set kafka.compression to none: some services return this error for an unsupported codec, and Event Hubs supports at most gzip").
+			Then("On Apache Kafka, %s", v.Hint)
 		text = fmt.Sprintf("the broker does not accept the message format, with compression %s", compression)
 	}
 	return v, text

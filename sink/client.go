@@ -80,7 +80,7 @@ func (k *Kafka) GroupMembers(ctx context.Context, group string, limit time.Durat
 // ExplainGroupError says why the members of a group cannot be seen, and what to do about it.
 func (k *Kafka) ExplainGroupError(ctx context.Context, group string, err error) string {
 	cause, hint := k.client.ExplainGroupError(ctx, group, err)
-	return cause + "; " + hint
+	return cause + "; " + hint.String()
 }
 
 // CallMembers makes the members of a group join it again. It gives the names of those that do, and

@@ -9,6 +9,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -41,7 +43,8 @@ func (c *clock) now(last time.Duration) (now time.Time, known bool) {
 
 // wrongClock is the refusal of a timestamp that the application has not chosen. The records have
 // got another one.
-var wrongClock = client.Verdict{Class: client.Passing, Reason: "wrong_clock", Hint: `the records are sent with the broker's time instead; "walpost status" shows which clock is wrong`}
+var wrongClock = client.Verdict{Class: client.Passing, Reason: "wrong_clock",
+	Hint: problem.Do("the records are sent with the broker's time instead; %q shows which clock is wrong", walpost.Status)}
 
 // retime gives the records of a refused batch the broker's time, where theirs is in its future. It is
 // false where there is none, or the application has chosen the time. The mutex is held.
@@ -70,7 +73,7 @@ func (b *broker) retime(l *lane, refused *batch, detail string, limiter *logLimi
 	limiter.logger.Log(level, "event timestamps are ahead of a broker's clock; using the broker's time",
 		zap.Int32("broker", b.id), zap.Duration("events_ahead", time.Duration(ahead)*time.Millisecond),
 		zap.Duration("this_machine_ahead", time.Duration(at.UnixMilli()-now)*time.Millisecond),
-		zap.String("hint", `"walpost status" shows which clock is wrong`))
+		zap.Stringer("hint", problem.Do("%q shows which clock is wrong", walpost.Status)))
 	return true
 }
 

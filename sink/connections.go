@@ -85,7 +85,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 			k.namedCluster = k.cluster
 		}
 		if err := k.moved(); err != nil {
-			k.limiter.log("moved", zap.WarnLevel, "kafka.brokers now points to another cluster", zap.Error(err), zap.String("hint", err.HintText))
+			k.limiter.log("moved", zap.WarnLevel, "kafka.brokers now points to another cluster", zap.Error(err), zap.Stringer("hint", err.Remedy()))
 		}
 		k.mu.Unlock()
 	}

@@ -77,7 +77,7 @@ func (c *contact) onFailure(hold **Hold, v client.Verdict, err error) {
 		return other != nil && other != h && other.loggedReason == v.Reason && client.IsLoginFailure(v.Reason)
 	})
 	if h.noteLogged(v, h.Attempts) && !repeated {
-		c.log.Warn("Kafka request failed", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.String("hint", v.Hint))
+		c.log.Warn("Kafka request failed", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.Stringer("hint", v.Hint))
 	}
 	h.Class, h.Reason = Class(v.Class), v.Reason
 	h.Err = failure("", -1, v, client.ErrorText(err))

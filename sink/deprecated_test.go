@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -49,7 +50,7 @@ func TestReplayMarksWhatWasInKafka(t *testing.T) {
 
 func TestWayIsAHint(t *testing.T) {
 	t.Parallel()
-	if got := failure("t", 0, client.Verdict{Hint: "retry"}, "").Way; got != "retry" {
+	if got := failure("t", 0, client.Verdict{Hint: problem.Do("retry")}, "").Way; got != "retry" {
 		t.Errorf("Way %q", got)
 	}
 	if got := (&DeliveryError{Way: "retry"}).Hint(); got != "retry" {

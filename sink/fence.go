@@ -12,7 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -62,7 +64,8 @@ func (f *fence) giveUp(err error) bool {
 		return false
 	}
 	why, hint := given.explain()
-	f.session.log.Warn("cannot fence earlier relays: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", hint))
+	f.session.log.Warn("cannot fence earlier relays: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why),
+		zap.Stringer("hint", hint))
 	f.off, f.id, f.inVain = given.Error(), "", !errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
 	return true
 }
@@ -272,7 +275,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 			return given
 		}
 		if _, answered := errors.AsType[kafka.Error](err); answered && f.id != "" {
-			v.Hint += fmt.Sprintf(". If this persists for %s, walpost publishes without fencing earlier relays", f.session.timing.protect.Total)
+			v.Hint = v.Hint.Or("If this persists for %s, walpost publishes without fencing earlier relays", f.session.timing.protect.Total)
 		}
 		if v.Class != client.Passing || attempt > youngBroker || v.MaybeStored || v.StaleMetadata {
 			f.session.contact.onFailure(&f.session.contact.sessionHold, v, err)
@@ -304,10 +307,14 @@ func (e *FencedError) Error() string {
 }
 
 // Hint says what to do.
-func (e *FencedError) Hint() string {
-	return "if the takeover was unintended, stop the other instance and restart this one; if there is no other instance, Kafka has lost the id's state, " +
-		"as after a disk rollback, and a restart is enough. If the other instance serves another database created from the same disk image, " +
-		`with the same slot name, "walpost init --copy" gives this one its own id`
+func (e *FencedError) Hint() string { return e.Remedy().String() }
+
+// Remedy returns the hint as steps, for walpost's own output.
+func (e *FencedError) Remedy() *problem.Remedy {
+	return problem.If("the takeover was unintended", "stop the other instance and restart this one").
+		Or("if there is no other instance, Kafka has lost the id's state, as after a disk rollback, and a restart is enough").
+		Or("If the other instance serves another database created from the same disk image, with the same slot name, %q gives this one its own id",
+			walpost.InitCopy)
 }
 
 // Unwrap gives the cause.
@@ -347,31 +354,32 @@ type noFenceError struct {
 
 func (e *noFenceError) Error() string {
 	cause, hint := e.explain()
-	return cause + "; " + hint
+	return cause + "; " + hint.String()
 }
 
 // explain returns why there is no fence, and what to do.
-func (e *noFenceError) explain() (cause, hint string) {
+func (e *noFenceError) explain() (cause string, hint *problem.Remedy) {
 	_, answered := errors.AsType[kafka.Error](e.err)
 	switch {
 	case e.hint != "":
-		return "the cluster has no transaction coordinator", e.hint
+		return "the cluster has no transaction coordinator", problem.Plain(e.hint)
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
-		return client.ErrorText(e.err), "grant WRITE on the TransactionalId " + e.id + " to walpost's principal"
+		return client.ErrorText(e.err), problem.Do("grant WRITE on the TransactionalId %s to walpost's principal", e.id)
 	case errors.Is(e.err, kafka.InvalidTopic):
-		return e.err.Error(), "use only topics that support transactions, or let consumers ignore repeated event ids. " +
-			"No topic is fenced while one that walpost has used refuses them"
+		return e.err.Error(), problem.Do("use only topics that support transactions, or let consumers ignore repeated event ids").
+			Then("No topic is fenced while one that walpost has used refuses them")
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's transactional id cannot complete: one of its partitions has no leader or too few replicas",
-			"start the brokers that host the partition, or lower min.insync.replicas of the topic to the number of remaining replicas. " +
-				"If no replica is missing, check the broker logs for a topic that refuses the transaction marker (as with max.message.bytes=0), " +
-				"fix the topic, and restart that broker"
+			problem.Do("start the brokers that host the partition, or lower min.insync.replicas of the topic to the number of remaining replicas").
+				Or("If no replica is missing, check the broker logs for a topic that refuses the transaction marker (as with " +
+					"max.message.bytes=0), fix the topic, and restart that broker")
 	case errors.Is(e.err, kafka.UnknownTopicOrPartition):
-		return "a previously used topic was deleted, or is not yet known to all brokers", "no action is needed: walpost retries fencing automatically"
+		return "a previously used topic was deleted, or is not yet known to all brokers", problem.Do("no action is needed: walpost retries fencing automatically")
 	case !answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
 		return client.ErrorText(e.err), client.Classify(e.err).Hint
 	}
-	return client.ErrorText(e.err), "walpost retries automatically. If this persists, check the broker logs and that the brokers support transactions"
+	return client.ErrorText(e.err), problem.Do("walpost retries automatically").
+		Or("If this persists, check the broker logs and that the brokers support transactions")
 }
 
 // Unwrap gives the cause.

@@ -42,7 +42,7 @@ func TestEveryErrorHasAHint(t *testing.T) {
 // TestTooFewReplicas: a broker that is gone for good cannot be started.
 func TestTooFewReplicas(t *testing.T) {
 	t.Parallel()
-	for _, hint := range []string{client.ClassifyCode(19).Hint, client.ClassifyCode(20).Hint, client.ClassifyCode(51).Hint, client.ClassifyCode(78).Hint, (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
+	for _, hint := range []string{client.ClassifyCode(19).Hint.String(), client.ClassifyCode(20).Hint.String(), client.ClassifyCode(51).Hint.String(), client.ClassifyCode(78).Hint.String(), (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
 		if !strings.Contains(hint, "min.insync.replicas") || strings.Contains(hint, "delete") {
 			t.Errorf("the hint does not help: %s", hint)
 		}
@@ -55,17 +55,17 @@ func TestWayOut(t *testing.T) {
 	running := []metadata.ResponseBroker{{NodeID: 1}}
 	const lastResort = `"A partition has no leader" in docs/troubleshooting.md`
 	for name, c := range map[string]struct{ hint, want string }{
-		"the wait for a quota that is gone": {throttled.Hint, "restart walpost"},
-		"a broker that hangs":               {client.Classify(os.ErrDeadlineExceeded).Hint, "hangs"},
-		"a request that gets no answer":     {client.Classify(context.DeadlineExceeded).Hint, "hangs"},
-		"the only replica is gone for good": {client.LeaderHint([]int32{3}, running), lastResort},
-		"the last in sync is gone for good": {client.LeaderHint([]int32{1, 3}, running), lastResort},
-		"the leader lacks the listener":     {client.LeaderHint([]int32{3}, running), "a listener with the same name"},
-		"the broker is back, and empty":     {client.LeaderHint([]int32{1}, running), lastResort},
-		"a limit of connections":            {client.Classify(io.EOF).Hint, "max.connections"},
-		"the other SCRAM mechanism":         {client.ClassifyCode(58).Hint, "kafka.sasl.mechanism"},
+		"the wait for a quota that is gone": {throttled.Hint.String(), "restart walpost"},
+		"a broker that hangs":               {client.Classify(os.ErrDeadlineExceeded).Hint.String(), "hangs"},
+		"a request that gets no answer":     {client.Classify(context.DeadlineExceeded).Hint.String(), "hangs"},
+		"the only replica is gone for good": {client.LeaderHint([]int32{3}, running).String(), lastResort},
+		"the last in sync is gone for good": {client.LeaderHint([]int32{1, 3}, running).String(), lastResort},
+		"the leader lacks the listener":     {client.LeaderHint([]int32{3}, running).String(), "a listener with the same name"},
+		"the broker is back, and empty":     {client.LeaderHint([]int32{1}, running).String(), lastResort},
+		"a limit of connections":            {client.Classify(io.EOF).Hint.String(), "max.connections"},
+		"the other SCRAM mechanism":         {client.ClassifyCode(58).Hint.String(), "kafka.sasl.mechanism"},
 		"no way to the coordinator":         {(&noFenceError{err: syscall.ECONNREFUSED}).Error(), "advertised.listeners"},
-		"a password that was corrected":     {client.ClassifyCode(58).Hint, "reloads a password file"},
+		"a password that was corrected":     {client.ClassifyCode(58).Hint.String(), "reloads a password file"},
 	} {
 		if !strings.Contains(c.hint, c.want) {
 			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.hint)
@@ -78,7 +78,7 @@ func TestRefusedTopicName(t *testing.T) { virtual(t, testRefusedTopicName) }
 func testRefusedTopicName(t *testing.T) {
 	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
 	k.holdTopic(tp, kafka.InvalidTopic)
-	if hint := hintOf(*tp.hold); hint != client.ClassifyCode(kafka.InvalidTopic).Hint {
+	if hint := hintOf(*tp.hold); hint != client.ClassifyCode(kafka.InvalidTopic).Hint.String() {
 		t.Errorf("hint %q", hint)
 	}
 }
@@ -126,7 +126,7 @@ func TestSilentBroker(t *testing.T) { virtual(t, testSilentBroker) }
 func testSilentBroker(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.client.SetAdvertised([]string{"kafka:9092"})
-	if hint := k.contact.withAddresses(client.Classify(os.ErrDeadlineExceeded)).Hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
+	if hint := k.contact.withAddresses(client.Classify(os.ErrDeadlineExceeded)).Hint; !strings.Contains(hint.String(), "hangs") || !strings.Contains(hint.String(), "kafka:9092") {
 		t.Errorf("hint %q", hint)
 	}
 }

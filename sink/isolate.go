@@ -92,7 +92,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 	}
 	if !l.aside {
 		k.limiter.log("aside", zapcore.WarnLevel, "partition unavailable: quarantining its events", zap.String("topic", l.topic.name),
-			zap.Int32("partition", l.partition), zap.String("reason", l.hold.Reason), zap.String("hint", e.HintText))
+			zap.Int32("partition", l.partition), zap.String("reason", l.hold.Reason), zap.Stringer("hint", e.Remedy()))
 	}
 	l.aside = true
 	l.limit, l.attempts, l.headRefused = 0, 0, false

@@ -2,13 +2,13 @@ package sink
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
@@ -45,8 +45,8 @@ type lane struct {
 	refusals      refusalSpacing
 	doubt         *inDoubt
 	readBack      *readBack
-	leaderChanged time.Time // when the leader changed, or there was none any more
-	toLeader      string    // what brings a leader back, while there is none
+	leaderChanged time.Time       // when the leader changed, or there was none any more
+	toLeader      *problem.Remedy // what brings a leader back, while there is none
 	replicas      client.Replicas
 	attempts      int        // failed ones in a row
 	batchEnds     []batchEnd // acked batches that Progress has not passed, oldest first
@@ -235,8 +235,9 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string
 		}
 		l.headRefused = true
 		if k.quarantine.Keep != nil { // until something is delivered, it is the configuration's fault
-			v.Hint += fmt.Sprintf(". The event is not quarantined, because %d events in a row were refused for this reason (quarantine.in_a_row); "+
-				"if the events rather than the configuration are at fault, restart with --quarantine-in-a-row 0", k.quarantine.InARow)
+			v.Hint = v.Hint.Then("The event is not quarantined, because %d events in a row were refused for this reason (quarantine.in_a_row)",
+				k.quarantine.InARow).
+				Or("if the events rather than the configuration are at fault, restart with --quarantine-in-a-row 0")
 			k.holdLane(l, v, detail)
 			k.retries.delay(l, k.timing.Backoff(client.Passing, l.attempts))
 			return
@@ -269,7 +270,8 @@ var renewedEpoch = client.Verdict{Class: client.Passing, Reason: "renewed_epoch"
 // disputed is the refusal of a partition that has seen a newer epoch of our producer. Any client that may
 // write to the topic can have sent that epoch. The coordinator of the transactional id knows whether another
 // relay has the id.
-var disputed = client.Verdict{Class: client.Passing, Reason: "disputed_epoch", Hint: "no action is needed: walpost is checking whether another relay has taken over"}
+var disputed = client.Verdict{Class: client.Passing, Reason: "disputed_epoch",
+	Hint: problem.Do("no action is needed: walpost is checking whether another relay has taken over")}
 
 // begun says whether the broker may know sequences of the lane's epoch. Then no lane may begin at 0 in that
 // epoch again, also none that takes the place of this one: the broker would take a new batch for a repeat, and
@@ -301,7 +303,7 @@ func (k *Kafka) holdLane(l *lane, v client.Verdict, detail string) {
 			level = k.limiter.level(v.Reason, level)
 		}
 		k.log.Log(level, "partition blocked", zap.String("topic", h.Topic), zap.Int32("partition", h.Partition),
-			zap.Stringer("class", v.Class), zap.String("reason", v.Reason), zap.String("detail", detail), zap.String("hint", v.Hint))
+			zap.Stringer("class", v.Class), zap.String("reason", v.Reason), zap.String("detail", detail), zap.Stringer("hint", v.Hint))
 	}
 	h.Class, h.Reason, h.Attempts = Class(v.Class), v.Reason, l.attempts
 	h.Err = failure(h.Topic, h.Partition, v, detail)

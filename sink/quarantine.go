@@ -13,6 +13,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -258,7 +260,7 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	l.attempts, l.headRefused = 0, false
 	k.holds.endLane(l)
 	k.limiter.log("quarantine", zapcore.WarnLevel, "event refused and quarantined", zap.String("topic", l.topic.name),
-		zap.Int32("partition", l.partition), zap.String("reason", v.Reason), zap.String("hint", `"walpost quarantine list" shows it`))
+		zap.Int32("partition", l.partition), zap.String("reason", v.Reason), zap.Stringer("hint", problem.Do("%q shows it", walpost.QuarantineList)))
 	return true
 }
 

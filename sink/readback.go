@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
@@ -72,7 +73,7 @@ func (k *Kafka) checkStored(l *lane, v client.Verdict, sent time.Time) (int64, c
 
 // whileReadingBack turns a refusal into a reason to send the same batch again.
 func whileReadingBack(v client.Verdict) client.Verdict {
-	return client.Verdict{Class: client.Passing, Reason: v.Reason, MaybeStored: true, ReadingBack: true, Hint: readBackHint}
+	return client.Verdict{Class: client.Passing, Reason: v.Reason, MaybeStored: true, ReadingBack: true, Hint: problem.Plain(readBackHint)}
 }
 
 // expireReadBack drops the search when the lane fails for another reason, because the partition may

@@ -9,6 +9,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -17,10 +18,13 @@ import (
 // them, it measures the limit. Only a batch that the broker certainly did not read is split or refused.
 
 var (
-	tooWide  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise socket.request.max.bytes of the brokers if the service allows that, set kafka.compression, or make the event smaller at its source"}
-	overMax  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise kafka.max_request_bytes, set kafka.compression, or make the event smaller at its source"}
+	tooWide = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true,
+		Hint: problem.Do("raise socket.request.max.bytes of the brokers if the service allows that, set kafka.compression, " +
+			"or make the event smaller at its source")}
+	overMax = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true,
+		Hint: problem.Do("raise kafka.max_request_bytes, set kafka.compression, or make the event smaller at its source")}
 	closedOn = client.Verdict{Class: client.Passing, Reason: "connection_closed", MaybeStored: true, StaleMetadata: true,
-		Hint: "check the broker's log; if it reports oversized requests, raise socket.request.max.bytes"}
+		Hint: problem.Do("check the broker's log").Or("if it reports oversized requests, raise socket.request.max.bytes")}
 )
 
 // most is n, or less where the broker takes less in a request. A tenth of its limit is left for errors of the estimate.
@@ -110,7 +114,7 @@ func (s *sender) classifyUnanswered(ctx context.Context, r *request, err error) 
 func (b *broker) closedVerdict(v client.Verdict, size int) client.Verdict {
 	if b.closesLarge {
 		v = closedOn
-		v.Hint = fmt.Sprintf("broker %d responds to other requests, but closes the connection on one of about %d bytes: %s", b.id, size, v.Hint)
+		v.Hint = problem.Do("broker %d responds to other requests, but closes the connection on one of about %d bytes: %s", b.id, size, v.Hint)
 	}
 	return v
 }

@@ -12,11 +12,12 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // abandoned is the verdict on a batch whose response the sender did not wait for.
-var abandoned = client.Verdict{Class: client.Passing, Reason: noAnswer.Reason, Hint: "no action is needed: the batch is sent again"}
+var abandoned = client.Verdict{Class: client.Passing, Reason: noAnswer.Reason, Hint: problem.Do("no action is needed: the batch is sent again")}
 
 // onResponse settles a request, partition by partition, and reports the acknowledged records. Only a fatal
 // error is returned.

@@ -68,7 +68,7 @@ func (k *Kafka) followCertificate(ctx context.Context, before *x509.Certificate)
 	k.certificate = wrong
 	k.mu.Unlock()
 	if wrong != nil && !told {
-		k.log.Warn("the client certificate is not valid", zap.Error(wrong), zap.String("hint", client.Classify(wrong).Hint))
+		k.log.Warn("the client certificate is not valid", zap.Error(wrong), zap.Stringer("hint", client.Classify(wrong).Hint))
 	}
 	if wrong != nil || !changed {
 		return before

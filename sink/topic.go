@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -286,7 +287,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	for i := range leaders {
 		leaders[i] = -1
 	}
-	ways, synced := make(map[int32]string), make(map[int32]client.Replicas) // ways to a leader
+	ways, synced := make(map[int32]*problem.Remedy), make(map[int32]client.Replicas) // ways to a leader
 	for i := range partitions {
 		p := &partitions[i]
 		if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(leaders) {
@@ -316,7 +317,8 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		}
 		if time.Since(t.fewer) < k.timing.metadata {
 			for len(leaders) < len(t.lanes) {
-				ways[int32(len(leaders))] = fmt.Sprintf("no action is needed: the cluster now reports %d partitions for the topic, and walpost adopts that count in a few seconds", len(partitions))
+				ways[int32(len(leaders))] = problem.Do("no action is needed: the cluster now reports %d partitions for the topic, and walpost adopts that count in a few seconds",
+					len(partitions))
 				leaders = append(leaders, -1)
 			}
 			incomplete = true
@@ -495,24 +497,24 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	cause := k.contact.withAddresses(v)
 	unreachable := t.uncreatable && (client.IsDialFailure(v.Reason) || v.Reason == client.ReasonConnection)
 	if missing := client.ClassifyCode(kafka.UnknownTopicOrPartition); v.Reason == missing.Reason || t.uncreatable {
-		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s %s)", shell.Quote(t.name), k.client.ToolFlags())
+		by := problem.Do("create it (%s)", problem.Literal("kafka-topics.sh --create --topic "+shell.Quote(t.name)+" "+k.client.ToolFlags()))
 		switch {
 		case unreachable:
 			by = cause.Hint
 		case !t.uncreatable:
 			detail = "the topic does not exist"
-			by += ", or set topics.create"
+			by = problem.Do("%s, or set topics.create", by)
 			if k.opt.Topics.Create && !k.mayCreate() {
-				by = fmt.Sprintf("create the topic by hand if it is intended: this process has created %d topics and reached topics.create_limit", k.created)
+				by = problem.Do("create the topic by hand if it is intended: this process has created %d topics and reached topics.create_limit", k.created)
 			}
 		case v.Reason == client.ClassifyCode(kafka.TopicAlreadyExists).Reason:
 			detail, by = "the cluster reports the topic as missing, but refuses to create it because it already exists", v.Hint
 		case v.Reason == TopicDenied, v.Reason == "CLUSTER_AUTHORIZATION_FAILED":
-			by = "grant CREATE on the topic to walpost's principal, or " + by
+			by = problem.Do("grant CREATE on the topic to walpost's principal, or %s", by)
 		case v.Reason == client.ClassifyCode(kafka.InvalidTopic).Reason:
 			by = v.Hint // Kafka refuses the name to an operator, too
 		case v.Class != client.Passing:
-			by = v.Hint + "; or " + by
+			by = v.Hint.Or("or %s", by)
 		}
 		if !t.uncreatable || v.Class != client.Passing {
 			v.Class = client.Permanent
@@ -525,7 +527,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 		if k.holds.topics >= MaxHolds { // the application's events decide how many topics there are
 			level = k.limiter.level("topic blocked", level)
 		}
-		k.log.Log(level, "topic blocked", zap.String("topic", t.name), zap.String("reason", v.Reason), zap.String("hint", v.Hint))
+		k.log.Log(level, "topic blocked", zap.String("topic", t.name), zap.String("reason", v.Reason), zap.Stringer("hint", v.Hint))
 		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
 	if k.quarantine.heldTopic(t.name) { // its records go there from now on

@@ -518,7 +518,7 @@ func TestToLeader(t *testing.T) {
 		"start brokers 3, 4:":         {3, 4},
 		"start the broker that leads": nil,
 	} {
-		if hint := client.LeaderHint(replicas, running); !strings.HasPrefix(hint, want) {
+		if hint := client.LeaderHint(replicas, running); !strings.HasPrefix(hint.String(), want) {
 			t.Errorf("replicas %v: %q, want %q", replicas, hint, want)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -20,11 +22,10 @@ const RecordsLost = "records_lost"
 // RecordsLostDetail explains RecordsLost in the form of Quarantined.Detail.
 const RecordsLostDetail = recordsLostText + `; "walpost recover" publishes the lost events and then these; "walpost recover --give-up REASON" publishes only these`
 
-const (
-	recordsLostText = "Kafka has lost older records of the topic, and newer events wait for them"
-	recordsLostHint = `run "walpost recover" to publish the lost events and then the waiting ones; ` +
-		`for alternatives, see "When Kafka has lost records" in docs/operator-commands.md`
-)
+const recordsLostText = "Kafka has lost older records of the topic, and newer events wait for them"
+
+var recordsLostHint = problem.Do("run %q to publish the lost events and then the waiting ones", walpost.Recover).
+	Or(`for alternatives, see "When Kafka has lost records" in docs/operator-commands.md`)
 
 // Waiting selects the topics that take no records.
 type Waiting struct {
@@ -105,7 +106,7 @@ func (w *lossHolds) apply(t *topic) {
 	case waits && t.hold == nil:
 		v := client.Verdict{Class: client.Permanent, Reason: RecordsLost, Hint: recordsLostHint}
 		w.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
-		w.limiter.log("waits", zap.WarnLevel, "topic paused: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.Hint))
+		w.limiter.log("waits", zap.WarnLevel, "topic paused: "+recordsLostText, zap.String("topic", t.name), zap.Stringer("hint", v.Hint))
 		signal(w.refresh)
 	case !waits && t.heldForLoss():
 		w.holds.endTopic(t)

@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-const changedHint = `rows inserted in between may be missing from the stream: run "walpost recover" unless the relay backfills them automatically`
+var changedHint = problem.Do("rows inserted in between may be missing from the stream: run %q unless the relay backfills them automatically",
+	walpost.Recover)
 
 // Changed says what became different since p in a way that lost rows or may
 // have: PostgreSQL skips the rows of that time without a word. A new partition
@@ -63,7 +66,7 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 // difference is the first one that Changed tells of.
 func (p *Published) difference(now *Published) *Error {
 	changed := func(kind error, format string, args ...any) *Error {
-		return withWay(&Error{Kind: kind, Text: fmt.Sprintf(format, args...), HintText: changedHint})
+		return withWay(&Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: changedHint})
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:

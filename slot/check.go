@@ -3,6 +3,9 @@ package slot
 import (
 	"fmt"
 	"regexp"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 var slotName = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
@@ -25,25 +28,28 @@ func CheckSlot(info *Info, database string) error {
 	if !info.Exists {
 		return notFound(info.Name, nil)
 	}
-	unfit := func(text, hint string) error {
-		return withWay(&Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, HintText: hint})
+	unfit := func(text string, hint *problem.Remedy) error {
+		return withWay(&Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, Fix: hint})
 	}
 	const another = "choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop"
 	switch {
 	case info.SlotType != "logical":
-		return unfit("is a "+info.SlotType+" slot: a standby or a backup tool may own it", "choose another name with --slot")
+		return unfit("is a "+info.SlotType+" slot: a standby or a backup tool may own it", problem.Do("choose another name with --slot"))
 	case info.Temporary:
-		return unfit("is temporary: PostgreSQL drops it when the session that created it ends", "choose another name with --slot")
+		return unfit("is temporary: PostgreSQL drops it when the session that created it ends", problem.Do("choose another name with --slot"))
 	case info.Plugin != "pgoutput":
-		return unfit(fmt.Sprintf("uses plugin %q, not pgoutput: another program may own it", info.Plugin), another)
+		return unfit(fmt.Sprintf("uses plugin %q, not pgoutput: another program may own it", info.Plugin), problem.Plain(another))
 	case info.Database != database:
 		return unfit(fmt.Sprintf("belongs to database %q, not to %q", info.Database, database),
-			fmt.Sprintf("name database %[1]q in --dsn, or choose another name with --slot: slot names are unique across a server's databases. If this database has replaced %[1]q (restore or rename), "+
-				`run "walpost drain" against %[1]q, run "walpost init --slot NAME" here and give the relay that --slot, then run "walpost slot drop --reason WHY" against %[1]q to release its retained WAL`, info.Database))
+			problem.Do("name database %q in --dsn, or choose another name with --slot: slot names are unique across a server's databases",
+				info.Database).
+				Or("If this database has replaced %q (restore or rename), run %q against %q, run %q here and give the relay that --slot, "+
+					"then run %q against %q to release its retained WAL",
+					info.Database, walpost.Drain, info.Database, walpost.InitSlot, walpost.SlotDropWhy, info.Database))
 	case info.TwoPhase:
-		return unfit("decodes prepared transactions (two_phase), so events would be published before they are committed", another)
+		return unfit("decodes prepared transactions (two_phase), so events would be published before they are committed", problem.Plain(another))
 	case info.InRecovery && info.Synced != nil && *info.Synced:
-		return unfit("is a synchronized copy on a standby", "connect to the primary: list all hosts of the cluster in --dsn")
+		return unfit("is a synchronized copy on a standby", problem.Do("connect to the primary: list all hosts of the cluster in --dsn"))
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
 	case info.BeyondWAL:
@@ -51,7 +57,7 @@ func CheckSlot(info *Info, database string) error {
 			Kind: ErrLost,
 			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
 				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
-			HintText: recoverHint,
+			Fix: recoverHint,
 		})
 	}
 	return nil
@@ -59,7 +65,7 @@ func CheckSlot(info *Info, database string) error {
 
 // lostSlot names cause, range and hint of an invalidated slot.
 func lostSlot(info *Info) *Error {
-	cause, first := info.InvalidationCause, ""
+	cause, hint := info.InvalidationCause, recoverHint
 	switch cause {
 	case "", "wal_removed":
 		// Before 17 the server does not tell; this is the usual one.
@@ -68,7 +74,8 @@ func lostSlot(info *Info) *Error {
 		cause = "it was idle for longer than idle_replication_slot_timeout"
 	case "rows_removed":
 		cause = "a conflict with recovery removed catalog rows that it needed"
-		first = "to prevent a recurrence, set hot_standby_feedback = on and primary_slot_name on the standby, and keep that physical slot on the primary. Then "
+		hint = problem.Do("to prevent a recurrence, set hot_standby_feedback = on and primary_slot_name on the standby, and keep that physical slot on the primary").
+			Then("Then %s", hint)
 	case "wal_level_insufficient":
 		cause = "wal_level was lowered"
 	}
@@ -80,8 +87,8 @@ func lostSlot(info *Info) *Error {
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
-		HintText: first + recoverHint,
+		Fix: hint,
 	})
 }
 
-const recoverHint = `"walpost recover" recreates the slot and backfills those events from the table; preview it with --plan`
+var recoverHint = problem.Describe("%q recreates the slot and backfills those events from the table; preview it with --plan", walpost.Recover)

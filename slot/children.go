@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 const childrenSQL = `
@@ -36,8 +38,9 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 			return withWay(&Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
-				HintText: "drop the trigger or rule that writes to it, and then: begin; insert into " + t.quoted() + " overriding system value select * from " + child.quoted() +
-					"; drop table " + child.quoted() + "; commit; if you need partitions, make the outbox a partitioned table",
+				Fix: problem.Do("drop the trigger or rule that writes to it, and then: begin; insert into %s overriding system value select * from %s; "+
+					"drop table %s; commit", t.quoted(), child.quoted(), child.quoted()).
+					Or("if you need partitions, make the outbox a partitioned table"),
 			})
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -32,8 +34,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		// The slot came from a copy of the data directory that is older than the WAL.
 		return withWay(&Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
-			Text:     fmt.Sprintf("slot %s needs WAL that has been removed: %s", quote(slot), pe.Message),
-			HintText: `"walpost recover" recreates the slot and backfills the missing events from the table; preview it with --plan`,
+			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", quote(slot), pe.Message),
+			Fix:  problem.Describe("%q recreates the slot and backfills the missing events from the table; preview it with --plan", walpost.Recover),
 		})
 	case pe.Code == pgerrcode.UndefinedObject:
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
@@ -43,7 +45,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
 				e.Text = info.runsOutText()
-				e.setHint(info.runsOutHint())
+				e.setHint(problem.Plain(info.runsOutHint()))
 			}
 		}
 		return e
@@ -52,14 +54,16 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
 	case unreadable(pe):
 		e := pg.Describe(err)
-		const anew = `stop the relay, run "walpost slot drop --leave-gap --reason WHY" and "walpost recover", and start it again`
-		e.HintText = "PostgreSQL cannot use its own files: fix the cause in the server log, and the relay resumes automatically. If the WAL is permanently damaged, " + anew
+		anew := problem.Do("stop the relay, run %q and %q, and start it again", walpost.SlotDropLeaveGap, walpost.Recover)
+		e.Fix = problem.Do("PostgreSQL cannot use its own files: fix the cause in the server log, and the relay resumes automatically").
+			Or("If the WAL is permanently damaged, %s", anew)
 		if pe.Code == "XX000" && s.history.Timeline > 1 { // before 16, PostgreSQL does not invalidate such a slot
-			e.HintText = "check the server log for a file error that you can fix. If the WAL is permanently damaged, or vacuum on the primary removed catalog rows that the slot needs while this server was a standby, " + anew +
-				"; the skipped events are backfilled from the table"
+			e.Fix = problem.Do("check the server log for a file error that you can fix").
+				Or("If the WAL is permanently damaged, or vacuum on the primary removed catalog rows that the slot needs while this server "+
+					"was a standby, %s; the skipped events are backfilled from the table", anew)
 		}
 		if pe.Code == "XX000" {
-			e.HintText += ". The same steps apply if a restore left a slot that is newer than the data"
+			e.Fix = e.Fix.Then("The same steps apply if a restore left a slot that is newer than the data")
 		}
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == pgerrcode.ObjectNotInPrerequisiteState:
@@ -151,8 +155,9 @@ func Stranger(info *Info) *Error {
 	}
 	return withWay(&Error{
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
-		Text:     "walpost publishes nothing: another program is using slot " + quote(info.Name) + ". It is active" + holder(info),
-		HintText: "stop that program: walpost never receives the events that it confirms. During a migration from Debezium, this is expected until you stop the connector",
+		Text: "walpost publishes nothing: another program is using slot " + quote(info.Name) + ". It is active" + holder(info),
+		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
+			Warn("During a migration from Debezium, this is expected until you stop the connector"),
 	})
 }
 
@@ -170,7 +175,7 @@ func heldBy(info *Info) *Error {
 			HintText: "PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish",
 		})
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
-			e.setHint(e.HintText + ". The oldest is " + p.name() + "; to end it: " + p.End())
+			e.setHint(e.Remedy().Then("The oldest is %s; to end it: %s", p.name(), p.End()))
 		}
 		return e
 	}
@@ -205,8 +210,10 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 func notFound(slot string, cause error) *Error {
 	return withWay(&Error{
 		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
-		Text:     fmt.Sprintf("slot %q does not exist", slot),
-		HintText: `for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table`,
+		Text: fmt.Sprintf("slot %q does not exist", slot),
+		Fix: problem.Describe("for a first setup, run %q", walpost.Init).
+			OrElse(problem.Describe("if the slot was dropped or is missing on this server, %q recreates it and backfills the missing events from the table",
+				walpost.Recover)),
 	})
 }
 
@@ -218,11 +225,13 @@ func WithoutTable(err error) error {
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
-		e.setHint(`"walpost recover" recreates the slot; ` + lost)
+		e.setHint(problem.Do("%q recreates the slot; %s", walpost.Recover, lost))
 	case e.Kind == ErrNotFound:
-		e.setHint(`for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it; ` + lost)
+		e.setHint(problem.Describe("for a first setup, run %q", walpost.Init).
+			Or("if the slot was dropped or is missing on this server, %q recreates it; %s", walpost.Recover, lost))
 	case isSkipping(err):
-		e.setHint(`run "walpost init" to create the publication. If the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`)
+		e.setHint(problem.If("the publication is missing", "run %q to create it", walpost.Init).
+			Else(`If it exists, or the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`))
 	}
 	return err
 }
@@ -251,7 +260,8 @@ func publicationGone(publication, code string, cause error) *Error {
 	return withWay(&Error{
 		Kind: ErrPublication, SQLState: code, Err: cause,
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
-		HintText: `run "walpost init" to create the publication; the relay then skips that part of the WAL and backfills it from the table. ` +
-			`If the error persists, stop the relay, run "walpost slot advance --leave-gap", start it again, and backfill with "walpost recover"`,
+		Fix: problem.If("the publication is missing",
+			"run %q to create it; the relay then skips that part of the WAL and backfills it from the table", walpost.Init).
+			Else("If it exists, or the error persists, stop the relay, run %q, start it again, and backfill with %q", walpost.SlotSkip, walpost.Recover),
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -77,8 +78,8 @@ func TestNoticeOfAMissingPublication(t *testing.T) {
 	}
 	_, err := s.Receive()
 	const want = "error: publication \"pub\" did not exist at this point of the WAL: Publikation »pub« wurde nicht geladen\n" +
-		`hint: run "walpost init" to create the publication; the relay then skips that part of the WAL and backfills it from the table. ` +
-		`If the error persists, stop the relay, run "walpost slot advance --leave-gap", start it again, ` +
+		`hint: if the publication is missing, run "walpost init" to create it; the relay then skips that part of the WAL and backfills it from the table. ` +
+		`If it exists, or the error persists, stop the relay, run "walpost slot advance --leave-gap", start it again, ` +
 		`and backfill with "walpost recover"`
 	if got := twoLines(err); got != want || !errors.Is(err, ErrPublication) {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -91,8 +92,16 @@ func TestSlotOfAnotherProgram(t *testing.T) {
 	pid := int32(7)
 	for name, strange := range map[string]bool{"pg_recvlogical": true, "Debezium Streaming": true, "walpost/orders/abc": false, "": false} {
 		err := heldBy(&Info{Name: "orders", Active: true, ActivePID: &pid, HolderApplication: name})
-		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, ErrInUse) || !IsPassing(err) || err.HintText == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
+		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, ErrInUse) || !IsPassing(err) || err.Hint() == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
 			t.Errorf("%q: %s", name, twoLines(err))
 		}
+	}
+}
+
+func TestNextStepForAMissingPublicationCoversOneThatExists(t *testing.T) {
+	t.Parallel()
+	step := publicationGone("p", "42704", nil).Remedy().First()
+	if step.If == "" || !strings.Contains(step.Else.String(), walpost.SlotSkip.String()) {
+		t.Errorf("the next step is: %s", step.Text())
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -127,19 +129,18 @@ func (c coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error)
 
 func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publication, tables []Table, found foundTables) (*Published, error) {
 	if p == nil {
-		hint := `run "walpost init" to create or recreate the publication`
+		hint := problem.Do("run %q to create or recreate the publication", walpost.Init)
 		if len(tables) > 0 {
-			hint += "; rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first"
+			hint = hint.Warn("rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first")
 		}
-		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", HintText: hint})
+		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", Fix: hint})
 	}
 	if !p.Insert {
 		fix := "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert')"
 		return nil, withWay(&Error{
-			Kind:     ErrPublication,
-			Text:     "publication " + quote(p.Name) + " does not publish inserts",
-			HintSQL:  fix,
-			HintText: fix + "; rows written meanwhile are shown as a gap",
+			Kind: ErrPublication,
+			Text: "publication " + quote(p.Name) + " does not publish inserts",
+			Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 		})
 	}
 	published := &Published{Publication: *p, Waiting: c.selection.Waiting, Incomplete: c.selection.Err != nil}

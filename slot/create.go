@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -46,10 +48,10 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 		})
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
 		return 0, withWay(&Error{
-			Kind:     ErrServer,
-			Text:     "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
-			HintSQL:  "alter system set wal_level = logical",
-			HintText: "alter system set wal_level = logical, then restart the server; on a managed service, use the provider's parameter instead",
+			Kind: ErrServer,
+			Text: "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
+			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
+				Or("on a managed service, use the provider's parameter instead"),
 		})
 	}
 	return version, nil
@@ -210,14 +212,15 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = ErrDenied
-		e.setHint("alter role " + pg.QuoteIdent(conn.Config().User) + ` replication (on a managed service, grant the provider's replication role), or have an administrator run the output of "walpost init --print"`)
+		e.setHint(problem.Do("alter role %s replication (on a managed service, grant the provider's replication role), or have an administrator run the output of %q",
+			pg.QuoteIdent(conn.Config().User), walpost.InitPrint))
 		if lacking := pg.CheckDefaultRole(ctx, conn); lacking != nil {
 			e.Text += ": " + lacking.Text
-			e.setHint(lacking.HintText)
+			e.setHint(lacking.Remedy())
 		}
 	case pgerrcode.DuplicateObject:
 		e.Kind = ErrInUse
-		e.setHint("another session created the slot at the same time; run the command again")
+		e.setHint(problem.Do("another session created the slot at the same time; run the command again"))
 	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
@@ -230,27 +233,28 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
 			e.Err = nil
 			e.Text = doing + `: decoding on a standby also requires wal_level "logical" on its primary`
-			e.setHint("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up")
+			e.setHint(problem.Do("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up"))
 		}
 	case pgerrcode.LockNotAvailable, pgerrcode.QueryCanceled:
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
-		e.setHint("wait for those transactions or terminate them, then run the command again")
+		e.setHint(problem.Do("wait for those transactions or terminate them, then run the command again"))
 		if opt.Standby {
-			e.setHint("on the primary, end any long-running transaction in pg_stat_activity and run select pg_log_standby_snapshot(), " +
-				"then run the command again. If --dsn also lists the primary, walpost identifies the transaction and calls the function automatically")
+			e.setHint(problem.Do("on the primary, end any long-running transaction in pg_stat_activity and run select pg_log_standby_snapshot(), " +
+				"then run the command again").
+				Or("If --dsn also lists the primary, walpost identifies the transaction and calls the function automatically"))
 		}
 		if oldest := waitedFor(ctx, conn); oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
-			e.setHint(oldest.hint())
+			e.setHint(problem.Plain(oldest.hint()))
 		}
 		if opt.WaitFlag != "" {
-			e.setHint(e.HintText + "; " + opt.WaitFlag + " sets a longer wait")
+			e.setHint(e.Remedy().Then("%s sets a longer wait", opt.WaitFlag))
 		}
 		if opt.Standby && paused(ctx, conn) {
 			lags := Lagging(ctx, conn)
 			e.Text = doing + ": " + lags.Text
-			e.setHint(lags.HintText + "; then run the command again")
+			e.setHint(lags.Remedy().Then("then run the command again"))
 		}
 	}
 	return e
@@ -312,8 +316,9 @@ func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
 		} else if pg.SQLState(err) == pgerrcode.InsufficientPrivilege && time.Since(began) > pg.LongWait {
 			pg.TellWait(ctx, &pg.Error{
 				Text: "the standby cannot create a slot or a snapshot until the primary logs its running transactions, and this role lacks the privilege to request that",
-				HintText: "walpost continues automatically, usually within 30 seconds. To avoid the wait, run on the primary: grant execute on function pg_log_standby_snapshot() to " +
-					pg.QuoteIdent(primary.Config().User),
+				Fix: problem.Do("walpost continues automatically, usually within 30 seconds").
+					Or("To avoid the wait, run on the primary: grant execute on function pg_log_standby_snapshot() to %s",
+						pg.QuoteIdent(primary.Config().User)),
 			})
 		}
 		select {

@@ -55,7 +55,7 @@ func checkSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
 	refused, err := pg.CheckSelected(ctx, conn, names, false)
 	for _, name := range names {
 		if e := refused[name]; e != nil {
-			return withWay(&Error{Kind: ErrTable, Text: e.Text, HintText: e.HintText, Err: e})
+			return withWay(&Error{Kind: ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e})
 		}
 	}
 	return err

@@ -6,19 +6,26 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // The deprecated fields are Error.Way, Column.NotNull, History.Reach, StreamOptions.Known and
 // StreamOptions.Remembered.
 
-// withWay copies the hint to the deprecated field Way. Every Error with a hint passes through it.
+// withWay renders the remedy, also into the deprecated field Way. Every Error with a hint passes through it.
 func withWay(e *Error) *Error {
-	e.Way = e.HintText
+	e.setHint(e.Remedy())
 	return e
 }
 
-// setHint replaces the hint in both of its fields.
-func (e *Error) setHint(hint string) { e.HintText, e.Way = hint, hint }
+// setHint replaces the remedy and its renderings.
+func (e *Error) setHint(remedy *problem.Remedy) {
+	e.Fix = remedy
+	e.HintText = remedy.String()
+	e.HintSQL = remedy.First().SQL
+	e.Way = e.HintText
+}
 
 // beginAtKnown turns Known and Remembered into a Begin.
 func (o *StreamOptions) beginAtKnown() error {

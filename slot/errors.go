@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -38,6 +39,8 @@ type Error struct {
 	HintSQL  string // the statement with which HintText begins, if a remark follows it
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
+	// Fix is the remedy from which walpost renders HintText and HintSQL; nil: the hint is plain text.
+	Fix *problem.Remedy
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
 	At pglogrepl.LSN
 	// MessageEnd is the end of the logical message that the server could not send; zero: it failed on something else.
@@ -63,7 +66,10 @@ func (e *Error) Error() string {
 }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way) }
+func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way, e.Fix.String()) }
+
+// Remedy returns the hint as steps, for walpost's own output.
+func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.Hint())) }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // standbyRoutine warns, from 17 on, that a standby of synchronized_standby_slots is away
@@ -38,7 +40,7 @@ func (s *Stream) heldBack(text string) {
 	s.mu.Unlock()
 	if loud {
 		err := heldError(text)
-		s.log.Warn("streaming is stalled until a required standby is available", zap.Error(err), zap.String("hint", err.HintText))
+		s.log.Warn("streaming is stalled until a required standby is available", zap.Error(err), zap.Stringer("hint", err.Remedy()))
 	}
 }
 
@@ -64,8 +66,10 @@ func heldError(text string) *Error {
 	return withWay(&Error{
 		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
 		Text: "PostgreSQL withholds events until every standby in synchronized_standby_slots has received them: " + text,
-		HintText: "start that standby or, unless it is a newer primary than this server, remove its slot from synchronized_standby_slots and reload the server. " +
-			"If a promoted server still lists its own former slot there, remove that entry; with Patroni leave the setting empty, and with CloudNativePG only the operator can change it",
+		Fix: problem.Do("start that standby or, unless it is a newer primary than this server, " +
+			"remove its slot from synchronized_standby_slots and reload the server").
+			Or("If a promoted server still lists its own former slot there, remove that entry; " +
+				"with Patroni leave the setting empty, and with CloudNativePG only the operator can change it"),
 	})
 }
 
@@ -92,7 +96,7 @@ func (m *Monitor) findLaggingStandby(ctx context.Context, conn *pgx.Conn, info *
 		return describe("check the standbys", err)
 	case m.now().Sub(m.awaited.since) > lagsAfter:
 		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q has not received WAL written before %s", name, m.awaited.since.UTC().Format(time.RFC3339)))
-		info.HeldBack.setHint("if the standby is running, check its disk, network and log; otherwise " + info.HeldBack.HintText)
+		info.HeldBack.setHint(problem.If("the standby is running", "check its disk, network and log").Else("otherwise %s", info.HeldBack.Remedy()))
 	}
 	return nil
 }

@@ -375,13 +375,13 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 			replaced = append(replaced, was.Table)
 			changed = withWay(&Error{
 				Kind: ErrTable, Text: fmt.Sprintf("table %s was taken out of publication %q, and then dropped or renamed", was.Table, published.Name),
-				HintText: changedHint, Err: &ReplacedError{replaced},
+				Fix: changedHint, Err: &ReplacedError{replaced},
 			})
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", HintText: changedHint})
+		changed = withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: changedHint})
 	}
 	var change *PublicationChange
 	if changed != nil || published.Mark() != expected.Mark() {

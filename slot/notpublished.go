@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -32,7 +33,7 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 	}
 	return withWay(&Error{
 		Kind: ErrTable, Text: fmt.Sprintf("a table %s was not in publication %q, and was then dropped or renamed", replaced[0], p.Name),
-		HintText: changedHint, Err: &ReplacedError{replaced},
+		Fix: changedHint, Err: &ReplacedError{replaced},
 	})
 }
 
@@ -43,26 +44,25 @@ func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Defi
 	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted()
 	e := withWay(&Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
-		Text:     fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
-		HintSQL:  fix,
-		HintText: fix + "; rows written meanwhile are shown as a gap",
+		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
+		Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 	})
 	if refusal, ok := errors.AsType[*Error](checkSelected(ctx, conn, def.Table)); ok {
-		e.Text, e.HintSQL = e.Text+", and "+refusal.Text, ""
-		e.setHint(refusal.HintText)
+		e.Text += ", and " + refusal.Text
+		e.setHint(refusal.Remedy())
 		return e
 	}
 	if p.Update || p.Delete {
 		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {
-			e.setHint(lacks.String() + ", so its updates or deletes would fail in this publication. Give it one, or first run: alter publication " +
-				pg.QuoteIdent(publication) + " set (publish = 'insert'). Then: " + e.HintText)
+			e.setHint(problem.Do("%s, so its updates or deletes would fail in this publication. "+
+				"Give it one, or first run: alter publication %s set (publish = 'insert'). Then: %s", lacks.String(), pg.QuoteIdent(publication), e.Remedy()))
 		}
 	}
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
-		e.setHint(e.HintText + "; to publish them before newer events, first run: grant select on " + def.quoted() + " to " + role)
+		e.setHint(e.Remedy().Warn("to publish them before newer events, first run: grant select on %s to %s", def.quoted(), role))
 	} else { // an administrator may be asking
-		e.setHint(e.HintText + "; grant the relay SELECT on the table first, to publish them before newer events")
+		e.setHint(e.Remedy().Warn("grant the relay SELECT on the table first, to publish them before newer events"))
 	}
 	return e
 }

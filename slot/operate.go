@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -122,8 +123,9 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 			return 0, "", &pg.Error{
 				Err:  context.DeadlineExceeded,
 				Text: fmt.Sprintf("the server has flushed its WAL only to %s, short of its insert position %s, after %s", at, inserted, wait),
-				HintText: "check the server's storage and try again. If the error persists, the service may report an insert position that walpost cannot use; " +
-					"compare: select pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn()",
+				Fix: problem.Do("check the server's storage and try again").
+					Or("If the error persists, the service may report an insert position that walpost cannot use; " +
+						"compare: select pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn()"),
 			}
 		}
 		select {

@@ -7,7 +7,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 const ownTablesSQL = `
@@ -27,9 +29,9 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	}
 	if len(before.Tables) == 0 && !before.Incomplete && len(tables) > 0 {
 		return withWay(&Error{
-			Kind:     ErrUnfit,
-			Text:     fmt.Sprintf("slot %q is for logical messages: using it for table %s would lose those messages", name, tables[0]),
-			HintText: `to publish the messages, use --source message; to publish the table, create a separate slot with "walpost init --slot NAME"`,
+			Kind: ErrUnfit,
+			Text: fmt.Sprintf("slot %q is for logical messages: using it for table %s would lose those messages", name, tables[0]),
+			Fix:  problem.Do("to publish the messages, use --source message; to publish the table, create a separate slot with %q", walpost.InitSlot),
 		})
 	}
 	if before.Name == publication {
@@ -60,7 +62,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	return withWay(&Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: using it for another outbox would lose those events", name, strings.Join(list, ", "), before.Name),
-		HintText: fmt.Sprintf(`to publish that outbox, use --publication %s %s; otherwise create a separate slot with "walpost init --slot NAME"`,
-			shell.Quote(before.Name), shell.Flags("--table", list)),
+		Fix: problem.Do("to publish that outbox, use --publication %s %s", shell.Quote(before.Name), shell.Flags("--table", list)).
+			Else("otherwise create a separate slot with %q", walpost.InitSlot),
 	})
 }

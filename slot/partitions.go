@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -57,17 +58,17 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 			return withWay(&Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
-				HintText: "if it is an archive, detach it: " + detach + "; if events are written to it, replace it with an ordinary partition: begin; " + detach +
-					"; create table " + Table{p.Schema, p.Name + "_logged"}.quoted() + " partition of " + p.Parent.quoted() + " " + p.Bound +
-					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
+				Fix: problem.If("it is an archive", "detach it: %s", detach).
+					Else("if events are written to it, replace it with an ordinary partition: begin; %s; create table %s partition of %s %s; "+
+						"insert into %s overriding system value select * from %s; commit",
+						detach, Table{p.Schema, p.Name + "_logged"}.quoted(), p.Parent.quoted(), p.Bound, t.quoted(), p.quoted()),
 			})
 		case p.Unlogged:
 			fix := "alter table " + p.quoted() + " set logged"
 			return withWay(&Error{
-				Kind:     ErrTable,
-				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
-				HintSQL:  fix,
-				HintText: fix + "; rows written meanwhile are shown as a gap",
+				Kind: ErrTable,
+				Text: fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
+				Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 			})
 		case p.Rewritten:
 			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.String()))

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -235,7 +236,7 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		e := withWay(&Error{Kind: ErrInUse, Text: "another instance is taking the snapshot for slot " + quote(s.opt.Slot), HintText: "no action is needed: this instance waits for the snapshot to finish"})
 		if who, hint := pg.Holder(ctx, s.conn, snapshotLockName+s.opt.Slot); who != "" { // it may be none of ours
 			e.Text = e.Text + ": " + who
-			e.setHint(hint)
+			e.setHint(problem.Plain(hint))
 		}
 		return e
 	}

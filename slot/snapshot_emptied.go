@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -73,7 +74,7 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 		return err
 	}
 	e := emptiedError(n, c.def, column)
-	e.setHint(e.HintText + ", and run this again; or select other rows")
+	e.setHint(problem.Do("%s, and run this again", e.Remedy()).Or("or select other rows"))
 	return e
 }
 
@@ -84,6 +85,7 @@ func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, col
 		return err
 	}
 	e := emptiedError(n, def, column)
-	e.setHint(e.HintText + "; the relay then resumes. To list the rows: select * from " + def.from() + " where " + waits + " and " + condition)
+	e.setHint(e.Remedy().Then("the relay then resumes").
+		Or("To list the rows: select * from %s where %s and %s", def.from(), waits, condition))
 	return e
 }

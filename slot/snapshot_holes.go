@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -80,7 +82,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	n, ok := s.numbers[def.OID]
 	none := withWay(&Error{
 		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server's count of deleted rows does not tell, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
-		HintText: `compare with what the application knows, then "walpost recover --give-up REASON"`,
+		Fix: problem.Do("compare with what the application knows, then %q", walpost.GiveUp),
 	})
 	if !ok {
 		return none
@@ -88,7 +90,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	if n.last < 0 {
 		return withWay(&Error{
 			Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the relay may not read the sequence of column " + n.column + ", which would tell",
-			HintText: "grant select on sequence " + n.sequence + " to " + pg.QuoteIdent(s.conn.Config().User) + `; then "walpost recover"`,
+			Fix: problem.Do("grant select on sequence %s to %s; then %q", n.sequence, pg.QuoteIdent(s.conn.Config().User), walpost.Recover),
 		})
 	}
 	column, first := pg.QuoteIdent(n.column), n.first
@@ -136,7 +138,8 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	return withWay(&Error{
 		Kind: ErrTable, Text: fmt.Sprintf("column %s of %s lacks the numbers %s: rows were deleted before they were published, or an insert was rolled back, or the sequence has skipped them in a crash or a promotion",
 			n.column, def, strings.Join(list, ", ")),
-		HintText: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON". Cleanup leaves such holes, too, between rows that it keeps`,
+		Fix: problem.Do("compare with what the application knows: if it has deleted none of these rows, or they are not wanted, %q", walpost.GiveUp).
+			Then("Cleanup leaves such holes, too, between rows that it keeps"),
 	})
 }
 

@@ -41,9 +41,9 @@ func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
 				why = "replication is stalled on"
 			}
 			return &pg.Error{
-				Err:      pg.ErrNoStandby,
-				Text:     fmt.Sprintf("the relay withholds rows until every standby in synchronized_standby_slots has received them: %s slot %q", why, name),
-				HintText: heldError("").HintText,
+				Err:  pg.ErrNoStandby,
+				Text: fmt.Sprintf("the relay withholds rows until every standby in synchronized_standby_slots has received them: %s slot %q", why, name),
+				Fix:  heldError("").Remedy(),
 			}
 		}
 		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {

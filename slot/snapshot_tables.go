@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -47,9 +48,9 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 		names[i] = def.quoted()
 	}
 	role := pg.QuoteIdent(s.conn.Config().User)
-	e.setHint("grant select on " + strings.Join(names, ", ") + " to " + role)
+	e.setHint(problem.Do("grant select on %s to %s", strings.Join(names, ", "), role))
 	if strings.Contains(err.Error(), "row-level security") {
-		e.setHint("the snapshot must see all rows: alter role " + role + " bypassrls, or run the relay as the table's owner")
+		e.setHint(problem.Do("the snapshot must see all rows: alter role %s bypassrls, or run the relay as the table's owner", role))
 	}
 	return e
 }

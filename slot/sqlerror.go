@@ -7,6 +7,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -15,18 +17,18 @@ import (
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pg.IsPluginRefused(err) {
-			return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, HintText: pg.Describe(err).HintText})
+			return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, Fix: pg.Describe(err).Remedy()})
 		}
 		if pe.Code == pgerrcode.InsufficientPrivilege {
-			return withWay(&Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint})
+			return withWay(&Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, Fix: deniedHint})
 		}
-		return &pg.Error{Text: doing + ": " + err.Error(), HintText: pg.Describe(err).HintText, SQLState: pe.Code, Err: err}
+		return &pg.Error{Text: doing + ": " + err.Error(), Fix: pg.Describe(err).Remedy(), SQLState: pe.Code, Err: err}
 	}
 	d := pg.Describe(err)
-	return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
+	return &pg.Error{Text: doing + ": " + d.Text, Fix: d.Remedy(), Err: err}
 }
 
-const deniedHint = `grant walpost's role the privilege named in the error; "walpost init --grant-relay ROLE" grants the privileges that the relay needs`
+var deniedHint = problem.Do("grant walpost's role the privilege named in the error; %q grants the privileges that the relay needs", walpost.InitGrantRelay)
 
 // protocolError is for a message that no PostgreSQL sends.
 func protocolError(text string) *Error {

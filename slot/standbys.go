@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -76,8 +78,10 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 		_ = conn.Close(context.WithoutCancel(ctx))
 		if err == nil && there.Exists {
 			return withWay(&Error{
-				Text:     fmt.Sprintf("two primaries are running: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
-				HintText: "if applications use " + old.Address + ", for example after a test promotion, stop the newer primary or remove it from --dsn, and restart the relay; nothing is lost. After a failover: stop " + old.Address + `, save the rows that exist only there, and run "walpost recover"`,
+				Text: fmt.Sprintf("two primaries are running: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
+				Fix: problem.Do("if applications use %s, for example after a test promotion, stop the newer primary or remove it from --dsn, "+
+					"and restart the relay; nothing is lost", old.Address).
+					Else("After a failover: stop %s, save the rows that exist only there, and run %q", old.Address, walpost.Recover),
 			})
 		}
 	}

@@ -8,7 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -161,9 +163,9 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 		return err
 	}
 	return withWay(&Error{
-		Kind:     ErrTable,
-		Text:     "table " + t.String() + " does not exist",
-		HintText: `create it with "walpost init --create-table", or name the outbox table with --table; names are case sensitive`,
+		Kind: ErrTable,
+		Text: "table " + t.String() + " does not exist",
+		Fix:  problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable),
 	})
 }
 
@@ -184,12 +186,5 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 	if err == nil {
 		return nil
 	}
-	e := &Error{Kind: ErrTable, Text: err.Error(), Err: err}
-	if h, ok := errors.AsType[interface {
-		error
-		Hint() string
-	}](err); ok {
-		e.setHint(h.Hint())
-	}
-	return e
+	return withWay(&Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err})
 }

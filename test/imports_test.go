@@ -47,9 +47,9 @@ var mayImport = map[string][]string{
 	"internal/base/failpoint":    {},
 	"internal/base/keystore":     {},
 	"internal/base/lazyregexp":   {},
-	"internal/base/logging":      {},
+	"internal/base/logging":      {"internal/base/problem"},
 	"internal/base/overwrite":    {},
-	"internal/base/problem":      {},
+	"internal/base/problem":      {"internal/base/walpost"},
 	"internal/base/process":      {"internal/base/socket"},
 	"internal/base/retry":        {},
 	"internal/base/shell":        {},
@@ -57,6 +57,7 @@ var mayImport = map[string][]string{
 	"internal/base/singleflight": {},
 	"internal/base/smallfile":    {},
 	"internal/base/socket":       {},
+	"internal/base/walpost":      {"internal/base/shell"},
 
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",

@@ -251,7 +251,7 @@ func (d *demonstration) confirmed(ctx context.Context, instance *wire.Instance) 
 				last, moved = at, time.Now()
 			case time.Since(moved) > stuck:
 				s := instance.Snapshot()
-				return withHint(fmt.Errorf("the relay is stalled at %s, before the last commit: %s %s", at, s.State, s.Detail), s.Hint)
+				return withHint(fmt.Errorf("the relay is stalled at %s, before the last commit: %s %s", at, s.State, s.Detail), s.Hint.String())
 			}
 			select {
 			case <-tick.C:

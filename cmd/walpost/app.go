@@ -38,20 +38,20 @@ func (a *app) bind(cmd *cobra.Command, _ []string) {
 func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error) {
 	cfg, err := config.Load(config.Sources{
 		Flags: cmd.Flags(), Environ: a.Environ, ReadFile: a.ReadFile, Need: need, Foreign: a.Foreign,
-		OnFailure: func(w config.Warning) { a.Warn(w.Text, w.HintText) },
+		OnFailure: func(w config.Warning) { a.Warn(w.Text, w.Remedy()) },
 	})
 	if err != nil {
 		return nil, err
 	}
 	cfg.Postgres.ByLists = a.SelectsByLists(cfg)
 	cfg.Postgres.Owners = a.owners
-	a.CompleteHint, a.Arguments = givenTo(cmd, cfg).withFlags, arguments(cmd)
+	a.RelayFlags, a.Arguments = givenTo(cmd, cfg).complete, arguments(cmd)
 	if err := checkSupported(cmd, cfg); err != nil {
 		return nil, err
 	}
 	for _, w := range cfg.Warnings {
 		if !a.warned {
-			a.Warn(w.Text, w.HintText)
+			a.Warn(w.Text, w.Remedy())
 		}
 	}
 	a.warned = true
@@ -80,7 +80,7 @@ func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
 // logger writes to stderr, in the form that the configuration asks for. The caller defers logging.Flush.
 func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
 	log, err := logging.New(logging.Options{
-		Writer: a.Stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.Stderr), CompleteHint: a.CompleteHint,
+		Writer: a.Stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.Stderr), RelayFlags: a.RelayFlags,
 	})
 	if err == nil {
 		a.waits.logTo(log)

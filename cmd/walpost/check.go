@@ -49,7 +49,7 @@ func (a *app) check(cmd *cobra.Command) error {
 	}
 	for i := range report.Lines {
 		l := &report.Lines[i]
-		l.Next = a.WithFlags(l.Next)
+		l.Finding = l.WithFlags(a.RelayFlags)
 	}
 	failed := report.Count(health.Fail) > 0
 	if a.JSON() {
@@ -86,9 +86,9 @@ func checkText(report health.CheckReport) string {
 			line("%s  %s  %-20s  %s", title, l.Severity, l.Code, cli.OneLine(text))
 			title = ""
 			if l.Role != "" {
-				line("        fix (as %s): %s", l.Role, cli.OneLine(l.Next))
-			} else if l.Next != "" {
-				line("        fix: %s", cli.OneLine(l.Next))
+				line("        fix (as %s): %s", l.Role, cli.OneLine(l.Next.String()))
+			} else if l.Next != nil {
+				line("        fix: %s", cli.OneLine(l.Next.String()))
 			}
 		}
 		var skipped []string

@@ -63,7 +63,7 @@ func (a *app) printCleanup(steps []string, results []*retention.Result) error {
 	tables := make([]reportCleanup, len(results))
 	for i, r := range results {
 		t := reportCleanup{
-			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: known(r.Blocked), Hint: known(r.HintText),
+			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: known(r.Blocked), Hint: known(a.WithFlags(r.Fix)),
 			Dropped: append([]string{}, r.Dropped...), Made: append([]string{}, r.Made...),
 		}
 		if r.Deleted.Rows > 0 {

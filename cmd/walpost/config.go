@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
 )
@@ -82,7 +84,7 @@ you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`
 			}
 			next := ""
 			if connect {
-				next = a.WithFlags("walpost check")
+				next = a.WithFlags(problem.Run(walpost.Check))
 			}
 			if a.JSON() {
 				return cli.WriteJSON(a.Stdout, struct {

@@ -112,7 +112,7 @@ func (a *app) convert(cmd *cobra.Command, file string) error {
 	}
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			a.Warn(e.Key+": "+e.Does+"; "+e.Difference, e.HintText)
+			a.Warn(e.Key+": "+e.Does+"; "+e.Difference, e.Remedy())
 		}
 	}
 	return nil

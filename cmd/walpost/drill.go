@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/drill"
 	"github.com/walpost/walpost/internal/command/replaycmd"
@@ -66,7 +67,7 @@ expected and observed result of each check. The exit code is 3 if a check fails.
   walpost drill run repeat-message --events 50 -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.UsageError("drill run takes the name of one drill", `see "walpost drill list" for the names`)
+				return cli.UsageError("drill run takes the name of one drill", problem.Do("see %q for the names", walpost.DrillList))
 			}
 			return nil
 		},
@@ -108,7 +109,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if err != nil {
 		return opt, err
 	}
-	if err := command.RequireOutboxTable(cfg, "a drill writes rows", "omit source: a drill creates its own table, slot and topic"); err != nil {
+	if err := command.RequireOutboxTable(cfg, "a drill writes rows", problem.Do("omit source: a drill creates its own table, slot and topic")); err != nil {
 		return opt, err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -258,7 +259,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	in := bufio.NewReader(a.stdin)
 	line, err := in.ReadBytes('\n')
 	if err != nil {
-		return cli.UsageError("this command is internal to drills", `see "walpost drill --help"`)
+		return cli.UsageError("this command is internal to drills", problem.Do("see %q", walpost.DrillHelp))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -290,7 +291,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	case drill.RoleReplay:
 		return replaycmd.ReplayTopic(ctx, &a.App, drillConfig(&cfg, spec))
 	default:
-		return cli.UsageError(fmt.Sprintf("unknown role %q", role), `see "walpost drill --help"`)
+		return cli.UsageError(fmt.Sprintf("unknown role %q", role), problem.Do("see %q", walpost.DrillHelp))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
@@ -119,7 +120,8 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	src := source.Of(cfg)
 	opt := src.SetupOptions(setup.Options{
-		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Named()),
+		RelayFlags: a.RelayFlags,
+		Slot:       cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Named()),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: outbox.CheckTable, Checkpoint: f.checkpoint,
 		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Topic:     cfg.Topic,
@@ -161,26 +163,23 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 }
 
 func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string) error {
-	for i := range result.Steps {
-		result.Steps[i].Note = a.WithFlags(result.Steps[i].Note)
-	}
 	for _, g := range result.Gaps {
 		p := command.GapProblem(g)
-		a.Warn(p.Error(), problem.Hint(p))
+		a.Warn(p.Error(), problem.RemedyOf(p))
 	}
 	if result.Marked {
 		a.Warn("some rows are already marked and count as published. If walpost polled this table before, the rows that it had quarantined are marked but are not in Kafka",
-			`no action is needed if another program set the marks. Otherwise delete no rows yet, and clear the marks from the oldest quarantined event on: `+
-				`see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`)
+			problem.Do("no action is needed if another program set the marks. Otherwise delete no rows yet, "+
+				`and clear the marks from the oldest quarantined event on: see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`))
 	}
 	if result.MaybePolled {
 		a.Warn("the table already has rows with a tx. If walpost polled it before and its tables were dropped, events that were waiting or quarantined are not in Kafka",
-			`no action is needed if the column was added in advance, or by an interrupted init. Otherwise delete no rows yet: `+
-				`see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`)
+			problem.Do("no action is needed if the column was added in advance, or by an interrupted init. "+
+				`Otherwise delete no rows yet: see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`))
 	}
 	if result.CommentError != nil {
 		a.Warn("could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped: "+result.CommentError.Error(),
-			"run this command again as the table's owner")
+			problem.Do("run this command again as the table's owner"))
 	}
 	if result.Older > 0 {
 		rows := "1 row is"
@@ -189,7 +188,8 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 		} else if result.Older > 1 {
 			rows = fmt.Sprintf("%d rows are", result.Older)
 		}
-		a.Warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", and will not be streamed", next+" --snapshot initial also publishes the older rows")
+		a.Warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", and will not be streamed",
+			problem.Do("%s --snapshot initial also publishes the older rows", next))
 	}
 	result.Steps = append(result.Steps, granted...)
 	if a.JSON() {
@@ -226,11 +226,10 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 
 // followUp is the command that comes next, with the flags that init was given.
 func (a *app) followUp(cfg *config.Config) string {
-	next := a.WithFlags("walpost run")
 	if len(cfg.Kafka.Brokers) == 0 && cfg.Sink == config.SinkKafka {
-		next += " --brokers HOST:9092"
+		return a.Textf("%s", walpost.RunBrokers)
 	}
-	return next
+	return a.Textf("%s", walpost.Run)
 }
 
 // fitsConnector refuses what init cannot do for a connector.

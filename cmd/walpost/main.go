@@ -37,7 +37,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	root.SetArgs(args)
 	a.owners.Passed = new(sync.Map)
 	cmd, err := root.ExecuteContextC(pg.OnWait(ctx, a.tellWait))
-	cli.PrintError(stderr, err, a.WithFlags)
+	cli.PrintError(stderr, err, a.RelayFlags)
 	if err != nil && cmd.Name() == "probe" {
 		return cli.Failure // Docker reserves exit code 2 of a health check
 	}

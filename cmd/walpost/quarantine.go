@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -125,7 +126,7 @@ func (a *app) listQuarantine(ctx context.Context, f *quarantinecmd.Options) erro
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Stdout, "%s, %d blocked by earlier ones; \"walpost quarantine show ID\" shows the next step\n", health.Plural(l.Summary.Events, "event"), l.Summary.Behind)
+	_, err = fmt.Fprintf(a.Stdout, "%s, %d blocked by earlier ones; %q shows the next step\n", health.Plural(l.Summary.Events, "event"), l.Summary.Behind, walpost.QuarantineShow)
 	return err
 }
 

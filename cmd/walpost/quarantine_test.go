@@ -106,7 +106,7 @@ func TestMendLeavesTheTopic(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"INVALID_RECORD", "no_such_partition"} {
 		got := health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
-		if strings.Contains(got, "cleanup.policy") || strings.Contains(got, "-2147483648") || !strings.Contains(got, `with "walpost quarantine replace ID --key KEY --reason WHY"; or`) {
+		if strings.Contains(got.String(), "cleanup.policy") || strings.Contains(got.String(), "-2147483648") || !strings.Contains(got.String(), `with "walpost quarantine replace ID --key KEY --reason WHY"; or`) {
 			t.Errorf("%s: %s", reason, got)
 		}
 	}
@@ -118,7 +118,7 @@ func TestForgedTextIsNoCommand(t *testing.T) {
 	const forged = "a;touch x;#"
 	hints := []string{checkpoint.RelayFlags(forged), checkpoint.RelayFlags(forged + ".poll")}
 	for _, reason := range []string{forged, "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TIMESTAMP", "INVALID_RECORD", "TOPIC_AUTHORIZATION_FAILED", "no_such_partition"} {
-		hints = append(hints, health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}))
+		hints = append(hints, health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}).String())
 	}
 	for _, hint := range hints {
 		if n := strings.Count(hint, forged); n == 0 || n != strings.Count(hint, " '"+forged+"'") {
@@ -144,7 +144,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 		"old, and no words":     {false, "", "before"},
 	} {
 		got := health.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
-		if !strings.HasPrefix(got, "set message.timestamp."+c.want+".max.ms=") {
+		if !strings.HasPrefix(got.String(), "set message.timestamp."+c.want+".max.ms=") {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
@@ -157,7 +157,7 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
 		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
 	})
-	if !strings.Contains(hint, "collides with e_f") || !strings.Contains(hint, "replace --in-topic e.f --to-topic") || strings.Contains(hint, "create topic") {
+	if !strings.Contains(hint.String(), "collides with e_f") || !strings.Contains(hint.String(), "replace --in-topic e.f --to-topic") || strings.Contains(hint.String(), "create topic") {
 		t.Errorf("hint %q", hint)
 	}
 }

@@ -30,13 +30,13 @@ func TestReferencePageOfCodes(t *testing.T) {
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information.\n")
 	for _, code := range health.Codes() {
 		k := code.Kind()
-		if k.Meaning == "" || k.Next == "" || k.Cause == "" || strings.Contains(k.Next, "](") {
+		if k.Meaning == "" || k.Next == nil || k.Cause == "" || strings.Contains(k.Next.String(), "](") {
 			t.Errorf("%s needs a cause, a meaning, and a next step without links", code)
 		}
 		if k.Impact >= health.Delays && k.Alert == health.Ticket {
 			t.Errorf("%s delays events, so it must page", code)
 		}
-		fmt.Fprintf(&b, "\n## %s\n\nSeverity: `%s`. %s\n\nNext step (%s): %s\n", code, k.Alert, k.Meaning, k.Role, k.Next)
+		fmt.Fprintf(&b, "\n## %s\n\nSeverity: `%s`. %s\n\nNext step (%s): %s\n", code, k.Alert, k.Meaning, k.Role, strings.ReplaceAll(k.Next.String(), `"`, "`")+".")
 	}
 	comparePage(t, "codes.md", "internal/relay/health/codes.go", b.String())
 }

@@ -92,10 +92,10 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	}
 	if f.Unreachable != nil && (!described || f.Maintenance == nil) {
 		err := command.WithExitCode(f.Unreachable)
-		return &r, &problem.Error{Code: problem.Code(err), Text: err.Error(), HintText: a.unprintedHint(&r, problem.Hint(err))}
+		return &r, &problem.Error{Code: problem.Code(err), Text: err.Error(), Fix: a.unprintedHint(&r, problem.RemedyOf(err))}
 	}
 	for _, err := range f.Skipped {
-		a.Warn(err.Error(), problem.Hint(err))
+		a.Warn(err.Error(), problem.RemedyOf(err))
 	}
 	if f.Unreachable == nil {
 		a.WarnOfServer(cfg, f.Slot)
@@ -104,11 +104,11 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 }
 
 // unprintedHint returns a hint without the step that the text output has printed after "Next:".
-func (a *app) unprintedHint(r *health.Report, hint string) string {
+func (a *app) unprintedHint(r *health.Report, hint *problem.Remedy) *problem.Remedy {
 	if a.JSON() {
 		return hint
 	}
-	return health.HintAfter(r.First().Next, hint)
+	return hint.After(r.First().Next)
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.
@@ -117,8 +117,8 @@ func (a *app) statusExit(f *health.Facts, r *health.Report) error {
 	for _, x := range r.Findings {
 		if f.Maintenance == nil || !x.Planned {
 			x.Hint = a.unprintedHint(r, x.Hint)
-			if slices.ContainsFunc(unexplained, func(earlier health.Finding) bool { return earlier.Hint == x.Hint }) {
-				x.Hint = ""
+			if slices.ContainsFunc(unexplained, func(earlier health.Finding) bool { return earlier.Hint.String() == x.Hint.String() }) {
+				x.Hint = nil
 			}
 			unexplained = append(unexplained, x)
 		}
@@ -147,7 +147,7 @@ func (a *app) watchStatus(cmd *cobra.Command) error {
 	for {
 		var out, errs bytes.Buffer
 		a.Stdout, a.Stderr = cli.Scrubbed(&out), &errs
-		cli.PrintError(&errs, a.status(cmd), a.WithFlags)
+		cli.PrintError(&errs, a.status(cmd), a.RelayFlags)
 		if ctx.Err() != nil {
 			return nil
 		}

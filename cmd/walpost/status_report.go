@@ -112,8 +112,8 @@ func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealt
 	r.Instances = f.Replicas()
 	for i := range r.Findings {
 		x := &r.Findings[i]
-		x.Next, x.Hint = a.WithFlags(x.Next), a.WithFlags(x.Hint)
-		r.Problems = append(r.Problems, reportProblem{Text: x.Text, Hint: x.Hint, Announced: f.Maintenance != nil && x.Planned})
+		*x = x.WithFlags(a.RelayFlags)
+		r.Problems = append(r.Problems, reportProblem{Text: x.Text, Hint: x.Hint.String(), Announced: f.Maintenance != nil && x.Planned})
 	}
 	return r
 }

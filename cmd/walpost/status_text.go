@@ -15,7 +15,7 @@ import (
 func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Report) error {
 	next := "nothing to do"
 	if first := r.First(); first != nil {
-		if next = "see the error below"; first.Next != "" {
+		if next = "see the error below"; first.Next != nil {
 			next = a.WithFlags(first.Next) + "  (as " + first.Role + ")"
 		}
 	}
@@ -47,7 +47,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	storeRows(t, f)
 	for _, n := range r.Notes {
 		t.Row("note", n.Code.String(), n.Text)
-		if hint := health.HintAfter(r.First().Next, n.Hint); hint != "" {
+		if hint := n.Hint.After(r.First().Next); hint != nil {
 			t.Row("", "", a.WithFlags(hint))
 		}
 	}
@@ -182,7 +182,7 @@ func storeRows(t *cli.Table, f *health.Facts) {
 	}
 	if from, to := startup.Templates(f.TopicChange); from != to {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", from, to, health.Stamp(f.TopicChange.At)))
-		t.Row("", "", startup.TopicHint)
+		t.Row("", "", startup.TopicHint.String())
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		t.Row("quarantine", health.Plural(q.Events, "event"), fmt.Sprintf("%d blocked by earlier events", q.Behind))

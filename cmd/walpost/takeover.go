@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -82,7 +83,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	}
 	if a.Connector.SnapshotMode == "initial_only" {
 		return cli.UsageError(file+": snapshot.mode=initial_only: this connector does not stream, so there is nothing to take over",
-			`"walpost run --debezium FILE" publishes the rows of the table and exits`)
+			problem.Do("%q publishes the rows of the table and exits", walpost.RunDebezium))
 	}
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
@@ -136,7 +137,7 @@ func planExit(p *takeover.Plan) error {
 	for _, f := range p.Findings {
 		switch f.Level {
 		case takeover.LevelDecision:
-			return &problem.Error{Code: cli.Decision, Err: errors.New("the takeover needs an operator's decision: " + f.Text), HintText: f.HintText}
+			return &problem.Error{Code: cli.Decision, Err: errors.New("the takeover needs an operator's decision: " + f.Text), Fix: f.Fix}
 		case takeover.LevelFinding:
 			n := 0
 			for _, f := range p.Findings {

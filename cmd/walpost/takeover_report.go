@@ -82,7 +82,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 		r.Result = map[takeover.Level]string{takeover.LevelDecision: "decision", takeover.LevelFinding: "findings"}[level]
 	}
 	for _, f := range p.Findings {
-		r.Findings = append(r.Findings, planFinding{string(f.Level), f.Text, f.HintText})
+		r.Findings = append(r.Findings, planFinding{string(f.Level), f.Text, f.Fix.String()})
 	}
 	if !p.FirstUnconfirmed.IsZero() {
 		r.Slot.FirstUnconfirmed = new(p.FirstUnconfirmed.UTC())
@@ -118,8 +118,8 @@ func writePlan(w io.Writer, p *takeover.Plan) error {
 			t.Row("")
 		}
 		t.Row(string(f.Level), f.Text)
-		if f.HintText != "" {
-			t.Row("", f.HintText)
+		if f.Fix != nil {
+			t.Row("", f.Fix.String())
 		}
 	}
 	if err := t.Flush(); err != nil {

@@ -14,7 +14,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
@@ -78,7 +79,8 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
 	if err != nil {
 		return err
 	}
-	if err := command.RequireOutboxTable(cfg, "there is nothing to compare Kafka with", `"walpost status" reports gaps; aggregate_version lets consumers detect a missing event`); err != nil {
+	if err := command.RequireOutboxTable(cfg, "there is nothing to compare Kafka with",
+		problem.Do("%q reports gaps; aggregate_version lets consumers detect a missing event", walpost.Status)); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -113,16 +115,14 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
 }
 
 // mendFinding says what to do about one. refill and pending are RecoverFirst and PendingHint of the result.
-func mendFinding(f *verify.Finding, refill bool, pending string) string {
-	const stays = "no fix is possible: the record cannot be moved. Consumers restore the order only if they check versions, and already know the aggregate or start at version 1"
-	again := "walpost replay --event " + shell.Quote(f.ID)
-	if f.Last {
-		again += " --overwrite"
-	}
+func mendFinding(f *verify.Finding, refill bool, pending *problem.Remedy) *problem.Remedy {
+	const restoreOrder = "Consumers restore the order only if they check versions, and already know the aggregate or start at version 1"
+	stays := problem.Do("no fix is possible: the record cannot be moved").Then(restoreOrder)
+	again := replayEvents([]string{f.ID}, f.Last)
 	switch f.Kind {
 	case verify.Missing:
 		if refill {
-			return "walpost recover"
+			return problem.Run(walpost.Recover)
 		}
 		return again
 	case verify.Pending:
@@ -132,51 +132,63 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	case verify.WrongPartition:
 		return stays
 	case verify.OutOfOrder:
-		return stays + ". Possible causes: two transactions wrote this aggregate concurrently without locking it, so commit order (Kafka) differs from insert order (the table); an operator moved the quarantined event; or it was in quarantine during a backfill"
+		return stays.Then("Possible causes: two transactions wrote this aggregate concurrently without locking it, " +
+			"so commit order (Kafka) differs from insert order (the table); an operator moved the quarantined event").
+			Or("or it was in quarantine during a backfill")
 	case verify.Late:
-		return "no action is needed: the event was missing or wrong and has been republished. Consumers restore the order only if they check versions, and already know the aggregate or start at version 1"
+		return problem.Do("no action is needed: the event was missing or wrong and has been republished").Then(restoreOrder)
 	case verify.Doubled:
-		return `no action is needed: consumers that deduplicate by id skip it. "walpost status" shows whether a protection is off, and docs/guarantees.md lists the other causes of duplicates`
+		return problem.Do("no action is needed: consumers that deduplicate by id skip it").
+			Then("%q shows whether a protection is off, and docs/guarantees.md lists the other causes of duplicates", walpost.Status)
 	case verify.UnknownReplay:
-		return "find out who writes to the topic; only if you ran this replay, for example before a database restore: walpost verify --trust-replay " + shell.Quote(f.Run)
+		return problem.Do("find out who writes to the topic").
+			Or("only if you ran this replay, for example before a database restore: %s", walpost.VerifyTrustReplay.With(f.Run))
 	case verify.SharedID:
-		return "give each event a unique id, and rewrite the events that consumers dropped as duplicates"
+		return problem.Do("give each event a unique id, and rewrite the events that consumers dropped as duplicates")
 	case verify.Unproven:
 		switch f.Why {
 		case verify.WhyGone:
-			return "walpost verify again; only walpost's own cleanup pauses while verify runs"
+			return problem.Do("%s again; only walpost's own cleanup pauses while verify runs", walpost.Verify)
 		case verify.WhyUntimed:
-			return "start the relay if it has never run; otherwise fill in the rows' timestamps, or set retention.time_column to another column"
+			return problem.Do("start the relay if it has never run; otherwise fill in the rows' timestamps, or set retention.time_column to another column")
 		case verify.WhyIDs:
-			return "walpost verify --from " + f.Time.UTC().Format("2006-01-02T15:04:05")
+			return problem.Run(verifyFrom(f.Time))
 		case verify.WhyRemoved:
-			return "these events can no longer be verified; to skip them: walpost verify --from " + f.Until.Add(time.Second).UTC().Format("2006-01-02T15:04:05")
+			return problem.Do("these events can no longer be verified; to skip them: %s", verifyFrom(f.Until.Add(time.Second)))
 		}
-		return "walpost verify without --shared, if no other producer has written to the topics"
+		return problem.Do("%s without --shared, if no other producer has written to the topics", walpost.Verify)
 	case verify.Unbalanced:
-		return "walpost verify with a window that ends earlier, if events were in flight; otherwise compare with the consumers"
+		return problem.Do("%s with a window that ends earlier, if events were in flight; otherwise compare with the consumers", walpost.Verify)
 	}
 	if !f.Wider.IsZero() {
-		return "walpost verify --from " + f.Wider.UTC().Format("2006-01-02T15:04:05") + ", which counts the rows that cleanup has deleted; otherwise find out who writes to the topic"
+		return problem.Do("%s, which counts the rows that cleanup has deleted; otherwise find out who writes to the topic", verifyFrom(f.Wider))
 	}
-	return "check whether another producer writes to the topic, the row was deleted or the database was restored; --shared ignores other producers' records"
+	return problem.Do("check whether another producer writes to the topic, the row was deleted or the database was restored; " +
+		"--shared ignores other producers' records")
 }
 
-// replayFound is the command that publishes what is missing or wrong; empty: nothing is, or
+func verifyFrom(t time.Time) walpost.Command {
+	return walpost.VerifyFrom.With(t.UTC().Format("2006-01-02T15:04:05"))
+}
+
+// replayFound is the command that publishes what is missing or wrong; nil: nothing is, or
 // "walpost recover" comes first.
-func replayFound(r *verify.Report, refill bool) string {
+func replayFound(r *verify.Report, refill bool) *problem.Remedy {
 	if refill || len(r.Replay) == 0 {
-		return ""
+		return nil
 	}
-	var b strings.Builder
-	b.WriteString("walpost replay")
-	for _, id := range r.Replay {
-		b.WriteString(" --event " + shell.Quote(id))
+	return replayEvents(r.Replay, r.Overwrite)
+}
+
+func replayEvents(ids []string, overwrite bool) *problem.Remedy {
+	replay := walpost.Replay
+	for _, id := range ids {
+		replay = replay.And(walpost.ReplayEvent.With(id))
 	}
-	if r.Overwrite {
-		b.WriteString(" --overwrite")
+	if overwrite {
+		replay = replay.And(walpost.ReplayOverwrite)
 	}
-	return b.String()
+	return problem.Run(replay)
 }
 
 // findingText names a kind, for one and for more.
@@ -290,7 +302,7 @@ func verified(r *verify.Report, gap bool) string {
 	for _, s := range r.Settled {
 		text := map[string]string{
 			"quarantined": "are in quarantine", "discarded": "were discarded", "replaced": "were published in modified form", "expired": "are older than their topics' retention",
-			"compacted": "are not in a compacted topic, which has a newer event of their key", "kafka_only": `are in Kafka but lost from the database ("walpost kafka-only")`,
+			"compacted": "are not in a compacted topic, which has a newer event of their key", "kafka_only": fmt.Sprintf("are in Kafka but lost from the database (%q)", walpost.KafkaOnly),
 			"outdated":  "are only in another topic, and their own is compacted and has a newer event of their key",
 			"decided":   "were published from quarantine, possibly modified,",
 			"excluded":  "predate the relay and are excluded by snapshot_condition",
@@ -309,7 +321,7 @@ func verified(r *verify.Report, gap bool) string {
 		}
 	}
 	if r.Replayed > 0 {
-		fmt.Fprintf(&b, "; %s more records come from replays (\"walpost replay\")", thousands(r.Replayed))
+		fmt.Fprintf(&b, fmt.Sprintf("; %%s more records come from replays (%q)", walpost.Replay), thousands(r.Replayed))
 	}
 	if r.Mended > 0 {
 		fmt.Fprintf(&b, "; %s records with a wrong payload, key or topic are still in Kafka, and a replay has republished their events", thousands(r.Mended))
@@ -379,10 +391,10 @@ type reportFinding struct {
 	Mend      string     `json:"mend"`
 }
 
-func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVerified {
+func (a *app) verifiedJSON(r *verify.Report, refill bool, pending *problem.Remedy, text string) reportVerified {
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
-		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Deleting: r.Deleting, Text: text,
+		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
 		LeftOut: r.LeftOut.Strings(),
 	}
 	if !r.From.IsZero() {
@@ -397,7 +409,8 @@ func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVer
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		one := reportFinding{
-			Kind: string(f.Kind), EventID: known(f.ID), Table: known(f.Table), Topic: known(f.Topic), Key: known(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: known(string(f.Why)), Mend: mendFinding(f, refill, pending),
+			Kind: string(f.Kind), EventID: known(f.ID), Table: known(f.Table), Topic: known(f.Topic), Key: known(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: known(string(f.Why)),
+			Mend: a.WithFlags(mendFinding(f, refill, pending)),
 		}
 		if f.Partition >= 0 {
 			one.Partition = &f.Partition

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -93,7 +94,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."
 	if a.JSON() {
-		out := verifiedJSON(r, false, "", text)
+		out := a.verifiedJSON(r, false, nil, text)
 		for i := range out.Findings {
 			out.Findings[i].Mend = mends[r.Findings[i].Kind]
 		}
@@ -108,7 +109,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	var fixes []fix
 	for _, c := range consumerFindings {
 		if r.Counts[c.kind] > 0 {
-			fixes = append(fixes, fix{string(c.kind), c.mend})
+			fixes = append(fixes, fix{string(c.kind), problem.Plain(c.mend)})
 		}
 	}
 	return a.printFixes(fixes, true)

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -19,14 +19,8 @@ func (a *app) printVerified(result *verifycmd.Result) error {
 	gap, refill := len(gaps) > 0, result.RecoverFirst()
 	text := verified(r, gap)
 	if a.JSON() {
-		out := verifiedJSON(r, refill, pending, text)
+		out := a.verifiedJSON(r, refill, pending, text)
 		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, verifycmd.Fingerprint(r)
-		for i := range out.Findings {
-			out.Findings[i].Mend = a.WithFlags(out.Findings[i].Mend)
-		}
-		if out.Replay != nil {
-			*out.Replay = a.WithFlags(*out.Replay)
-		}
 		return cli.WriteJSON(a.Stdout, out)
 	}
 	if err := a.Say(text); err != nil {
@@ -86,25 +80,28 @@ func (a *app) printFindings(findings []verify.Finding) error {
 }
 
 // fix is the remedy for a gap or a kind of finding.
-type fix struct{ subject, text string }
+type fix struct {
+	subject string
+	remedy  *problem.Remedy
+}
 
 // printFixes prints each distinct remedy once. With firstIsNext, the first one is the next step.
 func (a *app) printFixes(fixes []fix, firstIsNext bool) error {
 	var b strings.Builder
 	printed := make(map[string]bool)
+	line := func(r *problem.Remedy) string { return cli.Cut(cli.OneLine(a.WithFlags(r))) + "\n" }
 	for i, f := range fixes {
-		if printed[f.text] {
+		if printed[f.remedy.String()] {
 			continue
 		}
-		printed[f.text] = true
-		text := cli.Cut(cli.OneLine(a.WithFlags(f.text)))
+		printed[f.remedy.String()] = true
+		rest := f.remedy
 		if i == 0 && firstIsNext {
-			next := health.FirstStep(text)
-			b.WriteString("Next: " + next + "\n")
-			text = health.HintAfter(next, text)
+			b.WriteString("Next: " + line(rest.Next()))
+			rest = rest.After(rest.Next())
 		}
-		if text != "" {
-			b.WriteString("hint (" + f.subject + "): " + text + "\n")
+		if rest != nil {
+			b.WriteString("hint (" + f.subject + "): " + line(rest))
 		}
 	}
 	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), b.String())

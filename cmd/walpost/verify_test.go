@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -20,9 +21,9 @@ func TestVerifyBesideAGap(t *testing.T) {
 		gap := checkpoint.Gap{ID: 7, Polled: polled}
 		result := &verifycmd.Result{Gaps: []checkpoint.Gap{gap}, Source: source.Of(&config.Config{Source: name})}
 		refill := result.RecoverFirst()
-		replays := strings.HasPrefix(mendFinding(missing, refill, ""), "walpost replay --event") && strings.HasPrefix(replayFound(report, refill), "walpost replay --event")
-		if closes := strings.Contains(result.GapRemedy(gap), "--give-up REASON --gap 7"); replays != polled || closes != polled {
-			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, ""), replayFound(report, refill), result.GapRemedy(gap))
+		replays := strings.HasPrefix(mendFinding(missing, refill, nil).String(), "walpost replay --event") && strings.HasPrefix(replayFound(report, refill).String(), "walpost replay --event")
+		if closes := strings.Contains(result.GapRemedy(gap).String(), "--give-up REASON --gap 7"); replays != polled || closes != polled {
+			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, nil), replayFound(report, refill), result.GapRemedy(gap))
 		}
 	}
 }
@@ -34,7 +35,7 @@ func TestVerifyPrintsTheNextStepOnce(t *testing.T) {
 	a.Stdout = &out
 	err := a.printVerified(&verifycmd.Result{
 		Report: &verify.Report{Findings: []verify.Finding{{Kind: verify.Missing}, {Kind: verify.Pending}, {Kind: verify.Pending}}},
-		Gaps:   []checkpoint.Gap{{ID: 7}}, Source: source.Of(&config.Config{Source: config.SourceSlot}), PendingHint: "walpost recover",
+		Gaps:   []checkpoint.Gap{{ID: 7}}, Source: source.Of(&config.Config{Source: config.SourceSlot}), PendingHint: problem.Do("walpost recover"),
 	})
 	if got := out.String(); err != nil || strings.Count(got, "walpost") != 1 || !strings.HasSuffix(got, "\nNext: walpost recover\n") {
 		t.Errorf("%v\n%s", err, got)

@@ -37,8 +37,8 @@ func (a *app) tellWait(why *pg.Error) {
 	}
 	w.text, w.at = why.Text, time.Now()
 	if w.log != nil {
-		w.log.Warn("waiting for PostgreSQL", zap.Error(why), zap.String("hint", why.HintText))
+		w.log.Warn("waiting for PostgreSQL", zap.Error(why), zap.Stringer("hint", why.Remedy()))
 		return
 	}
-	a.Warn(why.Text, why.HintText)
+	a.Warn(why.Text, why.Remedy())
 }

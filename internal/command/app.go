@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/takeover"
@@ -26,8 +27,8 @@ type App struct {
 	Stdout io.Writer // results
 	Stderr io.Writer // everything else
 	Format string    // FormatTable or FormatJSON
-	// CompleteHint adds the flags that select this relay to the commands in a hint. It is nil before Load.
-	CompleteHint func(hint string) string
+	// RelayFlags adds the flags that select this relay to the commands in a hint. It is nil before Load.
+	RelayFlags problem.Flags
 
 	Environ  []string
 	ReadFile func(path string) ([]byte, error)
@@ -55,17 +56,19 @@ func (a *App) Name() string { return a.Command[strings.LastIndexByte(a.Command, 
 func (a *App) JSON() bool { return a.Format == FormatJSON }
 
 // Warn prints a warning with its hint.
-func (a *App) Warn(text, hint string) { cli.PrintWarning(a.Stderr, text, a.WithFlags(hint)) }
+func (a *App) Warn(text string, hint *problem.Remedy) {
+	cli.PrintWarning(a.Stderr, text, a.WithFlags(hint))
+}
 
 // Note prints a line of progress.
 func (a *App) Note(text string) { cli.PrintNote(a.Stderr, text) }
 
-// WithFlags is CompleteHint, also before the configuration is loaded.
-func (a *App) WithFlags(hint string) string {
-	if a.CompleteHint == nil {
-		return hint
-	}
-	return a.CompleteHint(hint)
+// WithFlags renders a remedy with the relay's flags in its commands.
+func (a *App) WithFlags(hint *problem.Remedy) string { return hint.With(a.RelayFlags).String() }
+
+// Textf is fmt.Sprintf for a result or a note whose commands need the relay's flags.
+func (a *App) Textf(format string, args ...any) string {
+	return a.WithFlags(problem.Do(format, args...))
 }
 
 // Say prints a sentence, or the same as JSON.

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source"
@@ -22,7 +23,7 @@ import (
 func (s *Session) WarnOfUnknownSlot(ctx context.Context) {
 	selected, _ := s.Outbox.Select(ctx, s.Conn) // the tables only narrow the advice
 	if unknown := s.Source.CheckKnown(ctx, s.Conn, selected.Tables); unknown != nil {
-		s.Warn(unknown.Text, unknown.HintText)
+		s.Warn(unknown.Text, unknown.Remedy())
 	}
 }
 
@@ -54,7 +55,7 @@ func (s *Session) RefuseOtherTopics(ctx context.Context) error {
 	}
 	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("nothing was sent: the last relay of %q used the topic template %s, but this command uses %s", s.Config.Postgres.Slot, last, s.Config.Routing()),
-		HintText: hint + `. If the change is intended, first start "walpost run" with the new template to record it`,
+		Fix: problem.Do("%s. If the change is intended, first start %q with the new template to record it", hint, walpost.Run),
 	}
 }
 
@@ -67,19 +68,19 @@ func (s *Session) ForgottenSource(ctx context.Context) error {
 }
 
 // RequireOutboxTable refuses what cannot be where events are logical messages. why is one sentence.
-func RequireOutboxTable(cfg *config.Config, why, hint string) error {
+func RequireOutboxTable(cfg *config.Config, why string, hint *problem.Remedy) error {
 	if !cfg.Messages() {
 		return nil
 	}
-	return &problem.Error{Code: cli.Usage, Err: errors.New(why + ": with source message, events are not stored in a table"), HintText: hint}
+	return &problem.Error{Code: cli.Usage, Err: errors.New(why + ": with source message, events are not stored in a table"), Fix: hint}
 }
 
 // WarnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
 func (a *App) WarnOfServer(cfg *config.Config, info *slot.Info) {
 	if info.PassesOver() && !cfg.Messages() {
-		a.Warn(info.PassesOverText(), info.PassesOverHint())
+		a.Warn(info.PassesOverText(), problem.Plain(info.PassesOverHint()))
 	}
 	if risk := info.IdleRisk(); risk != nil {
-		a.Warn(risk.Text, risk.HintText)
+		a.Warn(risk.Text, risk.Remedy())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -19,7 +20,7 @@ func WithExitCode(err error) error {
 		return err
 	}
 	if pg.IsMissingOwnTable(err) {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: problem.HintOr(err, `"walpost init" creates the tables, and upgrades old ones`)}
+		return &problem.Error{Code: cli.Usage, Err: err, Fix: problem.RemedyOr(err, problem.Do("%q creates the tables, and upgrades old ones", walpost.Init))}
 	}
 	return &problem.Error{Code: exitCodeOf(err), Err: err}
 }

@@ -35,7 +35,7 @@ func (a *App) NameServer(err error, postgres string, brokers []string) error {
 		return err
 	case client.IsKafkaError(err):
 		server = cluster
-		err = &problem.Error{Text: client.ErrorText(err), HintText: problem.HintOr(err, client.Classify(err).Hint), Err: err}
+		err = &problem.Error{Text: client.ErrorText(err), Fix: problem.RemedyOr(err, client.Classify(err).Hint), Err: err}
 	case pg.SQLState(err) != "", pgconn.Timeout(err), errors.Is(err, pgconn.ErrConnClosed), has[*pg.Error](err) && pg.IsPassing(err):
 	case !errors.Is(err, context.DeadlineExceeded):
 		return err
@@ -58,7 +58,7 @@ func (s *Session) nameServer(err error) error {
 	}
 	// The driver reports a broken connection as a plain I/O error.
 	if (s.Conn.IsClosed() || s.SlotConn.IsClosed()) && Coded(err) == nil && pg.IsPassing(err) {
-		err = &pg.Error{Text: err.Error(), HintText: problem.HintOr(err, pg.Describe(err).HintText), SQLState: pg.SQLState(err), Err: err}
+		err = &pg.Error{Text: err.Error(), Fix: problem.RemedyOr(err, pg.Describe(err).Remedy()), SQLState: pg.SQLState(err), Err: err}
 	}
 	return s.NameServer(err, postgres, s.Config.Kafka.Brokers)
 }

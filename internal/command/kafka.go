@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -47,7 +48,7 @@ func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *sl
 		s.Note(fmt.Sprintf("Kafka did not respond to this command within %s: %v", kafkaPatience, err))
 	}
 	if f := health.OtherKafka(info, theirs, ours); f != nil {
-		return &problem.Error{Code: cli.Findings, Text: f.Text, HintText: f.Hint}
+		return &problem.Error{Code: cli.Findings, Text: f.Text, Fix: f.Hint}
 	}
 	return nil
 }
@@ -68,7 +69,7 @@ func (s *Session) RefuseNewKafka(ctx context.Context) error {
 	}
 	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster (%s) than the configured one (%s)", s.Config.Postgres.Slot, left.KafkaCluster, ours),
-		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first to record which events it lacks`,
+		Fix: problem.Do("correct kafka.brokers; if you have moved to this cluster, start %q first to record which events it lacks", walpost.Run),
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -63,7 +65,7 @@ func (a *App) PrintSteps(plan []string) error {
 func (s *Session) Operate(ctx context.Context, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	const hint = `"walpost init" creates walpost.operator_log; "walpost init --grant-relay ROLE" grants the privileges`
+	hint := problem.Do("%q creates walpost.operator_log; %q grants the privileges", walpost.Init, walpost.InitGrantRelay)
 	entry, err := s.LogPlan(ctx, op)
 	switch {
 	case err == nil:
@@ -85,7 +87,6 @@ func (s *Session) Operate(ctx context.Context, op Operation, do func(ctx context
 	if err != nil {
 		return err
 	}
-	outcome = s.WithFlags(outcome)
 	if s.JSON() {
 		return cli.WriteJSON(s.Stdout, operationResult{entry.Run, op.Plan, outcome})
 	}
@@ -114,13 +115,13 @@ func (s *Session) LogOutcome(ctx context.Context, entry *checkpoint.Operation, o
 	if conn.IsClosed() {
 		var err error
 		if conn, err = pg.Connect(ctx, conn.Config(), s.Application); err != nil {
-			s.Warn("cannot write the outcome to the operator log: "+err.Error(), "")
+			s.Warn("cannot write the outcome to the operator log: "+err.Error(), nil)
 			return
 		}
 		defer func() { _ = conn.Close(ctx) }()
 	}
 	if err := entry.Log(ctx, conn, outcome); err != nil {
-		s.Warn("cannot write the outcome to the operator log: "+pg.Describe(err).Error(), "")
+		s.Warn("cannot write the outcome to the operator log: "+pg.Describe(err).Error(), nil)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -51,7 +52,7 @@ func Probe(ctx context.Context, listen, path string) error {
 		if body.Detail != "" {
 			body.Reason += ": " + body.Detail
 		}
-		return problem.New("the relay fails "+path+": "+body.Reason, `run "walpost status"`)
+		return problem.New("the relay fails "+path+": "+body.Reason, problem.Do("run %q", walpost.Status))
 	}
 	return problem.New(fmt.Sprintf("the response from %s (HTTP %d) is not a relay's", listen, response.StatusCode), hint)
 }

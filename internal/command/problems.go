@@ -25,7 +25,7 @@ func ProblemsOf(found []health.Finding) (list Problems) {
 }
 
 // GapProblem describes an open gap.
-func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Hint()) }
+func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Remedy()) }
 
 // OrEmpty returns "" for a JSON field that is null.
 func OrEmpty(s *string) string {

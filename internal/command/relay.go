@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -33,7 +33,7 @@ func (s *Session) RefuseInDoubt(ctx context.Context) (*checkpoint.Checkpoint, er
 // QueryRelay returns the state of the relay that runs, in this process or at admin.listen, or nil if none answers.
 func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *health.Instance {
 	if s.Running != nil {
-		return new(admin.StatusFrom(s.Running.Snapshot(), s.CompleteHint)).Live()
+		return new(admin.StatusFrom(s.Running.Snapshot(), s.RelayFlags)).Live()
 	}
 	return status.FetchLive(ctx, s.Config.Admin.Listen, info)
 }
@@ -77,7 +77,7 @@ func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
 	if next != "" {
 		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q replaced slot %q: a relay on the old slot would republish the events that the new one has published", next, info.Name),
-			HintText: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and shows the next step if it has quarantined events`, shell.Quote(info.Name)),
+			Fix: problem.Do("%q drops the old slot, and shows the next step if it has quarantined events", walpost.SlotDropNamed.With(info.Name)),
 		}
 	}
 	if err := s.refuseRunningPeer(ctx); err != nil {
@@ -129,7 +129,7 @@ func (s *Session) WithRelay(ctx context.Context, wait func(context.Context) (str
 	case err != nil && interrupted:
 		return "", false, KeepExitCode(err)
 	case err != nil && failed == nil:
-		s.Warn(err.Error(), "")
+		s.Warn(err.Error(), nil)
 	}
 	return outcome, true, failed
 }
@@ -137,7 +137,8 @@ func (s *Session) WithRelay(ctx context.Context, wait func(context.Context) (str
 // NotDone ends a command whose request no relay has carried out in time. held is the answer of RelayStall, and more is a hint for where there is none.
 func NotDone(what string, held error, more string) error {
 	if held != nil {
-		return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), HintText: problem.Hint(held) + "; the request remains queued"}
+		return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), Fix: problem.RemedyOf(held).Then("the request remains queued")}
 	}
-	return &problem.Error{Code: cli.Failure, Err: errors.New(what), HintText: "the request remains queued for the current or next relay; " + more + `"walpost status" shows the progress`}
+	return &problem.Error{Code: cli.Failure, Err: errors.New(what),
+		Fix: problem.Do("the request remains queued for the current or next relay; %s%q shows the progress", more, walpost.Status)}
 }

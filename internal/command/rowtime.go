@@ -40,9 +40,9 @@ func (s *Session) CheckTimeRange(ctx context.Context, column string) error {
 		return err
 	}
 	if len(local) > 0 && local[0].Assumed {
-		s.Warn(local[0].Error(), local[0].Hint())
+		s.Warn(local[0].Error(), local[0].Remedy())
 	} else if len(local) > 0 {
-		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", local[0]), HintText: local[0].Hint()}
+		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", local[0]), Fix: local[0].Remedy()}
 	}
 	times, err := s.RowTimes(ctx, set.Readable(), column)
 	if len(times) > 0 && !s.JSON() {

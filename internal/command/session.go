@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
@@ -72,7 +74,7 @@ func (a *App) Run(ctx context.Context, cfg *config.Config, spec Spec, do func(*S
 		err = s.nameServer(do(s))
 	}
 	if spec.NeedsStore {
-		err = RequireStore(err, `"walpost init" creates the table; "walpost init --grant-relay ROLE" grants the privileges`)
+		err = RequireStore(err, problem.Do("%q creates the table; %q grants the privileges", walpost.Init, walpost.InitGrantRelay))
 	}
 	return WithExitCode(err)
 }

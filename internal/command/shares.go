@@ -75,7 +75,7 @@ func (a *App) ForEachShare(shares []string, do func() error) error {
 			list = Problems{err}
 		}
 		for _, p := range list {
-			all = append(all, problem.New(ShareLabel(a.Share)+": "+p.Error(), problem.Hint(p)))
+			all = append(all, problem.New(ShareLabel(a.Share)+": "+p.Error(), problem.RemedyOf(p)))
 		}
 	}
 	if all == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -35,9 +36,9 @@ func DescribeUnlessNoStore(err error) error {
 }
 
 // RequireStore returns a usage error with the hint if err is checkpoint.ErrNoStore, and otherwise err.
-func RequireStore(err error, hint string) error {
+func RequireStore(err error, hint *problem.Remedy) error {
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: hint}
+		return &problem.Error{Code: cli.Usage, Err: err, Fix: hint}
 	}
 	return err
 }
@@ -53,7 +54,7 @@ func (s *Session) RequireReadableStore(err error) error {
 		role := pg.QuoteIdent(s.Conn.Config().User)
 		return &problem.Error{Code: cli.Usage, Err: err, HintText: "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role}
 	case pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" creates the tables, and upgrades old ones`}
+		return &problem.Error{Code: cli.Usage, Err: err, Fix: problem.Do("%q creates the tables, and upgrades old ones", walpost.Init)}
 	}
 	return err
 }

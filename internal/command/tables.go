@@ -25,7 +25,7 @@ func (a *App) NewOutbox(cfg *config.Config, at *pgx.ConnConfig) *tables.Outbox {
 // WarnOfLeftOut names each table that the command cannot read.
 func (a *App) WarnOfLeftOut(leftOut tables.Set) {
 	for _, t := range leftOut {
-		a.Warn(fmt.Sprintf("leaving out %s: %v", t.Name, t.Problem), problem.Hint(t.Problem))
+		a.Warn(fmt.Sprintf("leaving out %s: %v", t.Name, t.Problem), problem.RemedyOf(t.Problem))
 	}
 }
 

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -238,7 +240,11 @@ type Log struct {
 type Warning struct {
 	Text     string
 	HintText string
+	Fix      *problem.Remedy // replaces HintText
 }
+
+// Remedy returns what to do.
+func (w Warning) Remedy() *problem.Remedy { return cmp.Or(w.Fix, problem.Plain(w.HintText)) }
 
 // ForShare returns the configuration of one share's relay. The name is one of checkpoint.Shares.
 func (c *Config) ForShare(name string) *Config {

@@ -30,7 +30,7 @@ func (l *loader) checkDSN() {
 	}
 	conn, err := pg.ParseDSN(l.cfg.Postgres.DSN)
 	if e, ok := errors.AsType[*pg.Error](err); ok {
-		l.failAt(name, e.Text, e.HintText)
+		l.failAt(name, e.Text, e.Hint())
 		return
 	} else if err != nil {
 		l.failAt(name, err.Error(), "")

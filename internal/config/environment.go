@@ -1,12 +1,14 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 const envPrefix = "WALPOST_"
@@ -102,7 +104,7 @@ func (l *loader) warnUnusedEnv(options []Option) {
 			serviceVariable.MatchString(name+"="+l.env[name]) || testVariable.MatchString(name) {
 			continue
 		}
-		hint := `see "walpost config reference" for all variables`
+		hint := fmt.Sprintf("see %q for all variables", walpost.ConfigReference)
 		if near, ok := closestVariable(name, known); ok {
 			hint = "did you mean " + near + "?"
 		}

@@ -389,9 +389,9 @@ func TestWarnings(t *testing.T) {
 	}.load(t)
 	must.OK(t, err)
 	want := []Warning{
-		{"environment variable WALPOST_BROKER is not used", "did you mean WALPOST_BROKERS?"},
-		{"environment variable WALPOST_DSN_FLIE is not used", "did you mean WALPOST_DSN_FILE?"},
-		{"the brokers' certificates are not verified", "remove kafka.tls.insecure_skip_verify and set the CA certificate in kafka.tls.ca_file"},
+		{Text: "environment variable WALPOST_BROKER is not used", HintText: "did you mean WALPOST_BROKERS?"},
+		{Text: "environment variable WALPOST_DSN_FLIE is not used", HintText: "did you mean WALPOST_DSN_FILE?"},
+		{Text: "the brokers' certificates are not verified", HintText: "remove kafka.tls.insecure_skip_verify and set the CA certificate in kafka.tls.ca_file"},
 	}
 	if diff := cmp.Diff(want, cfg.Warnings); diff != "" {
 		t.Errorf("warnings differ (-want +got):\n%s", diff)
@@ -526,7 +526,7 @@ func TestForeignValuesTakeTheDefaultsPlace(t *testing.T) {
 			{"postgres.publication", "dbz_publication", "connector.json:5"},
 			{"postgres.dsn", "postgres://connector", "connector.json:6"},
 			{"kafka.brokers", "k1:9092,k2:9092", "worker.properties:1"},
-		}, []Warning{{"tasks.max is ignored", ""}}, nil
+		}, []Warning{{Text: "tasks.max is ignored", HintText: ""}}, nil
 	}})
 	must.OK(t, err)
 	if seen.Properties["transforms"] != "outbox, second" || seen.PropertiesOrigin != "walpost.yaml:4" || seen.Version != "" || !seen.ContextHeaders {

@@ -114,7 +114,7 @@ func (l *loader) checkRecords() {
 	for _, name := range slices.Sorted(maps.Keys(c.Records.Headers)) {
 		parts, bad := template.ParseValue(c.Records.Headers[name])
 		if bad != nil {
-			l.failAt("records.headers", "header "+quote(name)+": "+bad.Text, bad.HintText)
+			l.failAt("records.headers", "header "+quote(name)+": "+bad.Text, bad.Hint())
 		}
 		if slices.Contains([]string{"", "id", "aggregate_type", "event_type"}, name) || strings.HasPrefix(name, "walpost-") {
 			l.failAt("records.headers", "the header name "+quote(name)+" is reserved", "choose another name")

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // entry is an option that the file sets, with the line of its key.
@@ -174,7 +175,7 @@ func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
 		leaves = append(leaves, leaf)
 		byLeaf[leaf] = full
 	}
-	hint := "see \"walpost config reference\" for all keys"
+	hint := fmt.Sprintf("see %q for all keys", walpost.ConfigReference)
 	if s, ok := Closest(key.Value, siblings); ok {
 		hint = fmt.Sprintf("did you mean %q?", prefix+s)
 	} else if s, ok := Closest(key.Value, leaves); ok {

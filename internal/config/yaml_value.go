@@ -266,7 +266,7 @@ func (f *file) headerValue(name string, n *yaml.Node) HeaderValue {
 		case "value":
 			f.text(at, value, &h.Value)
 			if _, bad := template.ParseValue(h.Value); bad != nil {
-				f.fail(value.Line, at+": "+bad.Text, bad.HintText)
+				f.fail(value.Line, at+": "+bad.Text, bad.Hint())
 			}
 		default:
 			f.fail(key.Line, at+": a header with a value takes only a name", "give it either a column or a value")

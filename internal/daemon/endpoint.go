@@ -78,7 +78,7 @@ func (e *Endpoint) Listen() (err error) {
 func (e *Endpoint) newServer() (*admin.Server, error) {
 	cfg := e.opt.Config.Admin
 	opt := admin.Options{
-		Listen: cfg.Listen, TrustLoopback: cfg.TrustLoopback, Log: e.opt.Log, CompleteHint: e.opt.CompleteHint, Page: e.page,
+		Listen: cfg.Listen, TrustLoopback: cfg.TrustLoopback, Log: e.opt.Log, RelayFlags: e.opt.RelayFlags, Page: e.page,
 		Metrics: e.opt.Metrics[e.shares[0]], Snapshot: e.snapshot, Live: e.live, WALGuard: e.walGuard,
 	}
 	if len(e.shares) > 1 {
@@ -127,7 +127,7 @@ func (e *Endpoint) showWait(kind health.WaitKind, reason string, cause error) {
 		v.idle.State = relay.Holding
 		v.idle.Reason = reason
 		v.idle.Detail = cause.Error()
-		v.idle.Hint = problem.Hint(cause)
+		v.idle.Hint = problem.RemedyOf(cause)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -119,7 +120,7 @@ func (l *loop) warn(message, subject string) {
 }
 
 func (o Outcome) logFields() []zap.Field {
-	return []zap.Field{zap.String("reason", o.Reason), zap.Error(o.Err), zap.String("hint", problem.HintOr(o.Err, `run "walpost status"`))}
+	return []zap.Field{zap.String("reason", o.Reason), zap.Error(o.Err), zap.Stringer("hint", problem.RemedyOr(o.Err, problem.Do("run %q", walpost.Status)))}
 }
 
 // attemptRecovery tries to recreate the slot after a delay, and shows what PostgreSQL makes the attempt wait for.

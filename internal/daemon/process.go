@@ -49,11 +49,11 @@ func (p *Process) Run(ctx context.Context) error {
 
 	p.options = wire.Options{
 		Config: p.Config, Log: p.Log, Metrics: wire.NewMetrics(p.Config, p.Version, p.Revision),
-		Stdout: cli.Verbatim(a.Stdout), ReadFile: a.ReadFile, CompleteHint: a.CompleteHint, InCommand: p.Command != nil,
+		Stdout: cli.Verbatim(a.Stdout), ReadFile: a.ReadFile, RelayFlags: a.RelayFlags, InCommand: p.Command != nil,
 	}
-	p.endpoint = NewEndpoint(p.options, page.New(a.Gatherer(p.Config), p.Version, a.CompleteHint), fail)
+	p.endpoint = NewEndpoint(p.options, page.New(a.Gatherer(p.Config), p.Version, a.RelayFlags), fail)
 	announcer := job.Runner{
-		Jobs:     []job.Job{a.Gatherer(p.Config).WaitJob(p.endpoint.wait, a.WithFlags)},
+		Jobs:     []job.Job{a.Gatherer(p.Config).WaitJob(p.endpoint.wait, a.RelayFlags)},
 		Role:     func() job.Role { return job.Detached },
 		InOutage: func() bool { return true },
 		Log:      p.Log,

@@ -166,7 +166,7 @@ func (p *Process) recoverSlot(ctx context.Context) Outcome {
 	}
 	err := &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("%w; it was not recreated automatically: %w", p.ended, obstacle),
-		HintText: problem.HintOr(obstacle, problem.Hint(p.ended)),
+		Fix: problem.RemedyOr(obstacle, problem.RemedyOf(p.ended)),
 	}
 	if postponed, ok := errors.AsType[*recovercmd.Postponed](obstacle); ok {
 		return Outcome{Result: Postponed, Err: err, Reason: postponed.Reason.String()}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // found is what a look at one address gave.
@@ -60,7 +63,8 @@ func away(list []found, slot string) error {
 }
 
 // toPrimary leads from a standby that is gone to the primary.
-const toPrimary = `to read from the primary instead, remove target_session_attrs from --dsn; if the slot was on a standby, "walpost recover" recreates it`
+var toPrimary = problem.Do("to read from the primary instead, remove target_session_attrs from --dsn").
+	Or("if the slot was on a standby, %q recreates it", walpost.Recover)
 
 // onlyPrimaryLeft is for a list without a usable server. It says that a primary answers, which the DSN does not ask for, and that others do not answer.
 func onlyPrimaryLeft(list []found) error {
@@ -70,9 +74,9 @@ func onlyPrimaryLeft(list []found) error {
 		return nil
 	}
 	return &Error{
-		Err:      ErrSlotAway,
-		Text:     fmt.Sprintf("no response from %s, and the primary at %s does not match target_session_attrs", addressesOf(silent), addressesOf(primaries)),
-		HintText: "start the unreachable server; " + toPrimary,
+		Err:  ErrSlotAway,
+		Text: fmt.Sprintf("no response from %s, and the primary at %s does not match target_session_attrs", addressesOf(silent), addressesOf(primaries)),
+		Fix:  problem.Do("start the unreachable server").OrElse(toPrimary),
 	}
 }
 
@@ -126,12 +130,13 @@ func choose(list []found, known Server) (*found, error) {
 // outdated says why a primary cannot be the newest one.
 func outdated(best *Server, list []found, known Server) error {
 	if known.SystemID != "" && best.sameCluster(known.SystemID) && best.Timeline > 0 && best.Timeline < known.Timeline {
-		return stale(best, known.Timeline, "walpost has streamed from", `restart walpost; "walpost verify --settle 0s" then reports events that exist only in Kafka as unknown`)
+		return stale(best, known.Timeline, "walpost has streamed from",
+			problem.Do("restart walpost; %q then reports events that exist only in Kafka as unknown", walpost.VerifyNow))
 	}
 	for i := range list {
 		if s := list[i].server; s != nil && s.InRecovery && s.SystemID != "" && s.SystemID == best.SystemID &&
 			best.Timeline > 0 && s.Timeline > best.Timeline {
-			return stale(best, s.Timeline, "the standby at "+s.Address+" follows", "stop that standby, or rebuild it from this primary")
+			return stale(best, s.Timeline, "the standby at "+s.Address+" follows", problem.Do("stop that standby, or rebuild it from this primary"))
 		}
 	}
 	return nil

@@ -163,7 +163,7 @@ func TestPasswordWithASpace(t *testing.T) {
 		if !ok || !strings.Contains(e.Text, "parameter") {
 			t.Fatalf("got %v", err)
 		}
-		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.HintText); strings.Contains(text, secret) {
+		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.Hint()); strings.Contains(text, secret) {
 			t.Errorf("a part of the password is in %s", text)
 		}
 	}
@@ -210,7 +210,7 @@ func TestPasswordInTheUser(t *testing.T) {
 		must.OK(t, err)
 		_, err = Connect(t.Context(), cfg, "walpost/x/test")
 		e := Describe(err)
-		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.HintText); strings.Contains(text, secret) || !strings.Contains(text, "does not exist") {
+		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.Hint()); strings.Contains(text, secret) || !strings.Contains(text, "does not exist") {
 			t.Errorf("%s", text)
 		}
 	}

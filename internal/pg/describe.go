@@ -15,6 +15,9 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // Describe turns the error of a connection attempt, or of a connection that
@@ -30,11 +33,11 @@ func Describe(err error) *Error {
 		return describeConnect(err, ce.Config, false)
 	}
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
-		text, hint, sql := describeServer(pe, nil)
-		return &Error{Text: "PostgreSQL: " + text, HintText: hint, HintSQL: sql, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
+		text, hint := describeServer(pe, nil)
+		return &Error{Text: "PostgreSQL: " + text, Fix: hint, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
 	}
 	text, hint := describeNetwork(err)
-	return &Error{Text: "the connection to PostgreSQL was lost: " + text, HintText: hint, Err: err}
+	return &Error{Text: "the connection to PostgreSQL was lost: " + text, Fix: hint, Err: err}
 }
 
 // describeConnect leaves the driver's own error out of the chain, because that
@@ -57,17 +60,19 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 		if ok {
 			what += ": " + pe.Message
 		}
-		e.HintText = "use the direct endpoint of the server in --dsn: poolers do not forward replication connections"
+		e.Fix = problem.Do("use the direct endpoint of the server in --dsn: poolers do not forward replication connections")
 	case ok:
-		what, e.HintText, e.HintSQL = describeServer(pe, cfg)
+		what, e.Fix = describeServer(pe, cfg)
 		if refusedByPooler(err) {
-			e.HintText = "remove that parameter from --dsn, or add it to PgBouncer's ignore_startup_parameters"
+			e.Fix = problem.Do("remove that parameter from --dsn, or add it to PgBouncer's ignore_startup_parameters")
 		}
 	default:
-		what, e.HintText = describeNetwork(err)
+		what, e.Fix = describeNetwork(err)
 	}
 	tails := userTails(cfg.User)
-	e.HintText = scrub(e.HintText, tails...)
+	if masked := scrub(e.Hint(), tails...); masked != e.Hint() {
+		e.Fix = problem.Plain(masked)
+	}
 	e.Text = scrub("connect to PostgreSQL at "+addresses(cfg)+": "+scrub(what, tails...), cfg.Password)
 	e.Err = &scrubbed{err: err, secrets: append(tails, cfg.Password)}
 	return e
@@ -86,7 +91,7 @@ func userTails(user string) []string {
 
 var ownSequence = regexp.MustCompile(`\b(gap|quarantine|operator_log)_id_seq\b`)
 
-func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL string) {
+func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what string, hint *problem.Remedy) {
 	what = fmt.Sprintf("%s (SQLSTATE %s)", pe.Message, pe.Code)
 	user, database := "the role", "the database"
 	if cfg != nil {
@@ -94,54 +99,59 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL
 	}
 	switch pe.Code {
 	case pgerrcode.InvalidPassword:
-		hint = cmp.Or(pe.Hint, "check the password of role "+user+" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file")
+		hint = problem.Plain(cmp.Or(pe.Hint, "check the password of role "+user+" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file"))
 	case pgerrcode.InvalidAuthorizationSpecification:
-		hint = cmp.Or(pe.Hint, describeRefusal(pe.Message, user, database))
+		hint = problem.Plain(cmp.Or(pe.Hint, describeRefusal(pe.Message, user, database)))
 	case pgerrcode.InvalidCatalogName:
-		hint = "name an existing database in --dsn, or create it: create database " + database
+		hint = problem.Do("name an existing database in --dsn, or create it: create database %s", database)
 	case pgerrcode.InsufficientPrivilege:
 		switch {
 		case IsPluginRefused(pe):
-			hint = pluginHint
+			hint = problem.Plain(pluginHint)
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
-			hintSQL = "alter role " + user + " replication"
-			hint = hintSQL + "; on a managed service grant the provider's replication role instead"
+			hint = grantReplication(user)
 		case pe.Routine == "CheckSlotPermissions", pe.Routine == "check_permissions":
-			hint = `give REPLICATION to the role that "select current_user" shows with this --dsn; it can be the login's default role`
+			hint = problem.Do(`give REPLICATION to the role that "select current_user" shows with this --dsn; it can be the login's default role`)
 		case strings.Contains(pe.Message, "row-level security"):
-			hint = "the role in --dsn must see all rows: alter role ... bypassrls, or run the relay as the table's owner"
+			hint = problem.Do("the role in --dsn must see all rows: alter role ... bypassrls, or run the relay as the table's owner")
 		case cfg == nil: // it could connect
-			hint = `"walpost init --grant-relay ROLE" grants the privileges that the relay needs`
+			hint = problem.Do("%q grants the privileges that the relay needs", walpost.InitGrantRelay)
 		default:
-			hint = "grant connect on database " + database + " to " + user
+			hint = problem.Do("grant connect on database %s to %s", database, user)
 		}
 	case pgerrcode.TooManyConnections:
 		if strings.Contains(pe.Message, "max_wal_senders") || strings.Contains(pe.Message, "standby connections") {
-			hint = "raise max_wal_senders and restart the server, or stop an unneeded replication client"
+			hint = problem.Do("raise max_wal_senders and restart the server, or stop an unneeded replication client")
 		} else {
-			hint = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed; " +
-				`"walpost status" with an administrator's --dsn shows whose they are`
+			hint = problem.Do("raise max_connections, or the connection limit of the role or database, or close connections that are not needed; "+
+				"%q with an administrator's --dsn shows whose they are", walpost.Status)
 		}
 	case pgerrcode.SequenceGeneratorLimitExceeded:
 		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {
-			hint = "the sequence was set to its maximum, so reset it as the owner of schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
+			hint = problem.Do("the sequence was set to its maximum, so reset it as the owner of schema walpost: select setval('walpost.%s', "+
+				"coalesce(max(id), 1)) from walpost.%s", m[0], m[1])
 		}
 	case pgerrcode.LockNotAvailable:
-		hint = cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'")
+		hint = problem.Plain(cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'"))
 	case pgerrcode.DiskFull:
-		hint = `free or add disk space on the server, but delete nothing in pg_wal; see "The disk is full" in docs/troubleshooting.md`
+		hint = problem.Do(`free or add disk space on the server, but delete nothing in pg_wal; see "The disk is full" in docs/troubleshooting.md`)
 	case pgerrcode.OutOfMemory:
-		hint = cmp.Or(pe.Hint, "check the server's memory, and its log for the allocation that failed")
+		hint = problem.Plain(cmp.Or(pe.Hint, "check the server's memory, and its log for the allocation that failed"))
 	case pgerrcode.CannotConnectNow:
-		hint = "wait until the server has started, or until it accepts connections again"
+		hint = problem.Do("wait until the server has started, or until it accepts connections again")
 	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown:
-		hint = "the server shut down or an administrator terminated the connection; check that the server is running"
+		hint = problem.Do("the server shut down or an administrator terminated the connection; check that the server is running")
 	case pgerrcode.UndefinedObject, pgerrcode.InvalidParameterValue:
 		if strings.Contains(pe.Message, "parameter") {
-			hint = "remove the unrecognized parameter from --dsn; a password that contains a space must be in single quotes"
+			hint = problem.Do("remove the unrecognized parameter from --dsn; a password that contains a space must be in single quotes")
 		}
 	}
-	return what, hint, hintSQL
+	return what, hint
+}
+
+// grantReplication returns how to let a role, whose name is quoted, open replication connections.
+func grantReplication(role string) *problem.Remedy {
+	return problem.SQL("alter role " + role + " replication").Or("on a managed service grant the provider's replication role instead")
 }
 
 func describeRefusal(message, user, database string) string {
@@ -158,61 +168,65 @@ func describeRefusal(message, user, database string) string {
 	return line
 }
 
-func describeNetwork(err error) (what, hint string) {
+func describeNetwork(err error) (what string, hint *problem.Remedy) {
 	if what, hint, ok := wantsSecret(err); ok {
-		return what, hint
+		return what, problem.Plain(hint)
 	}
 	if weak, ok := errors.AsType[*weakError](err); ok {
-		return weak.Error(), "if this is the intended server, set its scram_iterations to 4096 or more, and set the role's password again"
+		return weak.Error(), problem.If("this is the intended server", "set its scram_iterations to 4096 or more, and set the role's password again")
 	}
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
-		return fmt.Sprintf("received a message of %d bytes, which exceeds the limit of %d", long.ActualBodyLen, long.MaxExpectedBodyLen), "check for a row of that size"
+		return fmt.Sprintf("received a message of %d bytes, which exceeds the limit of %d", long.ActualBodyLen, long.MaxExpectedBodyLen),
+			problem.Do("check for a row of that size")
 	}
 	if what, hint, ok := refusedLogin(err); ok {
-		return what, hint
+		return what, problem.Plain(hint)
 	}
 	// sslmode=prefer tries twice, and the second error is the one that counts.
 	if !isNetwork(err) {
 		if strings.Contains(err.Error(), "server refused TLS connection") { // pgx has no type for it
-			return "the server refused TLS", "enable TLS on the server (ssl=on), or set sslmode=disable on a trusted network"
+			return "the server refused TLS", problem.Do("enable TLS on the server (ssl=on), or set sslmode=disable on a trusted network")
 		}
 		switch what := tlsFault(err); {
 		case strings.Contains(what, expiredAlert):
-			return what, "renew the client certificate in sslcert; a running relay rereads it"
+			return what, problem.Do("renew the client certificate in sslcert; a running relay rereads it")
 		case IsExpired(err):
-			return what, "renew the server's certificate and reload PostgreSQL, or renew the CA in sslrootcert; if both are valid, correct this machine's clock"
+			return what, problem.Do("renew the server's certificate and reload PostgreSQL, or renew the CA in sslrootcert").
+				Or("if both are valid, correct this machine's clock")
 		case strings.Contains(what, "remote error") && strings.Contains(what, "certificate"):
-			return what, "set sslcert and sslkey to a client certificate from a CA in the server's ssl_ca_file"
+			return what, problem.Do("set sslcert and sslkey to a client certificate from a CA in the server's ssl_ca_file")
 		case what != "":
-			return what, "set sslrootcert (or PGSSLROOTCERT) to the CA certificate, and use a host name that matches the server's certificate"
+			return what, problem.Do("set sslrootcert (or PGSSLROOTCERT) to the CA certificate, and use a host name that matches the server's certificate")
 		}
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
-			return fmt.Sprintf("no such host %q", dns.Name), "check the host in --dsn and the name server"
+			return fmt.Sprintf("no such host %q", dns.Name), problem.Do("check the host in --dsn and the name server")
 		}
-		return fmt.Sprintf("looking up host %q: %s", dns.Name, dns.Err), "check the host in --dsn and the name server"
+		return fmt.Sprintf("looking up host %q: %s", dns.Name, dns.Err), problem.Do("check the host in --dsn and the name server")
 	}
 	switch {
 	case (errors.Is(err, pgconn.ErrStandbyConnection) || errors.Is(err, pgconn.ErrReadOnlyConnection)) && (isNetwork(err) || isTimeout(err)): // of several hosts
 		return "a standby responds, but no primary does",
-			"during a failover, wait for a standby to be promoted. Otherwise start the primary, but never while a promoted standby is running"
+			problem.Do("during a failover, wait for a standby to be promoted").
+				Else("Otherwise start the primary, but never while a promoted standby is running")
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused", "start the server, or check host and port in --dsn and listen_addresses of the server"
+		return "connection refused", problem.Do("start the server, or check host and port in --dsn and listen_addresses of the server")
 	case errors.Is(err, syscall.ENOENT):
-		return "the Unix socket does not exist", "start the server, or give a host in --dsn: without one the local socket is tried"
+		return "the Unix socket does not exist", problem.Do("start the server, or give a host in --dsn: without one the local socket is tried")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		return "no route to the host", "check host in --dsn, routes and firewalls"
+		return "no route to the host", problem.Do("check host in --dsn, routes and firewalls")
 	case notChosen(err):
-		return "no listed server matches target_session_attrs", "name the primary, or all hosts of the cluster, in --dsn. If it requires a standby and none is left: " + toPrimary
+		return "no listed server matches target_session_attrs", problem.Do("name the primary, or all hosts of the cluster, in --dsn").
+			Or("If it requires a standby and none is left: %s", toPrimary)
 	case errors.Is(err, context.Canceled):
-		return "cancelled", ""
+		return "cancelled", nil
 	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):
-		return "timed out waiting for a response", "check the host and port in --dsn, and any firewalls; to wait longer, raise connect_timeout in --dsn"
+		return "timed out waiting for a response", problem.Do("check the host and port in --dsn, and any firewalls; to wait longer, raise connect_timeout in --dsn")
 	case isNetwork(err):
-		return "the connection was closed", "check that PostgreSQL is listening at that address, and check the server log"
+		return "the connection was closed", problem.Do("check that PostgreSQL is listening at that address, and check the server log")
 	}
-	return oneLine(err.Error()), "check --dsn and the server log"
+	return oneLine(err.Error()), problem.Do("check --dsn and the server log")
 }
 
 func isTimeout(err error) bool {

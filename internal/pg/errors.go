@@ -1,6 +1,7 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,16 +12,18 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Error says in one line what is wrong with a connection or a statement and in
 // another what to do about it. Neither holds a password.
 type Error struct {
 	Text     string
-	HintText string // may be empty
-	HintSQL  string // the statement with which HintText begins, if a remark follows it
-	SQLState string // of the server's error, when there is one
-	Err      error  // the cause, may be nil
+	HintText string          // may be empty
+	Fix      *problem.Remedy // replaces HintText
+	SQLState string          // of the server's error, when there is one
+	Err      error           // the cause, may be nil
 
 	NoPrimary bool // see IsNoPrimary
 	permanent bool
@@ -29,7 +32,10 @@ type Error struct {
 func (e *Error) Error() string { return e.Text }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.HintText }
+func (e *Error) Hint() string { return e.Remedy().String() }
+
+// Remedy returns what to do.
+func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
 
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }

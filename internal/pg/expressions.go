@@ -42,5 +42,5 @@ unknown (class, id, col, what) as (
                  or exists (select from pg_cast k where k.oid < 16384 and castfunc = p.oid and array[castsource, casttarget] <@ ` + plainTypes + `))
             from pg_proc p where p.oid = m[1]::oid) is not true)
 select regexp_replace(o.type || ' ' || o.identity || ' uses ' || what || ', which walpost cannot verify as safe: table ' || $1
-         || ' could run code of role ' || quote_ident(rolname) || ' with the privileges of ' || current_user, '[\x01-\x1f\x7f-\x9f]', '?', 'g'), $2
+         || ' could run code of role ' || quote_ident(rolname) || ' with the privileges of ' || current_user, '[\x01-\x1f\x7f-\x9f]', '?', 'g'), ''
   from (select * from unknown order by class, id, col, what desc limit 1) first, owner, pg_identify_object(class, id, col) o`

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // newestPrimary is the one to write to while a standby is read. It is none that is older than what the
@@ -94,6 +96,7 @@ func notFollowed(newest, ours *Server, follows int32) error {
 		Err: ErrTwoPrimaries,
 		Text: fmt.Sprintf("%s is a newer primary (timeline %d), but the relay reads from the standby at %s, which follows timeline %d: events committed on the newer primary are not being published",
 			newest.Address, newest.Timeline, ours.Address, follows),
-		HintText: "on the standby, point primary_conninfo to " + newest.Address + ", or rebuild the standby from that server if it cannot follow. If that server was promoted only for a test, stop it instead",
+		Fix: problem.Do("on the standby, point primary_conninfo to %s, or rebuild the standby from that server if it cannot follow", newest.Address).
+			Else("If that server was promoted only for a test, stop it instead"),
 	}
 }

@@ -100,8 +100,8 @@ func TestPasswordGoesToNobody(t *testing.T) {
 			if err == nil || given.Load() != test.given {
 				t.Fatalf("the password was given: %v, want %v; error %v", given.Load(), test.given, err)
 			}
-			if e := Describe(err); !test.given && (!strings.Contains(e.Text, "the server requests the password") || !strings.Contains(e.HintText, "verify-full") || IsPassing(err)) {
-				t.Errorf("error %q, hint %q, passing %v", e.Text, e.HintText, IsPassing(err))
+			if e := Describe(err); !test.given && (!strings.Contains(e.Text, "the server requests the password") || !strings.Contains(e.Hint(), "verify-full") || IsPassing(err)) {
+				t.Errorf("error %q, hint %q, passing %v", e.Text, e.Hint(), IsPassing(err))
 			}
 		})
 	}
@@ -147,7 +147,7 @@ func TestRefusedLoginIsNamed(t *testing.T) {
 		cfg, err := ParseDSN("postgres://relay:" + secret + "@127.0.0.1:" + port + "/app?" + test.options)
 		must.OK(t, err)
 		_, err = Connect(t.Context(), cfg, "test")
-		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.HintText, test.hint) || strings.Contains(e.Text+e.HintText, "refused TLS") || strings.Contains(e.HintText, "disable") {
+		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.Hint(), test.hint) || strings.Contains(e.Text+e.Hint(), "refused TLS") || strings.Contains(e.Hint(), "disable") {
 			t.Errorf("%+v: %v; hint %q", test, err, problem.Hint(err))
 		}
 	}
@@ -221,8 +221,8 @@ func TestFewIterations(t *testing.T) {
 		_, err = Connect(t.Context(), cfg, "test")
 		if enough := iterations == "4096"; err == nil || given.Load() != enough {
 			t.Errorf("%s iterations: a proof was given: %t; error %v", iterations, given.Load(), err)
-		} else if e := Describe(err); !enough && (!strings.Contains(e.HintText, "scram_iterations") || IsPassing(err)) {
-			t.Errorf("%s iterations: error %q, hint %q, passing %t", iterations, e.Text, e.HintText, IsPassing(err))
+		} else if e := Describe(err); !enough && (!strings.Contains(e.Hint(), "scram_iterations") || IsPassing(err)) {
+			t.Errorf("%s iterations: error %q, hint %q, passing %t", iterations, e.Text, e.Hint(), IsPassing(err))
 		}
 	}
 }

@@ -8,6 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // OwnerCheck says how a connection checks that a table runs no code of a less trusted role. The zero value checks every
@@ -109,6 +112,7 @@ func mayRead(ctx context.Context, conn *pgx.Conn, tables []string) error {
 	}
 	return Work{
 		Table: tables[0], Policies: true,
-		HintText: `run this command as a role that has only the privileges of "walpost init --grant-relay ROLE"; if you trust the other role with your privileges, add ` + trustSetting + `=on to --dsn`,
+		Fix: problem.Do("run this command as a role that has only the privileges of %q", walpost.InitGrantRelay).
+			Or("if you trust the other role with your privileges, add %s=on to --dsn", trustSetting),
 	}.checkTables(ctx, conn, tables)
 }

@@ -20,9 +20,8 @@ func CheckDefaultRole(ctx context.Context, conn *pgx.Conn) *Error {
 	if conn.QueryRow(ctx, defaultRoleSQL).Scan(&role) != nil {
 		return nil
 	}
-	sql := "alter role " + QuoteIdent(role) + " replication"
 	return &Error{
-		Text:    "the login acts as role " + QuoteIdent(role) + ", which needs REPLICATION to create, advance or drop a slot",
-		HintSQL: sql, HintText: sql + "; on a managed service grant the provider's replication role instead",
+		Text: "the login acts as role " + QuoteIdent(role) + ", which needs REPLICATION to create, advance or drop a slot",
+		Fix:  grantReplication(QuoteIdent(role)),
 	}
 }

@@ -19,7 +19,7 @@ func TestDefaultRole(t *testing.T) {
 		if lacking == nil {
 			t.Fatalf("PostgreSQL %d: the default role passes", major)
 		}
-		testkit.ExecOn(t, admin, lacking.HintSQL)
+		testkit.ExecOn(t, admin, lacking.Fix.First().SQL)
 		testkit.ExecOn(t, conn, "select pg_drop_replication_slot(slot_name) from pg_create_physical_replication_slot('"+login+"', false, true)")
 		if lacking = CheckDefaultRole(t.Context(), conn); lacking != nil {
 			t.Errorf("PostgreSQL %d, after the fix: %v", major, lacking)

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Nobody has reviewed a table that a pattern selects, and the relay's role can read every outbox. So the check of Work
@@ -46,7 +48,7 @@ func CheckSelected(ctx context.Context, conn *pgx.Conn, tables []string, deletes
 
 // findRefused checks the tables together, which is far cheaper than one by one, and bisects them if that fails.
 func findRefused(ctx context.Context, conn *pgx.Conn, tables []string, deletes bool, refused map[string]*Error) error {
-	work := Work{Table: tables[0], Deletes: deletes, Policies: true, HintText: selectedHint}
+	work := Work{Table: tables[0], Deletes: deletes, Policies: true, Fix: problem.Plain(selectedHint)}
 	err := work.runCheck(ctx, conn, fmt.Sprintf(selectedRoots, literalList(tables)), "")
 	switch {
 	case !IsNotPlain(err):

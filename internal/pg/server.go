@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Why a server that answers is not the one to stream from. All of them pass:
@@ -118,11 +120,12 @@ func ask(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) ([][
 }
 
 // stale is the error of an old primary. onPurpose is what to do if that is the one in use.
-func stale(old *Server, newest int32, why, onPurpose string) error {
+func stale(old *Server, newest int32, why string, onPurpose *problem.Remedy) error {
 	return &Error{
-		Err:      ErrStalePrimary,
-		Text:     fmt.Sprintf("the primary at %s is on timeline %d, but %s timeline %d: it is an old primary that is running again", old.Address, old.Timeline, why, newest),
-		HintText: "stop the old primary or point the DSN to the newest one, and save what applications wrote to the old primary before you rewind it. If an older state was restored on purpose, " + onPurpose,
+		Err:  ErrStalePrimary,
+		Text: fmt.Sprintf("the primary at %s is on timeline %d, but %s timeline %d: it is an old primary that is running again", old.Address, old.Timeline, why, newest),
+		Fix: problem.Do("stop the old primary or point the DSN to the newest one, and save what applications wrote to the old primary before you rewind it").
+			Else("If an older state was restored on purpose, %s", onPurpose),
 	}
 }
 
@@ -143,7 +146,9 @@ func twoWritten(ours, old *Server) error {
 		Err: ErrTwoPrimaries,
 		Text: fmt.Sprintf("%s (timeline %d) is also a primary and is committing transactions, which are not published: walpost streams from %s (timeline %d)",
 			old.Address, old.Timeline, ours.Address, ours.Timeline),
-		HintText: "stop " + old.Address + ", and save the rows that exist only there before you rewind it. If applications are meant to use that server, as after a test promotion, instead stop " + ours.Address + " and restart walpost, which resumes from its previous position or reports a missing slot",
+		Fix: problem.Do("stop %s, and save the rows that exist only there before you rewind it", old.Address).
+			Else("If applications are meant to use that server, as after a test promotion, instead stop %s and restart walpost, "+
+				"which resumes from its previous position or reports a missing slot", ours.Address),
 	}
 }
 
@@ -151,15 +156,17 @@ func isStandby(s *Server) *Error {
 	return &Error{
 		Err:  ErrStandby,
 		Text: s.Address + " is a standby",
-		HintText: "point the address to the primary, or list all hosts of the cluster in --dsn; to read a slot on the standby, " +
-			"add target_session_attrs=standby. If this is a restore paused at its recovery target, promote it with select pg_wal_replay_resume()",
+		Fix: problem.Do("point the address to the primary, or list all hosts of the cluster in --dsn; " +
+			"to read a slot on the standby, add target_session_attrs=standby").
+			Or("If this is a restore paused at its recovery target, promote it with select pg_wal_replay_resume()"),
 	}
 }
 
 func anotherServer(was, is *Server) error {
 	return &Error{
-		Err:      ErrAnotherServer,
-		Text:     fmt.Sprintf("the server behind %s has changed: its start time was %s and is now %s (Unix time)", is.Address, was.Started, is.Started),
-		HintText: "the server was restarted, or two servers are behind one name or proxy; if the error persists, use the primary's own address in --dsn",
+		Err:  ErrAnotherServer,
+		Text: fmt.Sprintf("the server behind %s has changed: its start time was %s and is now %s (Unix time)", is.Address, was.Started, is.Started),
+		Fix: problem.Do("the server was restarted, or two servers are behind one name or proxy").
+			Else("if the error persists, use the primary's own address in --dsn"),
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // A statement runs code of the table's owner with the rights of its own role, and "set role" does not help: that
@@ -74,7 +76,7 @@ code (class, id) as (
    where (castsource in (select id from types) or casttarget in (select id from types))
      and not exists (select from pg_type t where t.oid in (castsource, casttarget) and typnamespace <> 'pg_catalog'::regnamespace and t.oid not in (select id from types)))
 select regexp_replace(o.type || ' ' || o.identity || how || quote_ident(rolname), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
-         || ': table ' || $1 || ' could run code of that role with the privileges of ' || current_user, $2
+         || ': table ' || $1 || ' could run code of that role with the privileges of ' || current_user, ''
   from (select class, id, case class
                  when 'pg_type'::regclass then (select typowner from pg_type where oid = id)
                  when 'pg_proc'::regclass then (select proowner from pg_proc where oid = id)
@@ -93,8 +95,8 @@ type Work struct {
 	Table      string // quoted, with its schema
 	Partitions bool   // it reads them, too
 	Deletes    bool
-	Policies   bool   // row_security may be on
-	HintText   string // names the role that can do it in place of a powerful one
+	Policies   bool            // row_security may be on
+	Fix        *problem.Remedy // names the role that can do it in place of a powerful one
 }
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
@@ -125,10 +127,14 @@ func literalList(texts []string) string {
 
 // runCheck checks the tables of an SQL array. forRoles is the condition on the session's role: powerful, or empty.
 func (w Work) runCheck(ctx context.Context, conn *pgx.Conn, array, forRoles string) error {
-	sql := strings.NewReplacer(roots+"::text[]", array, powerful, forRoles, "$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText),
+	sql := strings.NewReplacer(roots+"::text[]", array, powerful, forRoles, "$1", QuoteLiteral(w.Table),
 		"DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
 	// The planner expects very many rows of recursive queries, and would compile this one.
-	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
+	err := noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Err == nil && refusal.Remedy() == nil {
+		refusal.Fix = w.Fix
+	}
+	return err
 }
 
 // Do runs the work in a transaction. For a powerful role it checks first, under a lock that keeps other roles from

@@ -63,7 +63,7 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 		return conn, err
 	}
 	if err != nil {
-		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), HintText: problem.Hint(err), Err: errNoToken}
+		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), Fix: problem.RemedyOf(err), Err: errNoToken}
 		var kind problem.Classified
 		e.permanent = !errors.As(err, &kind) || !kind.Passing()
 		return conn, e

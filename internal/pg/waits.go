@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // LongWait is the time after which walpost looks what the server waits for.
@@ -19,9 +21,10 @@ var ErrNoStandby = errors.New("commits wait for a synchronous standby")
 
 func noStandby(names string) *Error {
 	return &Error{
-		Err:      ErrNoStandby,
-		Text:     ErrNoStandby.Error() + " that is down or not responding: synchronous_standby_names is " + QuoteLiteral(names),
-		HintText: "start that standby or, if it was promoted, point the DSN to it. To continue without a synchronous standby, see docs/high-availability.md#failover",
+		Err:  ErrNoStandby,
+		Text: ErrNoStandby.Error() + " that is down or not responding: synchronous_standby_names is " + QuoteLiteral(names),
+		Fix: problem.Do("start that standby or, if it was promoted, point the DSN to it").
+			Or("To continue without a synchronous standby, see docs/high-availability.md#failover"),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -58,7 +59,8 @@ func (a *advanced) is(gap checkpoint.Gap) bool {
 func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 	if r.opt.CountMissing == nil {
 		if session.answer.MaybeAdvanced && r.opt.Source.Messages {
-			r.log.Warn("cannot determine whether the slot was advanced before this start: logical messages have no table to compare with Kafka", zap.String("hint", advancedHint))
+			r.log.Warn("cannot determine whether the slot was advanced before this start: logical messages have no table to compare with Kafka",
+				zap.Stringer("hint", advancedHint))
 		}
 		return false
 	}
@@ -93,7 +95,7 @@ func (c *checkpointer) keepAdvanced(ctx context.Context) error {
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
 		c.log.Warn("cannot record the pending slot check: if this relay stops in the next few minutes, its successor will not detect an advanced slot", zap.Error(err),
-			zap.String("hint", health.Hint(err)))
+			zap.Stringer("hint", health.RemedyOf(err)))
 	case errors.Is(err, checkpoint.ErrTakenOver), errors.Is(err, checkpoint.ErrGone):
 		return nil // the checkpoint is not written either, and that says so
 	case err != nil:
@@ -199,12 +201,13 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case ctx.Err() != nil:
 		return false
 	case err != nil && noRight(err):
-		r.log.Warn("cannot determine whether the slot was advanced before this start", zap.Error(err), zap.String("hint", problem.HintOr(err, `"walpost verify" compares the events with Kafka`)))
+		r.log.Warn("cannot determine whether the slot was advanced before this start", zap.Error(err),
+			zap.Stringer("hint", problem.RemedyOr(err, problem.Do("%q compares the events with Kafka", walpost.Verify))))
 	case err != nil || missing > 0:
 		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, it is newer than the data of a restored server, or Kafka has lost them", missing)
 		if err != nil {
 			gap.Detail = "the last relay was killed, or the server was started after it, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
-			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", health.Hint(err)))
+			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 		}
 		r.gaps.Note(gap)
 		for r.gaps.Unwritten() && !r.checkpointer.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
@@ -212,7 +215,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case r.rowsAreDeleted(ctx):
 		// No gap: an application that deletes its rows at once would get one with each kill.
 		r.log.Warn("cannot determine whether the slot was advanced before this start: Kafka has all events that remain in the table, but the table's rows get deleted",
-			zap.String("hint", advancedHint))
+			zap.Stringer("hint", advancedHint))
 	default:
 		r.log.Info("verified that the slot was not advanced before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
 	}
@@ -220,8 +223,9 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 }
 
 // advancedHint is for a start at which the relay cannot compare the events.
-const advancedHint = "no action is needed unless pg_replication_slot_advance was called, or the server was restored with a newer slot, " +
-	`since the last relay ran. To advance a slot, use "walpost slot advance", which records the change`
+var advancedHint = problem.Do("no action is needed unless pg_replication_slot_advance was called, or the server was restored with a newer slot, "+
+	"since the last relay ran").
+	Or("To advance a slot, use %q, which records the change", walpost.SlotAdvance)
 
 // rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
 func (r *Relay) rowsAreDeleted(ctx context.Context) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
@@ -74,7 +75,7 @@ var errFull = errors.New("the quarantine is full and cannot take an event of the
 func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (bool, error) {
 	err := t.settleForBackfill(intake, delivery)
 	if errors.Is(err, errFull) {
-		r.log.Warn("gap backfill postponed", zap.Error(err), zap.String("hint", `"walpost status" shows how to free space in the quarantine`))
+		r.log.Warn("gap backfill postponed", zap.Error(err), zap.Stringer("hint", problem.Do("%q shows how to free space in the quarantine", walpost.Status)))
 		return false, nil
 	}
 	if err != nil {
@@ -94,7 +95,7 @@ func (r *Relay) awaitOlder(ctx context.Context) (bool, error) {
 	xid, err := r.opt.Backfill.AwaitOlder(naming, "", quiet)
 	if errors.Is(err, backfill.ErrOlder) {
 		r.log.Warn("publishing waits for an open transaction to end, so that the gap is backfilled first",
-			zap.Duration("at_most", r.opt.BackfillWait), zap.String("hint", `"walpost status" names the transaction`))
+			zap.Duration("at_most", r.opt.BackfillWait), zap.Stringer("hint", problem.Do("%q names the transaction", walpost.Status)))
 		_, err = r.opt.Backfill.AwaitOlder(naming, xid, r.opt.BackfillWait-quiet)
 	}
 	if errors.Is(err, backfill.ErrOlder) {
@@ -120,7 +121,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 		return plan, false, err
 	}
 	return plan, false, t.leaveOpen(ctx, large, problem.New("the tables exceed relay.auto_backfill_bytes, the limit of an automatic backfill",
-		`"walpost recover" backfills them, and all other events wait meanwhile`))
+		problem.Do("%q backfills them, and all other events wait meanwhile", walpost.Recover)))
 }
 
 // settleForBackfill waits until nothing is in flight, or returns errFull.
@@ -203,8 +204,8 @@ func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result bac
 		if job.WasPublished() && result.Rows > 0 { // ends the wait of the topics that lost records
 			text = stored.BackfillSummary(result.Published, result.Rows) + "; " + text
 		}
-		t.log.Error("gap backfill failed", zap.String("error", stored.Reword(f.Why.Text)), zap.String("hint", stored.Reword(f.Why.HintText)))
-		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.HintText)); err != nil {
+		t.log.Error("gap backfill failed", zap.String("error", stored.Reword(f.Why.Text)), zap.String("hint", stored.Reword(f.Why.Hint())))
+		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.Remedy())); err != nil {
 			return err
 		}
 	}
@@ -305,24 +306,24 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
 	if silent, ok := errors.AsType[*sink.UnreadError](err); ok { // all events of these partitions would be sent again
-		return t.abandonBackfill(ctx, gaps, silent, `then "walpost recover". `+client.NoLeaderAdvice)
+		return t.abandonBackfill(ctx, gaps, silent, problem.Do("then %q. %s", walpost.Recover, client.NoLeaderAdvice))
 	}
 	return err
 }
 
 // cannotBackfill records why nothing could be published. The stream goes on.
 func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	hint := problem.HintOr(err, "fix the cause")
+	hint := problem.RemedyOr(err, "fix the cause")
 	// The relay does not retry by itself. For a missing or lost slot, recover is already the fix.
 	if !errors.Is(err, slot.ErrNotFound) && !errors.Is(err, slot.ErrLost) {
-		hint += `; then "walpost recover"`
+		hint = hint.Then("then %q", walpost.Recover)
 	}
 	return t.abandonBackfill(ctx, gaps, err, hint)
 }
 
 // abandonBackfill logs the error and stores it with the gaps.
-func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err error, hint string) error {
-	t.log.Error("gap backfill failed", zap.Error(err), zap.String("hint", hint))
+func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err error, hint *problem.Remedy) error {
+	t.log.Error("gap backfill failed", zap.Error(err), zap.Stringer("hint", hint))
 	return t.leaveOpen(ctx, gaps, problem.New("what is missing cannot be published: "+err.Error(), hint))
 }
 

@@ -58,7 +58,7 @@ type checkpointer struct {
 	mu            sync.Mutex
 	topics        map[string]bool // written by this process, or found in a checkpoint
 	off           string          // why no checkpoint is written; empty: it is
-	offHint       string
+	offHint       *problem.Remedy
 	askedAt       time.Time // when regain last checked
 	failingSince  time.Time // since when writes fail; zero: they do not
 	withoutReason string    // why delivery goes on without waiting for the checkpoint; empty: it waits
@@ -191,17 +191,17 @@ func (c *checkpointer) unread() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return &pg.Error{Text: pg.HistoryDeniedText, HintText: c.offHint}
+	return &pg.Error{Text: pg.HistoryDeniedText, Fix: c.offHint}
 }
 
 func (c *checkpointer) disable(err error) {
 	c.mu.Lock()
 	first := c.off == ""
-	c.off, c.offHint = err.Error(), problem.Hint(err)
+	c.off, c.offHint = err.Error(), problem.RemedyOf(err)
 	c.mu.Unlock()
 	if first {
 		c.log.Warn("running without a checkpoint: a crash duplicates in-flight events, a recreated or advanced slot goes undetected, and gaps are forgotten on restart", zap.Error(err),
-			zap.String("hint", health.Hint(err)))
+			zap.Stringer("hint", health.RemedyOf(err)))
 	}
 }
 
@@ -211,19 +211,17 @@ func (c *checkpointer) disabled() bool {
 	return c.opt.Store == nil || c.off != ""
 }
 
-// whyOff says why no checkpoint is written, or is empty.
-func (c *checkpointer) whyOff() string {
+// whyOff says why no checkpoint is written, and what to do. It is nil if one is written.
+func (c *checkpointer) whyOff() *problem.Remedy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.opt.Store == nil:
-		return "not configured"
+		return problem.Do("not configured")
 	case c.off == "" && c.withoutReason != "":
-		return c.withoutReason + "; " + notWritten
-	case c.offHint != "":
-		return c.off + "; " + c.offHint
+		return problem.Do("%s; %s", c.withoutReason, notWritten)
 	}
-	return c.off
+	return problem.Plain(c.off).Append(c.offHint)
 }
 
 // errRegained ends a term that started without the checkpoint. The next one starts with it.
@@ -290,7 +288,7 @@ const notWritten = "check what blocks writes to walpost.checkpoint and walpost.c
 func (c *checkpointer) noteWritten() {
 	c.mu.Lock()
 	before := c.withoutReason + c.off
-	c.failingSince, c.withoutReason, c.off, c.offHint = time.Time{}, "", "", ""
+	c.failingSince, c.withoutReason, c.off, c.offHint = time.Time{}, "", "", nil
 	c.mu.Unlock()
 	if before != "" {
 		c.log.Info("checkpoint writes resumed")

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -430,8 +431,7 @@ func TestTakenOverRelayEnds(t *testing.T) {
 				if !IsFenced(err) || !errors.Is(err, checkpoint.ErrTakenOver) {
 					t.Fatalf("the relay ended with %v", err)
 				}
-				var hinted interface{ Hint() string }
-				if !errors.As(err, &hinted) || hinted.Hint() == "" {
+				if problem.Hint(err) == "" {
 					t.Error("no hint")
 				}
 				if NeedsDecision(err) {
@@ -461,7 +461,7 @@ func TestClaimDenied(t *testing.T) {
 		if l.plan.Register != nil {
 			t.Error("partitions would be registered")
 		}
-		if why := b.relay.checkpointer.whyOff(); why != "claim checkpoint: no checkpoint table: permission denied" {
+		if why := b.relay.checkpointer.whyOff(); why.String() != "claim checkpoint: no checkpoint table: permission denied" {
 			t.Errorf("why: %q", why)
 		}
 	})

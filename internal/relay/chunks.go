@@ -10,6 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -169,7 +171,7 @@ func (c *chunks) save(ctx context.Context) {
 	err := t.saveSnapshotProgress(ctx, c.progress.String())
 	if err != nil && !c.unsaved && ctx.Err() == nil {
 		t.log.Warn("cannot record the snapshot's progress; after an interruption it may start over", zap.Error(err),
-			zap.String("hint", `if a column is missing, run "walpost init" as the owner of walpost's tables`))
+			zap.Stringer("hint", problem.If("a column is missing", "run %q as the owner of walpost's tables", walpost.Init)))
 	}
 	c.unsaved = err != nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -180,50 +181,55 @@ func (e *unsendableError) Error() string {
 // Unwrap gives the cause.
 func (e *unsendableError) Unwrap() error { return e.err }
 
-// Hint says how to get past this transaction or message, and no other. The slot's next position is inside
+// Remedy says how to get past this transaction or message, and no other. The slot's next position is inside
 // of the commit record. Behind a message it is exactly the message's end: a commit may begin there.
-func (e *unsendableError) Hint() string {
-	first := ""
-	if h := problem.Hint(e.err); h != "" {
-		first = h + "; if that does not help: "
-	}
+func (e *unsendableError) Remedy() *problem.Remedy {
+	fix := problem.RemedyOf(e.err)
 	what, to := "transaction", e.commit+1
 	if e.commit == 0 {
 		what, to = "message", e.messageEnd
 	}
-	if first != "" && e.noTable { // skipping loses events, so it is not offered beside a fix
-		first += `see "PostgreSQL cannot send a row" in docs/reference/rare-incidents.md`
-		if to == 0 {
-			return first
-		}
-		return first + fmt.Sprintf(` (the position for this %s is "--to %s")`, what, to)
+	const seeManual = `if that does not help: see "PostgreSQL cannot send a row" in docs/reference/rare-incidents.md`
+	switch {
+	case fix == nil:
+		return e.skipRemedy(what, to)
+	case !e.noTable:
+		return fix.Or("if that does not help: %s", e.skipRemedy(what, to))
+	case to == 0: // skipping loses events, so it is not offered beside a fix
+		return fix.Or(seeManual)
 	}
-	pass := fmt.Sprintf(`stop walpost, skip this %s with "walpost slot advance --to %s --leave-gap", and start walpost again; `, what, to)
+	return fix.Or(seeManual+` (the position for this %s is "--to %s")`, what, to)
+}
+
+// skipRemedy returns how to advance the slot to a position, which is zero if it is unknown.
+func (e *unsendableError) skipRemedy(what string, to pglogrepl.LSN) *problem.Remedy {
+	skip := problem.Do("stop walpost, skip this %s with %q, and start walpost again", what, walpost.SlotSkipTo.With(to))
 	// The slot also passes what is before that place, and without a table nothing brings that back.
-	const wait, giveUp = `wait until "walpost status" shows no events in flight, `, `"walpost recover --give-up REASON" closes the gap`
+	wait := problem.Do("wait until %q shows no events in flight", walpost.Status)
 	switch {
 	case to == 0 && e.noTable:
-		return "PostgreSQL does not identify the transaction: find its commit LSN with pg_waldump. Then " + wait +
-			`stop walpost, run "walpost slot advance --to LSN --leave-gap" with that LSN plus 1, ` +
-			"and start walpost again. This loses the transaction's events; without --to, all pending events are lost"
+		return problem.Do("PostgreSQL does not identify the transaction: find its commit LSN with pg_waldump").
+			Then("Then %s, stop walpost, run %q with that LSN plus 1, and start walpost again", wait, walpost.SlotSkipTo).
+			Then("This loses the transaction's events; without --to, all pending events are lost")
 	case to == 0:
-		return first + `stop walpost, run "walpost slot advance --leave-gap", and start walpost again; "walpost recover" then backfills the skipped events from the table`
+		return problem.Do("stop walpost, run %q, and start walpost again", walpost.SlotSkip).
+			Then("%q then backfills the skipped events from the table", walpost.Recover)
 	case e.noTable && e.commit > 0:
-		return wait + pass + "the transaction's events are lost, so the application must write them again, and " + giveUp
+		return skip.Prefix("%s, ", wait).
+			Warn("the transaction's events are lost, so the application must write them again, and %q closes the gap", walpost.GiveUp)
 	case e.noTable:
-		return wait + pass + "a non-transactional message is not an event, so " + giveUp
+		return skip.Prefix("%s, ", wait).Then("a non-transactional message is not an event, so %q closes the gap", walpost.GiveUp)
 	case e.commit > 0:
-		return first + pass + `"walpost recover" then backfills the transaction's other events from the table`
+		return skip.Then("%q then backfills the transaction's other events from the table", walpost.Recover)
 	}
-	return first + pass + `"walpost recover" closes the gap`
+	return skip.Then("%q closes the gap", walpost.Recover)
 }
 
 // withSkipHint extends the error for rows in the WAL that do not fit the mapping. Altering the table does not
 // change those rows, so the hint also says how to skip them.
 func withSkipHint(cause error, commit pglogrepl.LSN) error {
-	return problem.WithHint(cause, problem.HintOr(cause, "fix the table")+". Rows already in the WAL keep their old columns: if the relay is still stalled afterwards, "+
-		`see "A mapped column was dropped" in docs/troubleshooting.md `+
-		fmt.Sprintf(`(the position for this transaction is "--to %s")`, commit+1))
+	return problem.WithHint(cause, problem.RemedyOr(cause, "fix the table").Then("Rows already in the WAL keep their old columns: if the relay is still stalled afterwards, "+
+		`see "A mapped column was dropped" in docs/troubleshooting.md (the position for this transaction is "--to %s")`, commit+1))
 }
 
 // kafkaError is what the sink could not do before the stream is read. The sink
@@ -235,8 +241,8 @@ func (e *kafkaError) Error() string {
 	return "cannot check which events are already in Kafka: " + e.err.Error()
 }
 
-func (e *kafkaError) Hint() string {
-	return problem.HintOr(e.err, "check walpost's Kafka ACLs: READ on the topics, WRITE on its TransactionalId")
+func (e *kafkaError) Remedy() *problem.Remedy {
+	return problem.RemedyOr(e.err, "check walpost's Kafka ACLs: READ on the topics, WRITE on its TransactionalId")
 }
 
 // Unwrap gives the cause.

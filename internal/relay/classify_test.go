@@ -73,7 +73,7 @@ func TestKafkaErrorSaysWhatToDo(t *testing.T) {
 		{&kafkaError{cause}, cause.Hint()},
 		{&kafkaError{kafkaAnswer{}}, "check walpost's Kafka ACLs: READ on the topics, WRITE on its TransactionalId"},
 	} {
-		if got := health.Hint(test.err); got != test.want {
+		if got := health.RemedyOf(test.err).String(); got != test.want {
 			t.Errorf("hint %q, want %q", got, test.want)
 		}
 	}

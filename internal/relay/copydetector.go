@@ -8,6 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
@@ -202,8 +204,9 @@ type elsewhereError struct {
 
 func (e *elsewhereError) Error() string { return e.text }
 
-// Hint says what to do.
-func (e *elsewhereError) Hint() string {
-	return `run "walpost init --copy" if this database is the clone, or stop the other relay and run "walpost init --original" if it is the original. ` +
-		"A clone needs its own topics, and --reason WHY if it has an open gap or quarantined events, which it will never publish"
+// Remedy says what to do.
+func (e *elsewhereError) Remedy() *problem.Remedy {
+	return problem.Do("run %q if this database is the clone, or stop the other relay and run %q if it is the original",
+		walpost.InitCopy, walpost.InitOriginal).
+		Warn("A clone needs its own topics, and --reason WHY if it has an open gap or quarantined events, which it will never publish")
 }

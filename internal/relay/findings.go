@@ -25,14 +25,14 @@ func (s *Snapshot) Facts() *health.Instance {
 	k := &s.Sink
 	i := &health.Instance{
 		At: s.At.UTC(), Instance: s.Instance, State: string(s.State), Since: s.Since.UTC(), Streaming: s.SlotStreaming,
-		Reason: nilIfEmpty(s.Reason), Detail: nilIfEmpty(s.Detail), Hint: nilIfEmpty(s.Hint), Reported: s.Findings,
+		Reason: nilIfEmpty(s.Reason), Detail: nilIfEmpty(s.Detail), Hint: s.Hint, Reported: s.Findings,
 		Published: s.EventsPublished, PublishedSec: s.PublishedSec,
 		SnapshotRows: s.InitialRows, SnapshotTotal: s.InitialTotal, Publication: s.Publication,
 		InFlight: int64(k.InFlightRecords), Partitions: k.InFlightPartitions, InFlightBytes: k.InFlightBytes, LimitBytes: k.LimitBytes,
 		BufferLimited: k.BufferLimited, RoundTrip: k.RoundTrip, LastAck: cmp.Or(k.LastAck, s.Since).UTC(),
 		Cluster: k.Cluster, KafkaContact: k.LastContact.UTC(),
 		Protection: health.Protection{
-			Fence: nilIfEmpty(k.Protection.Fence), Tail: nilIfEmpty(k.Protection.Tail), Checkpoint: nilIfEmpty(s.CheckpointOff), Copy: nilIfEmpty(s.CopyOff),
+			Fence: nilIfEmpty(k.Protection.Fence), Tail: nilIfEmpty(k.Protection.Tail), Checkpoint: nilIfEmpty(s.CheckpointOff.String()), Copy: nilIfEmpty(s.CopyOff),
 		},
 	}
 	if s.AgeKnown {
@@ -49,7 +49,7 @@ func (s *Snapshot) Facts() *health.Instance {
 	for _, h := range k.Holds {
 		hold := health.Hold{Topic: h.Topic, Reason: h.Reason, Transient: h.Class == sink.Passing, Since: h.Since.UTC()}
 		if h.Err != nil {
-			hold.Detail, hold.Hint = h.Err.Error(), problem.Hint(h.Err)
+			hold.Detail, hold.Hint = h.Err.Error(), problem.RemedyOf(h.Err)
 		}
 		i.Holds = append(i.Holds, hold)
 	}

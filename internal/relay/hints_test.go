@@ -50,7 +50,7 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 		switch n := n.(type) {
 		case *ast.AssignStmt:
 			for _, to := range n.Lhs {
-				assigns = assigns || lastName(to) == "HintText"
+				assigns = assigns || lastName(to) == "HintText" || lastName(to) == "Fix"
 			}
 		case *ast.CallExpr:
 			assigns = assigns || lastName(n.Fun) == "setHint"
@@ -65,7 +65,7 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 				break
 			}
 			all++
-			if text, ok := fields["HintText"].(*ast.BasicLit); fields["HintText"] == nil || ok && len(text.Value) == len(`""`) {
+			if text, ok := fields["HintText"].(*ast.BasicLit); fields["HintText"] == nil && fields["Fix"] == nil || ok && len(text.Value) == len(`""`) {
 				bare = append(bare, n.Pos())
 			}
 		}

@@ -198,7 +198,7 @@ func (t *term) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 	t.kafka.Compared()
 	t.log.Info("finished checking for events that exist only in Kafka", zap.Int64("kafka_only", named.total))
 	if named.total > 0 {
-		t.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.String("hint", health.KafkaOnlyHint))
+		t.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.Stringer("hint", health.KafkaOnlyHint))
 	}
 	return true, nil
 }

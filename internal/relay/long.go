@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/slot"
@@ -65,7 +66,7 @@ func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *partWriter {
 		err := p.quarantine.KeepPart(ctx, at, number, data)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			p.log.Warn("cannot quarantine an oversized row: its quarantine table is unavailable", zap.Error(err),
-				zap.String("hint", `run "walpost init" to create the table, or "walpost init --grant-relay ROLE" to grant the privileges`))
+				zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
 			p.rowKept, err = false, nil
 		}
 		return err
@@ -110,8 +111,9 @@ func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
 func cannotQuarantine(cause error) error {
 	return &problem.Error{
 		Text: cause.Error() + "; the quarantine is full, or has no table for such rows",
-		HintText: `free space in the quarantine (see "walpost quarantine list") or raise quarantine.max_bytes; ` +
-			`if the table is missing, run "walpost init". Then restart walpost`,
+		Fix: problem.Do("free space in the quarantine (see %q) or raise quarantine.max_bytes", walpost.QuarantineList).
+			Or("if the table is missing, run %q", walpost.Init).
+			Then("Then restart walpost"),
 		Err: cause,
 	}
 }

@@ -124,7 +124,7 @@ func TestRowTooLargeIsKept(t *testing.T) {
 			waiting, stop := context.WithCancel(t.Context())
 			stop() // else it holds
 			_ = p.row(waiting, waiting, c)
-			if poison := b.relay.Snapshot().Poison; poison == nil || poison.EventID != "2" || !strings.Contains(b.relay.Snapshot().Hint, "free space") {
+			if poison := b.relay.Snapshot().Poison; poison == nil || poison.EventID != "2" || !strings.Contains(b.relay.Snapshot().Hint.String(), "free space") {
 				t.Errorf("%s: poison %+v, hint %q", name, poison, b.relay.Snapshot().Hint)
 			}
 			continue

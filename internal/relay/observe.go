@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -109,14 +111,14 @@ func (r *Relay) Snapshot() Snapshot {
 		}
 	}
 	if t.state == WaitingForSlot || t.reason == health.RoutingDiffers { // only the relay that has the slot keeps these up
-		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", sink.Protection{}
+		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, nil, "", sink.Protection{}
 		s.CleanupWaits = ""
 	} else {
 		s.report(health.BackfillLate, r.backfills.Late(s.Gaps))
 	}
 	if s.Ready && s.Quarantine != nil && len(s.Quarantine.Reasons) > 0 {
 		// An operator has to act. All other events are published meanwhile.
-		s.Detail, s.Hint = s.Quarantine.String(), `"walpost status" shows the fix for each reason`
+		s.Detail, s.Hint = s.Quarantine.String(), problem.Do("%q shows the fix for each reason", walpost.Status)
 	}
 	return s
 }
@@ -157,7 +159,7 @@ func (s *Snapshot) blameDSN() {
 
 // waitsForStandby names a standby that stops delivery.
 func (s *Snapshot) waitsForStandby(stream, commit error) {
-	s.setReadiness(s.readiness().WithStandby(stream, commit, health.Hint))
+	s.setReadiness(s.readiness().WithStandby(stream, commit, health.RemedyOf))
 }
 
 // explain takes the two lines for people out of an error.
@@ -165,7 +167,7 @@ func (s *Snapshot) explain(err error) {
 	if err == nil {
 		return
 	}
-	s.Detail, s.Hint = err.Error(), health.Hint(err)
+	s.Detail, s.Hint = err.Error(), health.RemedyOf(err)
 }
 
 // isAhead says whether the server, or its primary, had written WAL at the monitor's last look that has
@@ -300,11 +302,11 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		Events: events, Moved: later(t.lastAck, s.OldestPending.Add(-s.ClockSkew)), LastServerMessage: s.LastServerMessage,
 		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
 		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
-		Gaps: s.Gaps, Unpublished: s.selectionErr, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.Hint,
+		Gaps: s.Gaps, Unpublished: s.selectionErr, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.RemedyOf,
 		OpensSnapshot: s.InitialRows != nil, FollowsSnapshot: s.followsSnapshot,
 	}
-	if s.CheckpointOff != "" {
-		p.CheckpointOff = s.CheckpointOff + ". " + afterRestart
+	if s.CheckpointOff != nil {
+		p.CheckpointOff = s.CheckpointOff.Append(afterRestart)
 	}
 	if t.poison != nil {
 		p.Poisoned, p.PoisonSince = true, t.poison.Since

@@ -57,7 +57,7 @@ func TestReadiness(t *testing.T) {
 			if s.Ready != (test.want == "") || s.Reason != test.want {
 				t.Errorf("ready %t, reason %q; want reason %q", s.Ready, s.Reason, test.want)
 			}
-			if !s.Ready && (s.Detail == "" || s.Hint == "") {
+			if !s.Ready && (s.Detail == "" || s.Hint == nil) {
 				t.Errorf("detail %q, hint %q: want both", s.Detail, s.Hint)
 			}
 		})
@@ -95,7 +95,7 @@ func TestEveryReasonHasAHint(t *testing.T) {
 				pending = 1
 			}
 			s.judge(now, &status{}, pending, false)
-			if s.Reason != want || s.Detail == "" || s.Hint == "" {
+			if s.Reason != want || s.Detail == "" || s.Hint == nil {
 				t.Errorf("reason %q, detail %q, hint %q", s.Reason, s.Detail, s.Hint)
 			}
 		})
@@ -190,11 +190,11 @@ func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 	b := withLeft(t, &left{})
 	b.relay.checkpointer.disable(errors.New("no right"))
 	b.relay.opt.Cleanup = func() error { return errors.New("a lock") }
-	if s := b.relay.Snapshot(); s.CheckpointOff == "" || len(s.Findings) != 1 || s.Findings[0].Code != health.CleanupFailed {
+	if s := b.relay.Snapshot(); s.CheckpointOff == nil || len(s.Findings) != 1 || s.Findings[0].Code != health.CleanupFailed {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
 	}
 	b.relay.status.set(time.Now(), WaitingForSlot, health.SlotInUse, nil)
-	if s := b.relay.Snapshot(); s.CheckpointOff != "" || len(s.Findings) != 0 {
+	if s := b.relay.Snapshot(); s.CheckpointOff != nil || len(s.Findings) != 0 {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
@@ -118,6 +119,7 @@ func (e *unconfiguredError) Error() string {
 	return fmt.Sprintf("table %s (OID %d) was the outbox table %s, which is no longer configured: its rows would be skipped", e.name, e.oid, e.was)
 }
 
-func (e *unconfiguredError) Hint() string {
-	return "configure " + e.was + ` again until its rows are published; then remove the table from the publication, or from the "tables" column of walpost.checkpoint`
+func (e *unconfiguredError) Remedy() *problem.Remedy {
+	return problem.Do("configure %s again until its rows are published; then remove the table from the publication, "+
+		`or from the "tables" column of walpost.checkpoint`, e.was)
 }

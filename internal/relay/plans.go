@@ -10,7 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/slot"
@@ -163,8 +165,9 @@ func (e *unknownRelationError) Error() string {
 	return fmt.Sprintf("relation %s.%s (OID %d) no longer exists, and may have been a partition of an outbox table whose columns had other names", e.rel.Namespace, e.rel.Name, e.rel.OID)
 }
 
-func (e *unknownRelationError) Hint() string {
-	return fmt.Sprintf(`if it was not an outbox partition, stop walpost, skip this transaction with "walpost slot advance --to %s --leave-gap", `+
-		`start walpost, backfill with "walpost recover" and close the gap with "walpost recover --give-up REASON". `+
-		"Limit the publication to the outbox tables to prevent a recurrence", e.commit+1)
+func (e *unknownRelationError) Remedy() *problem.Remedy {
+	return problem.If("it was not an outbox partition",
+		"stop walpost, skip this transaction with %q, start walpost, backfill with %q and close the gap with %q",
+		walpost.SlotSkipTo.With(e.commit+1), walpost.Recover, walpost.GiveUp).
+		Then("Limit the publication to the outbox tables to prevent a recurrence")
 }

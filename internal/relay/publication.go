@@ -167,7 +167,7 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
 	}
 	if risk := session.found.Info.IdleRisk(); risk != nil {
-		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
+		p.log.Warn(risk.Text, zap.Stringer("hint", risk.Remedy()))
 	}
 	p.monitor.Expect(now, session.found.Info)
 }
@@ -243,7 +243,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	if err != nil { // nothing is confirmed until it can be written
 		p.gaps.Note(gap)
 	} else if slices.ContainsFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return g.From == at }) {
-		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", stored.Reword(gap.Detail)), zap.String("hint", gap.Hint()))
+		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", stored.Reword(gap.Detail)), zap.Stringer("hint", gap.Remedy()))
 	}
 }
 

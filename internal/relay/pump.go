@@ -14,6 +14,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -577,6 +579,7 @@ func (e *incompleteTransactionError) Error() string {
 	return fmt.Sprintf("gap in the stream: the transaction committing at %s was received in part and is not sent again; the server continues at %s", e.missing, e.got)
 }
 
-func (e *incompleteTransactionError) Hint() string {
-	return `restart walpost. If this recurs, the slot's WAL differs from what was read before: compare the table with Kafka using "walpost verify"`
+func (e *incompleteTransactionError) Remedy() *problem.Remedy {
+	return problem.Do("restart walpost").
+		Or("If this recurs, the slot's WAL differs from what was read before: compare the table with Kafka using %q", walpost.Verify)
 }

@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // firstRejects is how many rows get a warning each.
@@ -23,5 +26,5 @@ func (l *rejectLog) warn(log *zap.Logger, now time.Time, cause error) {
 	}
 	l.warnedAt = now
 	log.Warn("cannot convert a row to an event; it will be quarantined", zap.Error(cause), zap.Int("rows_so_far", l.rows),
-		zap.String("hint", `not every such row is logged: "walpost status" shows their number and the fix`))
+		zap.Stringer("hint", problem.Do("not every such row is logged: %q shows their number and the fix", walpost.Status)))
 }

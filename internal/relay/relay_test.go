@@ -255,7 +255,7 @@ func TestBrokenPublicationStopsConfirming(t *testing.T) {
 		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
 		b.kafka.ack(0)
 		s := b.relay.Snapshot()
-		if s.Reason != "publication" || s.Detail != "publication gone" || s.Hint != "decide" {
+		if s.Reason != "publication" || s.Detail != "publication gone" || s.Hint.String() != "decide" {
 			t.Errorf("snapshot: reason %q, detail %q, hint %q", s.Reason, s.Detail, s.Hint)
 		}
 		if b.confirmed() != 100 {

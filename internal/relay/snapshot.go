@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -42,7 +43,7 @@ type Snapshot struct {
 	Reason string
 	// Detail and Hint are the two lines a person reads.
 	Detail string
-	Hint   string
+	Hint   *problem.Remedy
 	// Ready and StandbyReady answer /readyz and /readyz?standby=ok.
 	Ready        bool
 	StandbyReady bool
@@ -101,9 +102,9 @@ type Snapshot struct {
 	Findings []health.Finding
 	// CleanupWaits says why no row may be deleted at the moment, where only this relay can tell; else empty.
 	CleanupWaits string
-	// CheckpointOff says why the checkpoint is not written; empty when it is.
+	// CheckpointOff says why the checkpoint is not written; nil when it is.
 	// Together with Sink.Protection it tells when a restart can repeat events.
-	CheckpointOff string
+	CheckpointOff *problem.Remedy
 	// CopyOff says why the relay of a copy of this database is not noticed; empty when it is.
 	CopyOff string
 

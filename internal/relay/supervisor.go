@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -186,7 +187,8 @@ func (r *Relay) prepareBackfill(ctx context.Context, cause error, pace *pacing) 
 	again := pace.nothingDue
 	if pace.nothingDue = len(r.backfills.Due()) == 0; pace.nothingDue && again {
 		wait = pace.passing.Next()
-		r.log.Warn("no replication stream", zap.String("reason", "gap"), zap.Error(cause), zap.String("hint", `"walpost status" shows the gap`), zap.Duration("retry_in", wait))
+		r.log.Warn("no replication stream", zap.String("reason", "gap"), zap.Error(cause),
+			zap.Stringer("hint", problem.Do("%q shows the gap", walpost.Status)), zap.Duration("retry_in", wait))
 	}
 	return wait
 }
@@ -247,7 +249,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	case giveUp:
 		r.noteSlotGone(ctx, cause)
 		if kind.reason == health.SlotMissing && len(r.gaps.Open()) > 0 { // this is not a first setup
-			cause = problem.WithHint(cause, health.HintAfter("walpost init", health.Hint(cause)))
+			cause = problem.WithHint(cause, health.RemedyOf(cause).After(problem.Run(walpost.Init)))
 		}
 		return 0, cause
 	case yield:
@@ -257,7 +259,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		switch {
 		case waiting:
 		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:
-			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", health.Hint(cause)))
+			r.log.Error("waiting for the slot", zap.Error(cause), zap.Stringer("hint", health.RemedyOf(cause)))
 		case r.opt.Source.Polls:
 			r.log.Info("waiting for the lease", zap.String("detail", cause.Error()))
 		default:
@@ -267,7 +269,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	case awaitAnnouncement:
 		t.yielded = true
 		if !waiting {
-			r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)))
+			r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.Stringer("hint", health.RemedyOf(cause)))
 		}
 		return 5 * time.Second, nil
 	case hold, holdLong:
@@ -276,7 +278,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if kind.setup && !r.streamed {
 			wait = min(wait, 10*time.Second) // such an attempt costs little, and no monitor sees the repair before the first stream
 		}
-		r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.String("error", stored.Reword(cause.Error())), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.String("error", stored.Reword(cause.Error())), zap.Stringer("hint", health.RemedyOf(cause)), zap.Duration("retry_in", wait))
 	default:
 		if pace.outage != nil {
 			var warn bool
@@ -286,7 +288,8 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if wait = pace.passing.Next(); kind.reason == health.Clone || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
 			wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
 		}
-		r.log.Warn("no replication stream", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Warn("no replication stream", zap.Stringer("reason", kind.reason), zap.Error(cause),
+			zap.Stringer("hint", health.RemedyOf(cause)), zap.Duration("retry_in", wait))
 	}
 	return wait, nil
 }
@@ -307,7 +310,7 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 	if !r.opt.Source.Polls && uint64(c.LSN) < r.checkpointer.saved.Load() { // the next relay cannot know that
 		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
 		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
-			zap.String("hint", `run "walpost recover", then list these events with "walpost kafka-only"; "walpost verify" reports them as unknown`))
+			zap.Stringer("hint", problem.Do("run %q, then list these events with %q; %q reports them as unknown", walpost.Recover, walpost.KafkaOnly, walpost.Verify)))
 	}
 	r.gaps.StreamBegan(0)
 	r.gaps.Note(continuity.SlotGone(c, reason, detail))

@@ -3,6 +3,7 @@ package relay
 import (
 	"errors"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -12,9 +13,10 @@ type TakenOverError struct{ Err error }
 
 func (e *TakenOverError) Error() string { return "another relay took over: " + e.Err.Error() }
 
-// Hint says what to do.
-func (e *TakenOverError) Hint() string {
-	return "the other instance is now the active relay; if that is unintended, stop it and restart this instance"
+// Remedy says what to do.
+func (e *TakenOverError) Remedy() *problem.Remedy {
+	return problem.Do("the other instance is now the active relay").
+		Else("if that is unintended, stop it and restart this instance")
 }
 
 // Unwrap gives the cause.

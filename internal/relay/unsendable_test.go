@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -31,7 +32,7 @@ func TestUnsendableRow(t *testing.T) {
 		b.awaitConfirmed(end)
 		b.await("holding", func() bool { return b.relay.Snapshot().Reason == "unsendable_row" })
 		s := b.relay.Snapshot()
-		if !strings.Contains(s.Detail, "committed at 0/320") || !strings.HasPrefix(s.Hint, "upgrade it; if that does not help: stop") || !strings.Contains(s.Hint, "slot advance --to 0/321 ") || s.Ready {
+		if !strings.Contains(s.Detail, "committed at 0/320") || !strings.HasPrefix(s.Hint.String(), "upgrade it; if that does not help: stop") || !strings.Contains(s.Hint.String(), "slot advance --to 0/321 ") || s.Ready {
 			t.Errorf("detail %q, hint %q, ready %v", s.Detail, s.Hint, s.Ready)
 		}
 		if b.confirmed() != end {
@@ -49,7 +50,7 @@ func TestUnsendableHints(t *testing.T) {
 			"--to 0/200 ": newUnsendableError(&slot.Error{MessageEnd: 0x200}, nil, noTable),
 			"--leave-gap": newUnsendableError(&slot.Error{}, nil, noTable),
 		} {
-			if h := e.Hint(); !strings.Contains(h, want) || noTable && (strings.Contains(h, "table") || !strings.Contains(h, "advance --to ")) {
+			if h := problem.Hint(e); !strings.Contains(h, want) || noTable && (strings.Contains(h, "table") || !strings.Contains(h, "advance --to ")) {
 				t.Errorf("without a table: %v; want %q in the hint %q", noTable, want, h)
 			}
 		}

@@ -93,11 +93,11 @@ func (p *parts) storeVerdicts(ctx context.Context, verdicts []backfill.Verdict, 
 			store = p.opt.Store.Refilled
 			text = v.Summary + stored.Proven + v.Proof
 		case v.Unproven:
-			log.Warn("gap backfilled but unproven", zap.String("because", v.Doubt.Text), zap.String("hint", v.Doubt.HintText))
-			text = stored.Unproven{Summary: v.Summary, UpTo: uint64(upTo), Because: v.Doubt.Text}.Problem(v.Doubt.HintText)
+			log.Warn("gap backfilled but unproven", zap.String("because", v.Doubt.Text), zap.Stringer("hint", v.Doubt.Remedy()))
+			text = stored.Unproven{Summary: v.Summary, UpTo: uint64(upTo), Because: v.Doubt.Text}.Problem(v.Doubt.Hint())
 		default:
-			log.Warn("gap partially backfilled", zap.String("missing", stored.Reword(v.Doubt.Text)), zap.String("hint", stored.Reword(v.Doubt.HintText)))
-			text = string(stored.Explain(v.Summary+"; "+v.Doubt.Text, v.Doubt.HintText))
+			log.Warn("gap partially backfilled", zap.String("missing", stored.Reword(v.Doubt.Text)), zap.String("hint", stored.Reword(v.Doubt.Hint())))
+			text = string(stored.Explain(v.Summary+"; "+v.Doubt.Text, v.Doubt.Hint()))
 		}
 		if err := callStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, text) }); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -40,13 +41,13 @@ type Commands interface {
 	// relay first.
 	NoGapAnswer(ctx context.Context, conn *pgx.Conn) (string, error)
 	// PendingHint names the command that publishes the pending events. If it calls connect, it closes that connection.
-	PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) string
+	PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) *problem.Remedy
 }
 
 func (slotSource) CheckSupported(string, bool) error { return nil }
 
 func (c cursorSource) CheckSupported(command string, givesUp bool) error {
-	var hint string
+	var hint *problem.Remedy
 	switch {
 	case c.cfg.Postgres.MarkColumn != "" && slices.Contains([]string{"verify", "replay", "cleanup"}, command):
 		return cli.UsageError("walpost "+command+" cannot determine when a marked row was written, because setting the mark updates the row",
@@ -54,15 +55,16 @@ func (c cursorSource) CheckSupported(command string, givesUp bool) error {
 	case c.cfg.Postgres.MarkColumn == "" && (command == "drain" || command == "slot drop" && c.cfg.Origin("source") == "flag --source"):
 		return nil
 	case c.cfg.Postgres.MarkColumn == "" && command == "slot drop":
-		hint = "add --source slot to drop a slot, or --source poll to drop the cursor"
+		hint = problem.Do("add --source slot to drop a slot, or --source poll to drop the cursor")
 	case command == "slot", command == "slot drop", command == "guard":
-		hint = `"walpost status" shows the cursor, which retains no WAL`
+		hint = problem.Do("%q shows the cursor, which retains no WAL", walpost.Status)
 	case command == "drain":
-		hint = `"walpost run" publishes the pending events; stop it with SIGTERM when "walpost status" shows that none are left`
+		hint = problem.Do("%q publishes the pending events; stop it with SIGTERM when %q shows that none are left", walpost.Run, walpost.Status)
 	case command == "peek":
-		hint = `"walpost run --sink stdout" prints pending events without consuming them`
+		hint = problem.Do("%q prints pending events without consuming them", walpost.RunStdout)
 	case command == "recover" && !givesUp:
-		hint = `"walpost status" shows why a relay is not polling, and how to publish the events of each gap. To close a gap afterwards with --give-up, see docs/polling.md`
+		hint = problem.Do("%q shows why a relay is not polling, and how to publish the events of each gap", walpost.Status).
+			Or("To close a gap afterwards with --give-up, see docs/polling.md")
 	default:
 		return nil
 	}
@@ -133,7 +135,7 @@ func (c cursorSource) WarningsAfterInit(ctx context.Context, conn *pgx.Conn) (wa
 	for _, share := range c.shares() {
 		err := CheckCursor(ctx, conn, c.cfg.ForShare(share))
 		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
-			warnings = append(warnings, &problem.Error{Text: "a relay will not start: " + refused.Error(), HintText: refused.Hint()})
+			warnings = append(warnings, &problem.Error{Text: "a relay will not start: " + refused.Error(), Fix: refused.Remedy()})
 		}
 	}
 	return warnings
@@ -145,11 +147,11 @@ func (c cursorSource) NoGapAnswer(ctx context.Context, conn *pgx.Conn) (string, 
 	if err := CheckCursor(ctx, conn, c.cfg); relay.NeedsDecision(err) {
 		return "", &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not fix this: %w", err)}
 	}
-	return `no gap is open, so nothing is given up; "walpost status" shows whether events are waiting`, nil
+	return fmt.Sprintf("no gap is open, so nothing is given up; %q shows whether events are waiting", walpost.Status), nil
 }
 
 // PendingHint names drain if the slot cannot be inspected, because drain checks the slot itself.
-func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) string {
+func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) *problem.Remedy {
 	conn, err := connect()
 	if err != nil {
 		return drainHint(nil)
@@ -161,25 +163,25 @@ func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, 
 	}
 	broken := slot.CheckSlot(info, conn.Config().Database)
 	if p, err := slot.FindPublication(ctx, conn, s.cfg.Postgres.Publication); broken == nil && err == nil && p == nil {
-		return `run "walpost init" to recreate the publication, which does not exist`
+		return problem.Do("run %q to recreate the publication, which does not exist", walpost.Init)
 	}
 	return drainHint(broken)
 }
 
 // drainHint names drain, unless broken says why no relay can stream from the slot.
-func drainHint(broken error) string {
+func drainHint(broken error) *problem.Remedy {
 	switch {
 	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
-		return "walpost recover"
+		return problem.Run(walpost.Recover)
 	case broken != nil:
-		return "walpost status, which shows why no relay can use the slot"
+		return problem.Do("%s, which shows why no relay can use the slot", walpost.Status)
 	}
-	return "walpost drain"
+	return problem.Run(walpost.Drain)
 }
 
-func (c cursorSource) PendingHint(context.Context, func() (*pgx.Conn, error)) string {
+func (c cursorSource) PendingHint(context.Context, func() (*pgx.Conn, error)) *problem.Remedy {
 	if c.cfg.Postgres.MarkColumn == "" {
 		return drainHint(nil)
 	}
-	return "walpost run, if no relay is running, to publish the pending events"
+	return problem.Do("%s, if no relay is running, to publish the pending events", walpost.Run)
 }

@@ -15,7 +15,7 @@ import (
 func TestPendingHintOfABrokenSlot(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
-		if hint := drainHint(&slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
+		if hint := drainHint(&slot.Error{Kind: kind}); !strings.HasPrefix(hint.String(), want) {
 			t.Errorf("%v: %s", kind, hint)
 		}
 	}
@@ -29,7 +29,7 @@ func TestPendingHintNamesASupportedCommand(t *testing.T) {
 		cfg.Postgres.MarkColumn = c.marks
 		src := Of(cfg)
 		hint := src.PendingHint(t.Context(), func() (*pgx.Conn, error) { return nil, errors.New("unreachable") })
-		if drains := src.CheckSupported("drain", false) == nil; strings.Contains(hint, "drain") != drains || drains != (c.marks == "") {
+		if drains := src.CheckSupported("drain", false) == nil; strings.Contains(hint.String(), "drain") != drains || drains != (c.marks == "") {
 			t.Errorf("%v: drain is supported: %t; hint: %s", c, drains, hint)
 		}
 	}

@@ -33,7 +33,7 @@ func (q *Queries) Run(subject string, query func() error) {
 		q.Err = pg.Describe(err)
 	case pg.SQLState(err) == "":
 		q.Err = err
-	case problem.Hint(err) != "":
+	case problem.RemedyOf(err) != nil:
 		q.Facts.Failed = append(q.Facts.Failed, health.FailedQuery{Subject: subject, Err: err})
 	default:
 		q.Facts.Failed = append(q.Facts.Failed, health.FailedQuery{Subject: subject, Err: pg.Describe(err)})

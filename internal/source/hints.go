@@ -1,10 +1,11 @@
 package source
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -19,7 +20,7 @@ type Hints interface {
 	// RecoverPublishes reports whether "walpost recover" publishes the events of a gap.
 	RecoverPublishes(g checkpoint.Gap) bool
 	// GapRemedy is what verify recommends for a gap that needs no special treatment.
-	GapRemedy(g checkpoint.Gap) string
+	GapRemedy(g checkpoint.Gap) *problem.Remedy
 }
 
 // Named is the relation between the configured source and the one that a command in a hint names.
@@ -51,14 +52,15 @@ func (slotSource) RecoverPublishes(g checkpoint.Gap) bool { return !g.NeedsRepla
 
 func (cursorSource) RecoverPublishes(checkpoint.Gap) bool { return false }
 
-func (slotSource) GapRemedy(g checkpoint.Gap) string {
+func (slotSource) GapRemedy(g checkpoint.Gap) *problem.Remedy {
 	if g.Apart {
-		return fmt.Sprintf("walpost recover --gap %d", g.ID)
+		return problem.Run(walpost.Recover.ForGap(g.ID))
 	}
-	return "walpost recover"
+	return problem.Run(walpost.Recover)
 }
 
-func (cursorSource) GapRemedy(g checkpoint.Gap) string {
-	return fmt.Sprintf(`publish the gap's rows with "walpost replay --from TIME". verify cannot check deleted rows or those older than their topics' retention; `+
-		`once nothing is missing, close the gap: "walpost recover --source poll --give-up REASON --gap %d"`, g.ID)
+func (cursorSource) GapRemedy(g checkpoint.Gap) *problem.Remedy {
+	return problem.Do("publish the gap's rows with %q", walpost.ReplayFrom).
+		Then("verify cannot check deleted rows or those older than their topics' retention").
+		Then("once nothing is missing, close the gap: %q", walpost.GiveUpPolled.ForGap(g.ID))
 }

@@ -17,7 +17,7 @@ func (w *wiring) logInvalidAttributes() {
 		if len(logged) < maxInvalidAttributes && !logged[header] {
 			logged[header] = true
 			warning := tablecheck.AttributeWarning(table, header)
-			w.opt.Log.Warn(warning.Text, zap.String("hint", warning.HintText))
+			w.opt.Log.Warn(warning.Text, zap.Stringer("hint", warning.Remedy()))
 		}
 	})
 }

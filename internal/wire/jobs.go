@@ -46,7 +46,7 @@ func (w *wiring) listJobs() []job.Job {
 			jobs = append(jobs, g.SurveyJob(w.relay.Snapshot, w.resurvey))
 		}
 		if g.Config.Postgres.Shares <= 1 { // an instance with shares records its faults in a table
-			jobs = append(jobs, g.StallJob(w.relay.Snapshot, w.opt.CompleteHint))
+			jobs = append(jobs, g.StallJob(w.relay.Snapshot, w.opt.RelayFlags))
 		}
 	}
 	return jobs

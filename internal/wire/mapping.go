@@ -18,7 +18,7 @@ func (w *wiring) fits(def *slot.Definition) error {
 	}
 	if entry, ok := cfg.Postgres.Table(def.Schema, def.Name); ok && !w.outbox.Connector {
 		for _, note := range tablecheck.OncePerEntry(w.noted, entry, tablecheck.Notes(cfg, def)) {
-			w.opt.Log.Warn(note.Text, zap.String("hint", note.HintText))
+			w.opt.Log.Warn(note.Text, zap.Stringer("hint", note.Remedy()))
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -54,9 +55,9 @@ type Options struct {
 	// Dial takes the place of the dialer to the brokers; nil: it does not.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log  *zap.Logger
-	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
-	CompleteHint func(hint string) string
-	// Gatherer surveys the relay and announces its stalls, which needs CompleteHint; nil: neither is done.
+	// RelayFlags completes the commands in the hints of the admin listener; nil: they stay.
+	RelayFlags problem.Flags
+	// Gatherer surveys the relay and announces its stalls, which needs RelayFlags; nil: neither is done.
 	Gatherer *status.Gatherer
 	// Spans receives the acknowledged records, and runs with the instance; nil: tracing is off.
 	Spans *tracing.Exporter

@@ -66,7 +66,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("before init, %s is %+v, want %s", key, lines[key], want)
 		}
 	}
-	if next := lines["slot"].Next; next != "walpost init --create-table --grant-relay Relay" {
+	if next := lines["slot"].Next; next.String() != "walpost init --create-table --grant-relay Relay" {
 		t.Errorf("before init, the fix is %q", next)
 	}
 	var created int
@@ -92,7 +92,7 @@ func TestCheck(t *testing.T) {
 	o.must("init", "--source", "poll", "--grant-relay", "Relay")
 	c.sound(append(relayFlags, "--source", "poll", "--snapshot", "none")...)
 	o.exec(`revoke select on outbox_events from "Relay"`)
-	o.exec(c.only("privileges", health.Fail, []string{"topics"}).Next)
+	o.exec(c.only("privileges", health.Fail, []string{"topics"}).Next.String())
 	messages := []string{"--source", "message", "--slot", "messages", "--publication", "messages", "--dsn", o.dsn, "--topic", name, "--brokers", cluster.Addr()[0]}
 	if stdout, stderr, code := o.runPlain(append([]string{"init"}, messages...)...); code != 0 {
 		t.Fatal(stdout, stderr)
@@ -102,7 +102,7 @@ func TestCheck(t *testing.T) {
 
 	c.sound(relayFlags...)
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
-	if l := c.only("slot", health.Fail, nil); !strings.Contains(l.Next, "walpost recover") {
+	if l := c.only("slot", health.Fail, nil); !strings.Contains(l.Next.String(), "walpost recover") {
 		t.Errorf("the fix for a dropped slot is %q", l.Next)
 	}
 	o.exec(`alter system set wal_level = minimal`)
@@ -155,7 +155,7 @@ func checkPostgresFaults(c *checker) {
 		c.exec(f.fault)
 		l := c.only(f.key, f.severity, f.notChecked, f.flags...)
 		if f.undo == pasted {
-			f.undo = l.Next
+			f.undo = l.Next.String()
 		}
 		c.exec(f.undo)
 	}
@@ -253,7 +253,7 @@ func checkConnector(c *checker) {
 		"key.converter.schema.registry.url", registry.URL, "key.converter.basic.auth.credentials.source", "USER_INFO", "key.converter.basic.auth.user.info", "relay:"+checkPassword))
 	files := []string{"--debezium", connector, "--worker", worker}
 	c.args, c.base = files, nil
-	o.exec(c.only("publication", health.Warn, nil).Next)
+	o.exec(c.only("publication", health.Warn, nil).Next.String())
 	c.sound(files...)
 	if l := c.base["topics"]; l.Text == "" || c.base["topic "+o.topic("order")].Text == "" || c.base["topic "+o.topic("invoice")].Text != "" {
 		c.t.Errorf("the connector's topics do not come from its rows: %+v", l)

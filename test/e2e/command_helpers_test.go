@@ -114,7 +114,7 @@ func (c *checker) lines(flags ...string) (lines map[string]health.CheckLine, ski
 	lines, skipped = map[string]health.CheckLine{}, map[string]bool{}
 	for _, l := range report.Lines {
 		lines[lineKey(l.Code, l.Subject)] = l
-		if (l.Next == "") != (l.Severity == health.Pass) {
+		if (l.Next == nil) != (l.Severity == health.Pass) {
 			c.t.Errorf("a fix belongs to exactly the lines that do not pass: %+v", l)
 		}
 	}
@@ -359,7 +359,7 @@ func (o *outbox) shows(r *relay, want situation, flags ...string) (output string
 		if strings.Count(stdout+stderr, f.Text) > 1 {
 			t.Errorf("said more than once: %s", f.Text)
 		}
-		if strings.Contains(stdout, "Next: "+f.Next) && strings.Contains(stderr, "hint: "+f.Next) {
+		if strings.Contains(stdout, "Next: "+f.Next.String()) && strings.Contains(stderr, "hint: "+f.Next.String()) {
 			t.Errorf("the next step is repeated as a hint: %s", f.Next)
 		}
 	}

@@ -74,7 +74,7 @@ func TestPartitioners(t *testing.T) {
 				lines, _ := (&checker{outbox: o, args: o.flags()}).lines("--kafka-partitioner", partitioner)
 				return lines[lineKey("partitioner", o.topic("order"))]
 			}
-			if l := check(c.wrong); l.Severity != health.Warn || l.Next != "set kafka.partitioner to "+c.partitioner {
+			if l := check(c.wrong); l.Severity != health.Warn || l.Next.String() != "set kafka.partitioner to "+c.partitioner {
 				t.Errorf("check with %s: %+v", c.wrong, l)
 			}
 			if l := check(c.partitioner); l.Severity != health.Pass {

@@ -17,8 +17,8 @@ const (
 )
 
 // UsageError returns the error for an invalid command line.
-func UsageError(text, hint string) error {
-	return &problem.Error{Code: Usage, Text: text, HintText: hint}
+func UsageError[A problem.Advice](text string, hint A) error {
+	return &problem.Error{Code: Usage, Text: text, Fix: problem.AsRemedy(hint)}
 }
 
 // ExitCode is that of the outermost error that has one, and Failure where none

@@ -14,23 +14,19 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// PrintError writes the two lines of an error, or of each one in a list. The
-// hints pass complete, which may be nil.
-func PrintError(w io.Writer, err error, complete func(string) string) {
+// PrintError writes the two lines of an error, or of each one in a list. flags may be nil.
+func PrintError(w io.Writer, err error, flags problem.Flags) {
 	if err == nil {
 		return
-	}
-	if complete == nil {
-		complete = func(s string) string { return s }
 	}
 	var list interface{ Errors() []error }
 	if errors.As(err, &list) {
 		for _, each := range list.Errors() {
-			PrintError(w, each, complete)
+			PrintError(w, each, flags)
 		}
 		return
 	}
-	printLines(w, "error", err.Error(), complete(problem.Hint(err)))
+	printLines(w, "error", err.Error(), problem.RemedyOf(err).With(flags).String())
 }
 
 // PrintWarning writes a warning like an error.

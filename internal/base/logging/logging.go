@@ -8,6 +8,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // The values of Options.Format. Auto is console on a terminal, else JSON.
@@ -26,8 +28,8 @@ type Options struct {
 	Level    string    // debug, info, warn, error; empty is info
 	Format   string    // Auto, Console, JSON; empty is Auto
 	Terminal bool      // Writer is a terminal
-	// CompleteHint completes the commands in fields with the name HintKey; nil: they stay. It is used by many goroutines.
-	CompleteHint func(hint string) string
+	// RelayFlags completes the commands of each *problem.Remedy that is logged with zap.Stringer; nil: they stay. It is used by many goroutines.
+	RelayFlags problem.Flags
 }
 
 // New builds a logger.
@@ -55,7 +57,7 @@ func New(o Options) (*zap.Logger, error) {
 		}
 		return text.Bytes()
 	}}
-	return zap.New(&scrubbed{zapcore.NewCore(encoder, w, level), o.CompleteHint}, zap.ErrorOutput(w)), nil
+	return zap.New(&scrubbed{zapcore.NewCore(encoder, w, level), o.RelayFlags}, zap.ErrorOutput(w)), nil
 }
 
 // Flush waits until the queued lines are written, but no longer than flushTimeout. Call it before the
@@ -100,11 +102,11 @@ func padded(l zapcore.Level, e zapcore.PrimitiveArrayEncoder) {
 // scrubbed is a core that scrubs the message and every text in the fields.
 type scrubbed struct {
 	zapcore.Core
-	complete func(string) string
+	flags problem.Flags
 }
 
 func (s *scrubbed) With(fields []zapcore.Field) zapcore.Core {
-	return &scrubbed{s.Core.With(s.fields(fields)), s.complete}
+	return &scrubbed{s.Core.With(s.fields(fields)), s.flags}
 }
 
 func (s *scrubbed) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
@@ -122,8 +124,8 @@ func (s *scrubbed) Write(e zapcore.Entry, fields []zapcore.Field) error {
 func (s *scrubbed) fields(fields []zapcore.Field) []zapcore.Field {
 	out := make([]zapcore.Field, len(fields))
 	for i, f := range fields {
-		if f.Key == HintKey && f.Type == zapcore.StringType && s.complete != nil {
-			f.String = s.complete(f.String)
+		if remedy, ok := f.Interface.(*problem.Remedy); ok {
+			f = zap.String(f.Key, remedy.With(s.flags).String())
 		}
 		out[i] = scrubField(f)
 	}

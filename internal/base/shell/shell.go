@@ -23,3 +23,22 @@ func Flags(flag string, values []string) string {
 	}
 	return strings.Join(words, " ")
 }
+
+// Words splits a line of results of Quote at the spaces between them. The words keep their quotes.
+func Words(line string) (words []string) {
+	start, quoted := 0, false
+	for i := 0; i <= len(line); i++ {
+		switch {
+		case i == len(line), line[i] == ' ' && !quoted:
+			if i > start {
+				words = append(words, line[start:i])
+			}
+			start = i + 1
+		case line[i] == '\'':
+			quoted = !quoted
+		case line[i] == '\\' && !quoted && i+1 < len(line):
+			i++
+		}
+	}
+	return words
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -35,7 +36,7 @@ func Run(ctx context.Context, a *command.App, f Options, show func(steps []strin
 	if err != nil {
 		return err
 	}
-	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", "PostgreSQL removes the messages with its WAL"); err != nil {
+	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", problem.Do("PostgreSQL removes the messages with its WAL")); err != nil {
 		return err
 	}
 	if f.Forget != "" {
@@ -74,9 +75,11 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := sweeper.Sweep(ctx, tables)
 		if errors.Is(err, retention.ErrBusy) {
-			return nil, &problem.Error{Code: cli.Failure, Err: err, HintText: `try again when the other operation has finished: a relay with retention.published deletes rows, and "walpost replay" and "walpost verify" read them`}
+			return nil, &problem.Error{Code: cli.Failure, Err: err,
+				Fix: problem.Do("try again when the other operation has finished: a relay with retention.published deletes rows, and %q and %q read them",
+					walpost.Replay, walpost.Verify)}
 		}
-		return results, command.RequireStore(err, `"walpost init" creates the tables; "walpost init --grant-relay ROLE" grants the privileges`)
+		return results, command.RequireStore(err, problem.Do("%q creates the tables; %q grants the privileges", walpost.Init, walpost.InitGrantRelay))
 	}
 	planned, err := sweep(ctx, true)
 	if err != nil {
@@ -84,7 +87,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 	}
 	for _, r := range planned {
 		if warning := r.ConditionWarning(); warning != nil {
-			s.Warn(warning.Text, warning.HintText)
+			s.Warn(warning.Text, warning.Remedy())
 		}
 	}
 	steps := cleanupSteps(planned, s.Config.Retention.Published)
@@ -120,7 +123,7 @@ func noteRowTimes(s *command.Session, tables []retention.Table) {
 		}
 		noted[t.Written] = true
 		if m := t.LocalTime; m != nil {
-			s.Warn("cleanup adds 12 hours to the retention: "+m.Error(), m.Hint())
+			s.Warn("cleanup adds 12 hours to the retention: "+m.Error(), m.Remedy())
 		} else if !s.JSON() {
 			s.Note("rows are selected by the time in " + cli.OneLine(t.Written))
 		}
@@ -136,7 +139,7 @@ func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 	}
 	if !had {
 		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": no relay has found it missing, or it had no records",
-			`"walpost cleanup --plan" shows the topic for which rows are kept; use the same --admin-listen for both commands`)
+			problem.Do("%q shows the topic for which rows are kept; use the same --admin-listen for both commands", walpost.CleanupPlan))
 	}
 	op := command.Operation{Reason: f.Reason, GivesUp: true, Plan: []string{
 		"forget that topic " + f.Forget + " had records: cleanup then deletes its rows, which may be the last copy of its events",
@@ -157,7 +160,7 @@ func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 func blocked(results []*retention.Result) error {
 	for _, r := range results {
 		if r.Blocked != "" {
-			return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), HintText: r.HintText}
+			return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), Fix: r.Fix}
 		}
 	}
 	return nil
@@ -216,13 +219,13 @@ func keptText(why retention.Kept, r *retention.Result, keep time.Duration) strin
 	case retention.Young:
 		return "they are younger than " + keep.String()
 	case retention.InGap:
-		return "they may be missing in Kafka; " + r.Gap
+		return "they may be missing in Kafka; " + r.Gap.String()
 	case retention.Last:
 		return "they were published last, and prove that nothing newer was deleted"
 	case retention.Quarantined:
-		return `they are in quarantine: "walpost quarantine list" shows them`
+		return fmt.Sprintf("they are in quarantine: %q shows them", walpost.QuarantineList)
 	case retention.Held:
-		return `they are under a legal hold: "walpost hold list" shows why`
+		return fmt.Sprintf("they are under a legal hold: %q shows why", walpost.HoldList)
 	case retention.Unfinished:
 		return "they do not meet the retention condition"
 	}
@@ -231,7 +234,7 @@ func keptText(why retention.Kept, r *retention.Result, keep time.Duration) strin
 	case r.Blocked != "":
 		text += ": " + r.Blocked
 	case r.Slow != "":
-		text += ", or slot " + r.Slow + " has not confirmed them: " + r.Idle
+		text += ", or slot " + r.Slow + " has not confirmed them: " + r.Idle.String()
 	}
 	return text
 }

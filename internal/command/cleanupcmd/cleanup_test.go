@@ -18,7 +18,7 @@ func TestPlanSaysWhyRowsAreKept(t *testing.T) {
 	}
 	for want, r := range map[string]*retention.Result{
 		"they are younger than 72h":            {Kept: kept(retention.Young)},
-		"they may be missing in Kafka; gap 7":  {Kept: kept(retention.InGap), Gap: "gap 7"},
+		"they may be missing in Kafka; gap 7":  {Kept: kept(retention.InGap), Gap: problem.Do("gap 7")},
 		`"walpost quarantine list" shows them`: {Kept: kept(retention.Quarantined)},
 		`"walpost hold list" shows why`:        {Kept: kept(retention.Held)},
 		"drop entire partitions: a, b":         {Dropped: []string{"a", "b"}},
@@ -32,7 +32,7 @@ func TestPlanSaysWhyRowsAreKept(t *testing.T) {
 
 func TestOneBlockedTableIsAFinding(t *testing.T) {
 	t.Parallel()
-	results := []*retention.Result{{Table: "a"}, {Table: "b", Blocked: "no relay has run", HintText: "start one"}}
+	results := []*retention.Result{{Table: "a"}, {Table: "b", Blocked: "no relay has run", Fix: problem.Do("start one")}}
 	if err := blocked(results[:1]); err != nil {
 		t.Error(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -35,10 +36,11 @@ func runOnHolds(ctx context.Context, a *command.App, do func(*command.Session) e
 	}
 	return a.Run(ctx, cfg, command.Spec{Purpose: "hold"}, func(s *command.Session) error {
 		err := do(s)
-		hint := `"walpost init" creates the table; "walpost init --grant-relay ROLE" grants the privileges`
+		hint := problem.Do("%q creates the table; %q grants the privileges", walpost.Init, walpost.InitGrantRelay)
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
-				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(s.Conn.Config().User)
+			hint = problem.Do("use a role that may change holds, which the relay's role should not. "+
+				"It needs the grants of %q, and: grant select, insert, delete on walpost.hold to %s",
+				walpost.InitGrantRelay, pg.QuoteIdent(s.Conn.Config().User))
 		}
 		return command.RequireStore(err, hint)
 	})
@@ -99,7 +101,7 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 				}
 				if rows == 0 {
 					a.Warn(fmt.Sprintf("hold %d covers no row of the configured tables yet", id),
-						fmt.Sprintf(`names are case sensitive. If one is misspelt, add the correct hold and remove this one: "walpost hold remove %d --reason WHY"`, id))
+						problem.Do("names are case sensitive. If one is misspelt, add the correct hold and remove this one: %q", walpost.HoldRemove.With(id)))
 				}
 			}
 			return fmt.Sprintf("hold %d: no row of %s is deleted from now on; %s", id, HoldText(&h), covers), nil
@@ -118,7 +120,7 @@ func scopeHold(ctx context.Context, s *command.Session, id int64, tenant string)
 	}
 	if err := retention.LogHoldScope(ctx, s.Conn, s.Config.Postgres.Slot, tables, id, tenant); err != nil {
 		s.Warn(fmt.Sprintf("hold %d also applies to the other tenants' tables: cannot write to the operator log: %v", id, pg.Describe(err)),
-			"add the hold again as the owner of walpost's tables, and remove this one")
+			problem.Do("add the hold again as the owner of walpost's tables, and remove this one"))
 	}
 	var whole []string
 	for i := range tables {
@@ -128,7 +130,7 @@ func scopeHold(ctx context.Context, s *command.Session, id int64, tenant string)
 	}
 	if whole != nil {
 		s.Warn(fmt.Sprintf("hold %d applies to every tenant's rows in %s: no column or header identifies those of tenant %q", id, health.FirstNames(whole), tenant),
-			"check the tenant's spelling; a table needs a column tenant_id or tenant, or a header such as {name: tenant_id, value: <schema>}")
+			problem.Do("check the tenant's spelling; a table needs a column tenant_id or tenant, or a header such as {name: tenant_id, value: <schema>}"))
 	}
 	return retention.CountHeld(ctx, s.Conn, tables, id, mostHeld+1)
 }
@@ -157,7 +159,7 @@ func HoldText(h *checkpoint.RetentionHold) string {
 func RemoveHold(ctx context.Context, a *command.App, f *HoldOptions, number string) error {
 	id, err := strconv.ParseInt(number, 10, 64)
 	if err != nil {
-		return cli.UsageError(fmt.Sprintf("%q is not a valid hold ID", number), `"walpost hold list" shows the IDs`)
+		return cli.UsageError(fmt.Sprintf("%q is not a valid hold ID", number), problem.Do("%q shows the IDs", walpost.HoldList))
 	}
 	if err := command.RequireReason(f.Reason, f.Plan); err != nil {
 		return err
@@ -170,7 +172,7 @@ func RemoveHold(ctx context.Context, a *command.App, f *HoldOptions, number stri
 		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, s.Conn, id)
 			if err == nil && !removed {
-				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows the IDs`}
+				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), Fix: problem.Do("%q shows the IDs", walpost.HoldList)}
 			}
 			return fmt.Sprintf("hold %d removed", id), err
 		})

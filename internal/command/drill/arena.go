@@ -13,7 +13,9 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
 )
@@ -110,7 +112,7 @@ func (a *arena) close(ctx context.Context) error {
 		errs = append(errs, dropDatabase(ctx, a.opt.Conn, a.name))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return failure("clean up after the drill", err, fmt.Sprintf(`drop slot, publication and schema %s and topic %s, or run "walpost drill clean"`, a.name, a.topic))
+		return failure("clean up after the drill", err, problem.Do("drop slot, publication and schema %s and topic %s, or run %q", a.name, a.topic, walpost.DrillClean))
 	}
 	return nil
 }

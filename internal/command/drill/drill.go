@@ -16,6 +16,7 @@ import (
 	"github.com/segmentio/kafka-go/sasl"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -107,11 +108,11 @@ const (
 )
 
 // failure returns the error "what: cause" with a hint. The cause may be nil.
-func failure(what string, cause error, hint string) error {
+func failure[A problem.Advice](what string, cause error, hint A) error {
 	if cause != nil {
 		what += ": " + cause.Error()
 	}
-	return &problem.Error{Text: what, HintText: hint, Err: cause}
+	return &problem.Error{Text: what, Fix: problem.AsRemedy(hint), Err: cause}
 }
 
 // index of a drill, -1 if there is none of that name.
@@ -122,7 +123,7 @@ func index(name string) int {
 // Validate says what is wrong with a name or a number of events.
 func Validate(name string, events int) error {
 	if index(name) < 0 {
-		return problem.New(fmt.Sprintf("unknown drill %q", name), `see "walpost drill list" for the names`)
+		return problem.New(fmt.Sprintf("unknown drill %q", name), problem.Do("see %q for the names", walpost.DrillList))
 	}
 	if events < 4 {
 		return problem.New("a drill needs at least 4 events", "raise --events")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -24,7 +25,7 @@ func replayFromQuarantine(ctx context.Context, a *arena, r *Report) error {
 		return err
 	}
 	if !there {
-		return problem.New("this drill needs the table walpost.quarantine, which does not exist", `"walpost init" creates it`)
+		return problem.New("this drill needs the table walpost.quarantine, which does not exist", problem.Do("%q creates it", walpost.Init))
 	}
 	if err := a.broker.limit(ctx, smallLimit); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -37,8 +38,8 @@ func (a *arena) makeSource(ctx context.Context) error {
 	}
 	if !usable { // the drill could not remove what it makes
 		return &problem.Error{
-			Text:     "a polling drill needs the table walpost.poll_cursor and the DELETE privilege on it",
-			HintText: `"walpost init --source poll" creates it; run the drill with the role that ran init`,
+			Text: "a polling drill needs the table walpost.poll_cursor and the DELETE privilege on it",
+			Fix:  problem.Do("%q creates it; run the drill with the role that ran init", walpost.InitPoll),
 		}
 	}
 	_, err = setup.Poll(ctx, a.opt.Conn, opt)

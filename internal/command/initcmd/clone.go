@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -81,7 +82,8 @@ func logAbandoned(ctx context.Context, s *command.Session, reason string) (*chec
 	if reason == "" {
 		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),
-			HintText: `if this is the original, run "walpost init --original". If it is the clone, add --reason "staging" to confirm that it never publishes these events`,
+			Fix: problem.If("this is the original",
+				`run %q. If it is the clone, add --reason "staging" to confirm that it never publishes these events`, walpost.InitOriginal),
 		}
 	}
 	entry, err := s.LogPlan(ctx, command.Operation{Reason: reason, Plan: []string{"leave to the original database, and never publish from this clone: " + given}})

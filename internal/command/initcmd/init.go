@@ -9,6 +9,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -87,11 +89,11 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	src.DescribeGaps(result.Gaps)
 	if opt.Copy {
 		a.Warn("this database is now marked as a clone, and nothing prevents its relay from writing to the original's topics",
-			"before you start the relay, give it separate topics with --topic or another Kafka cluster with --brokers")
+			problem.Do("before you start the relay, give it separate topics with --topic or another Kafka cluster with --brokers"))
 	}
 	if opt.Original {
 		a.Warn("if another database's relay ran in place of this one, its events may be in this relay's topics and may have reached consumers",
-			`"walpost verify" lists them as records without a row (unknown)`)
+			problem.Do("%q lists them as records without a row (unknown)", walpost.Verify))
 	}
 	_ = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { // the set-up is done, so a failed connection is no error
 		warnAfterSetup(ctx, s, opt, result)
@@ -124,13 +126,13 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, 
 	warnOfColumns(ctx, s, opt.Tables)
 	warnings, err := setup.Review(ctx, s.Conn, opt, result)
 	for _, w := range slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)) {
-		s.Warn(w.Text, w.HintText)
+		s.Warn(w.Text, w.Remedy())
 	}
 	if err != nil {
-		s.Warn("could not "+err.Error(), "run init again")
+		s.Warn("could not "+err.Error(), problem.Do("run init again"))
 	}
 	for _, w := range s.Source.WarningsAfterInit(ctx, s.Conn) {
-		s.Warn(w.Text, w.HintText)
+		s.Warn(w.Text, w.Remedy())
 	}
 	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
 		tellPublicationIsBack(ctx, s)
@@ -142,12 +144,13 @@ func warnOfNarrowing(ctx context.Context, s *command.Session) {
 	spec := *s.Connector
 	spec.PublicationName = s.Outbox.Publication
 	if narrowed, err := start.IsNarrowed(ctx, s.Conn, &spec); err != nil {
-		s.Warn("could not check the publication: "+err.Error(), "run init again")
+		s.Warn("could not check the publication: "+err.Error(), problem.Do("run init again"))
 	} else if narrowed {
 		s.Warn(fmt.Sprintf("publication %q covers only the selected tables, whereas Debezium's would cover all tables: "+
 			"a new or recreated outbox loses the events whose rows are deleted before the relay adds it", spec.PublicationName),
-			"if the application recreates its outbox and deletes its rows, have a superuser create a publication FOR ALL TABLES, "+
-				"and set publication.name to it: see docs/reference/debezium.md#tables-created-later")
+			problem.If("the application recreates its outbox and deletes its rows",
+				"have a superuser create a publication FOR ALL TABLES, and set publication.name to it: "+
+					"see docs/reference/debezium.md#tables-created-later"))
 	}
 }
 
@@ -156,7 +159,7 @@ func warnOfNarrowing(ctx context.Context, s *command.Session) {
 func tellPublicationIsBack(ctx context.Context, s *command.Session) {
 	if end, _, err := slot.Ended(ctx, s.Conn); err == nil {
 		s.Warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part of the WAL",
-			fmt.Sprintf(`only if the relay stalls: stop it, run "walpost slot advance --leave-gap --to %s", and start it again`, end))
+			problem.Do("only if the relay stalls: stop it, run %q, and start it again", walpost.SlotSkipTo.With(end)))
 	}
 }
 
@@ -186,19 +189,19 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table)
 		s.WarnOfServer(s.Config, info)
 	}
 	if reused, ok := errors.AsType[*slot.Error](s.Outbox.Reused(ctx, s.Conn, tables)); ok {
-		s.Warn(reused.Error(), reused.Hint())
+		s.Warn(reused.Error(), reused.Remedy())
 	}
 	counted, err := s.Outbox.Counted(ctx, s.Conn, tables)
 	if err == nil && len(counted) > 0 {
 		s.Warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can reuse ids, and consumers that deduplicate by id then drop the new events",
-			"use UUIDs; see docs/contract.md")
+			problem.Do("use UUIDs; see docs/contract.md"))
 	}
 }
 
 // warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
 func warnOfMapping(ctx context.Context, s *command.Session, tables []slot.Table) {
 	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config, tables) {
-		s.Warn(w.Text, w.HintText)
+		s.Warn(w.Text, w.Remedy())
 	}
 }
 
@@ -209,10 +212,10 @@ func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) 
 		s.Note(report.Routes)
 	}
 	if report.Illegal != nil {
-		s.Warn(report.Illegal.Text, report.Illegal.HintText)
+		s.Warn(report.Illegal.Text, report.Illegal.Remedy())
 	}
 	for _, w := range report.Warnings {
-		s.Warn(w.Text, w.HintText)
+		s.Warn(w.Text, w.Remedy())
 	}
 }
 
@@ -250,6 +253,6 @@ func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tab
 	}
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: failure.Error(),
-		HintText: fmt.Sprintf(`check the mapping that is proposed on standard output, %s, and run "walpost init" again`, save),
+		Fix: problem.Do("check the mapping that is proposed on standard output, %s, and run %q again", save, walpost.Init),
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -38,18 +40,18 @@ func recordStart(ctx context.Context, a *command.App, cfg *config.Config, g *rea
 		return
 	}
 	if err := a.Run(ctx, cfg, readersSpec, func(s *command.Session) error { return g.RecordStart(ctx, s.Conn, state == setup.Created) }); err != nil {
-		a.Warn(fmt.Sprintf("cannot record where %s begins: %v", &g.Own, err), "run init again before it replaces another slot or cursor")
+		a.Warn(fmt.Sprintf("cannot record where %s begins: %v", &g.Own, err), problem.Do("run init again before it replaces another slot or cursor"))
 	}
 	for _, r := range g.Others {
 		otherTopics := r.Routing != "" && g.Own.Routing != "" && r.Routing != g.Own.Routing
 		if !r.Exists || g.Known || otherTopics {
 			continue
 		}
-		steps := `stop its relay, start the new one, and run "walpost slot drop ` + g.Flags(r) + ` --reason replaced"`
+		steps := problem.Do("stop its relay, start the new one, and run %q", walpost.SlotDropWhy.With("replaced").For(g.Flags(r)))
 		if len(result.Gaps) == 0 {
-			steps = `run "walpost drain ` + g.Flags(r) + `", ` + steps
+			steps = problem.Do("run %q, %s", walpost.Drain.For(g.Flags(r)), steps)
 		}
 		a.Warn(fmt.Sprintf("%s already serves these tables", r),
-			fmt.Sprintf(`to replace it, %s. If %s is a mistake, run "walpost slot drop %s --reason mistake"`, steps, &g.Own, g.Flags(&g.Own)))
+			problem.Do("to replace it, %s. If %s is a mistake, run %q", steps, &g.Own, walpost.SlotDropWhy.With("mistake").For(g.Flags(&g.Own))))
 	}
 }

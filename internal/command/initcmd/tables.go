@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source/setup"
@@ -17,7 +18,7 @@ import (
 func addSelected(ctx context.Context, s *command.Session, opt *setup.Options) error {
 	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if errors.Is(err, tables.ErrNoTable) {
-		s.Warn(err.Error()+", so the relay will wait for the first one", problem.Hint(err))
+		s.Warn(err.Error()+", so the relay will wait for the first one", problem.RemedyOf(err))
 		return nil
 	}
 	if err != nil {
@@ -33,7 +34,7 @@ func addSelected(ctx context.Context, s *command.Session, opt *setup.Options) er
 			if unfit[t] == nil || !s.Outbox.Selects(t) {
 				return false
 			}
-			s.Warn("leaving out a table: "+unfit[t].Error(), `fix the table, then run "walpost init" again`)
+			s.Warn("leaving out a table: "+unfit[t].Error(), problem.Do("fix the table, then run %q again", walpost.Init))
 			return true
 		})
 	}

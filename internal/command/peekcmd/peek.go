@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -135,7 +136,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 		} else {
 			e.WaitsFor = health.Remedy(checkpoint.QuarantineReason{
 				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
-			})
+			}).String()
 		}
 		p.out.Events = append(p.out.Events, e)
 	}
@@ -190,7 +191,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 	case first != nil:
 		return fmt.Sprintf("event %d of its key in quarantine", first.Number), nil
 	case !p.info.Active:
-		return `a relay: none is streaming from the slot; start "walpost run"`, nil
+		return fmt.Sprintf("a relay: none is streaming from the slot; start %q", walpost.Run), nil
 	case p.live == nil:
 		return "the relay, " + health.Holder(p.info), nil
 	}

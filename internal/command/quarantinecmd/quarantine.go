@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -132,7 +133,7 @@ func loadSelection(a *command.App, f *Options, args []string) (cfg *config.Confi
 	for _, arg := range args {
 		id, err := strconv.ParseInt(arg, 10, 64)
 		if err != nil {
-			return nil, sel, cli.UsageError(fmt.Sprintf("%q is not a valid quarantine ID", arg), `"walpost quarantine list" shows the IDs`)
+			return nil, sel, cli.UsageError(fmt.Sprintf("%q is not a valid quarantine ID", arg), problem.Do("%q shows the IDs", walpost.QuarantineList))
 		}
 		sel.Numbers = append(sel.Numbers, id)
 	}
@@ -184,7 +185,7 @@ func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e 
 	}
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
+		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic).String()
 		var tried bool
 		if tried, err = checkpoint.IsBeingTried(ctx, r.Conn, r.slot, q); tried {
 			e.NextTry = "in progress"
@@ -217,10 +218,10 @@ func (r *Selected) warnOfStranded(ctx context.Context) (list []*slot.Error) {
 		list, err = setup.Stranded(ctx, r.Conn, r.slot, selected.Tables)
 	}
 	if err != nil {
-		r.Warn("the quarantines of other slots were not checked: "+err.Error(), "")
+		r.Warn("the quarantines of other slots were not checked: "+err.Error(), nil)
 	}
 	for _, e := range list {
-		r.Warn(e.Text, e.HintText)
+		r.Warn(e.Text, e.Remedy())
 	}
 	return list
 }
@@ -269,7 +270,8 @@ func (r *Selected) list(ctx context.Context) (*Listing, error) {
 func (r *Selected) one(ctx context.Context) (*checkpoint.Quarantined, error) {
 	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, r.sel.Numbers[0])
 	if err == nil && q == nil {
-		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows the IDs`}
+		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]),
+			Fix: problem.Do("%q shows the IDs", walpost.QuarantineList)}
 	}
 	return q, err
 }
@@ -352,7 +354,7 @@ func (r *Selected) exportEvent(ctx context.Context, number int64) error {
 	}
 	e.Headers = headerLines(q)
 	if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
-		r.Warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
+		r.Warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Remedy())
 	} else if err != nil {
 		return err
 	}
@@ -361,24 +363,25 @@ func (r *Selected) exportEvent(ctx context.Context, number int64) error {
 		return err
 	}
 	if inParts || q.Row && q.Reason == sink.RowTooLarge {
-		r.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
+		r.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), problem.Do("they are in the outbox table, or in walpost.quarantine_part"))
 	}
 	return cli.WriteJSONLine(r.Stdout, e)
 }
 
 // hintFor says what to do about one event, in the words of status; empty: nothing.
-func (r *Selected) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
+func (r *Selected) hintFor(ctx context.Context, q *checkpoint.Quarantined) (*problem.Remedy, error) {
 	switch q.State {
 	case checkpoint.StateBehind:
 		first, err := checkpoint.HeldBy(ctx, r.Conn, r.slot, q)
 		if err != nil || first == 0 {
-			return "", err
+			return nil, err
 		}
-		return fmt.Sprintf(`event %d is blocked by event %d and is published automatically after it; "walpost quarantine show %[2]d" shows the next step`, q.Number, first), nil
+		return problem.Do("event %d is blocked by event %d and is published automatically after it; %q shows the next step",
+			q.Number, first, walpost.QuarantineShow.With(first)), nil
 	case checkpoint.StateRefused, checkpoint.StateTopic:
 		all, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, reason := range all.Reasons {
 			if reason.Reason == q.Reason && reason.Topic == q.Topic {
@@ -387,5 +390,5 @@ func (r *Selected) hintFor(ctx context.Context, q *checkpoint.Quarantined) (stri
 			}
 		}
 	}
-	return "", nil
+	return nil, nil
 }

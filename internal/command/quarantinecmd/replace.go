@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
@@ -58,7 +59,7 @@ func (r *Selected) Replace(ctx context.Context) error {
 	case overtaken > 0 && len(r.sel.Numbers) == 0:
 		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("nothing was replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
-			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
+			Fix: problem.Do("name the events by their IDs, or select the others with --code; %s", checkpoint.ErrNewerInKafka.Remedy()),
 		}
 	}
 	if op.Plan, err = f.plan(ctx); err != nil {
@@ -84,11 +85,11 @@ func (r *Selected) Replace(ctx context.Context) error {
 		if other, _ := checkpoint.ReplacedAgain(ctx, r.Conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
 			return "", &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("another command replaced event %d concurrently, and the later replacement applies", other),
-				HintText: fmt.Sprintf(`"walpost quarantine show %d" shows that replacement and whether it is published`, other),
+				Fix: problem.Do("%q shows that replacement and whether it is published", walpost.QuarantineShow.With(other)),
 			}
 		}
-		if e := command.Coded(err); e != nil && len(numbers) > 0 && e.HintText != "" {
-			e.HintText += `. The replacement is stored and used for later retries; run "replace" again to change it`
+		if e := command.Coded(err); e != nil && len(numbers) > 0 && e.Remedy() != nil {
+			e.Fix = e.Remedy().Then(`The replacement is stored and used for later retries; run "replace" again to change it`)
 		}
 		return outcome, err
 	})
@@ -111,7 +112,7 @@ func (f *replacing) read() (err error) {
 			return cli.UsageError(err.Error(), "pass a readable file to --payload")
 		}
 		if looksCutOff(f.payload) {
-			r.Warn(r.flags.Payload+" is empty or looks like malformed JSON", "the payload is published unchanged; use --plan to check a file without publishing it")
+			r.Warn(r.flags.Payload+" is empty or looks like malformed JSON", problem.Do("the payload is published unchanged; use --plan to check a file without publishing it"))
 		}
 	}
 	switch {
@@ -159,7 +160,7 @@ func (r *Selected) describeTopics(ctx context.Context, names ...string) (topics 
 		err = command.KafkaStep(k.Client, "describe the topics", k.Explain(err))
 	}
 	if err != nil {
-		r.Warn("cannot determine whether topic "+strings.Join(names, ", ")+" exists or is compacted: "+err.Error(), "")
+		r.Warn("cannot determine whether topic "+strings.Join(names, ", ")+" exists or is compacted: "+err.Error(), nil)
 		return nil
 	}
 	return topics

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -27,7 +28,7 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 		if r.flags.OffersAll {
 			hint += ", or --all"
 		}
-		return op, 0, cli.UsageError("no events are selected", hint+"; \"walpost quarantine list\" shows them")
+		return op, 0, cli.UsageError("no events are selected", problem.Do("%s; %q shows them", hint, walpost.QuarantineList))
 	}
 	events, behind, err := checkpoint.CountQuarantined(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
@@ -41,7 +42,7 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 		op.Plan = append(op.Plan, fmt.Sprintf("publish %s, in order", health.Plural(behind, "blocked event")))
 	}
 	if gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
-		r.Warn(gaps[0].String(), health.GapFirst)
+		r.Warn(gaps[0].String(), problem.Plain(health.GapFirst))
 	}
 	return op, events, nil
 }
@@ -79,10 +80,10 @@ func (r *Selected) Retry(ctx context.Context) error {
 	if left > 0 {
 		why := fmt.Errorf("%s not retried, because %w", health.Plural(left, "event"), checkpoint.ErrNewerInKafka)
 		if left == refused {
-			return &problem.Error{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
+			return &problem.Error{Code: cli.Findings, Err: why, Fix: checkpoint.ErrNewerInKafka.Remedy()}
 		}
 		op.Plan = append(op.Plan, fmt.Sprintf("skip %d of them with the reason %s, and the events that they block", left, checkpoint.NewerInKafka))
-		r.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
+		r.Warn(why.Error(), checkpoint.ErrNewerInKafka.Remedy())
 	}
 	late, topics, err := checkpoint.CountDiscarded(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
@@ -250,12 +251,14 @@ func (r *Selected) nothingSelected(ctx context.Context) error {
 	}
 	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
 		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
-			if hint, _ := r.hintFor(ctx, q); hint != "" {
-				return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: hint}
+			if hint, _ := r.hintFor(ctx, q); hint != nil {
+				return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, Fix: hint}
 			}
 		}
 	}
-	return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: `check "walpost quarantine list": the relay may already have published them, and blocked events follow their predecessor automatically. A discarded row that was too large must be written again`}
+	return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected,
+		Fix: problem.Do("check %q: the relay may already have published them, and blocked events follow their predecessor automatically. "+
+			"A discarded row that was too large must be written again", walpost.QuarantineList)}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this
@@ -289,26 +292,26 @@ func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 		if o.Waiting == 0 && o.Discarded > 0 {
 			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%s published, %d discarded concurrently by another command", health.Plural(o.Published, "event"), o.Discarded),
-				HintText: `"walpost quarantine show ID" shows who discarded an event and why; "walpost quarantine retry ID" publishes it anyway`,
+				Fix: problem.Do("%q shows who discarded an event and why; %q publishes it anyway", walpost.QuarantineShow, walpost.RetryEvent),
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
 			why := stored.QuarantineDetail(o.Detail).NotTried()
 			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", health.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause())),
-				HintText: why.Hint() + "; the relay retries them automatically",
+				Fix: why.Remedy().Then("the relay retries them automatically"),
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
 			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%s published, %d blocked by an earlier event of their key", health.Plural(o.Published, "event"), o.Refused),
-				HintText: `"walpost quarantine list" shows that event: they follow when it is published or discarded`,
+				Fix: problem.Do("%q shows that event: they follow when it is published or discarded", walpost.QuarantineList),
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
 			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%s published, %d refused again: %s", health.Plural(o.Published, "event"), o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
-				HintText: `"walpost status" shows each reason and the command that fixes it`,
+				Fix: problem.Do("%q shows each reason and the command that fixes it", walpost.Status),
 			}
 		}
 		p.Show("events", int64(len(numbers)-o.Waiting), int64(len(numbers)))

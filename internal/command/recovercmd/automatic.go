@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -130,7 +131,7 @@ func (a *Automatic) recreateSlot(ctx context.Context, r *recovering) error {
 		if err := r.replaceSlot(ctx, true); err != nil {
 			return "", err
 		}
-		a.Log.Warn("recreated the lost slot", zap.Error(r.slotErr), zap.String("hint", `run "walpost verify" after the backfill`))
+		a.Log.Warn("recreated the lost slot", zap.Error(r.slotErr), zap.Stringer("hint", problem.Do("run %q after the backfill", walpost.Verify)))
 		return "the slot is recreated, and the relay backfills the gap", nil
 	})
 }
@@ -158,7 +159,7 @@ func (r *recovering) requireOwnCheckpoint(ctx context.Context) (*checkpoint.Chec
 	case last.SystemID != r.info.SystemID || last.LSN > 0 && !last.Original:
 		return nil, errors.New("the checkpoint comes from another cluster or from a dump")
 	case last.Publication == "":
-		return nil, errors.New(`the slot was dropped with "walpost slot drop", or was never used`)
+		return nil, fmt.Errorf("the slot was dropped with %q, or was never used", walpost.SlotDrop)
 	}
 	return last, nil
 }
@@ -206,7 +207,7 @@ func (r *recovering) refuseRepeatedLoss(ctx context.Context) error {
 	recent = slices.DeleteFunc(recent, func(attempt status.Recovery) bool { return !attempt.Completed })
 	if len(recent) >= maxHourlyRecoveries {
 		return problem.New(fmt.Sprintf("the slot was already recreated %d times within the last hour", len(recent)),
-			`find out why the slot keeps getting lost, then run "walpost recover"`)
+			problem.Do("find out why the slot keeps getting lost, then run %q", walpost.Recover))
 	}
 	return nil
 }

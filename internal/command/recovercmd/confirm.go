@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -20,7 +21,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 		}
 	}
 	if len(r.gaps) == 0 && r.lacksSlot() {
-		return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: %w", r.slotErr), HintText: `run "walpost recover" first`}
+		return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: %w", r.slotErr), Fix: problem.Do("run %q first", walpost.Recover)}
 	}
 	if len(r.gaps) == 0 {
 		return r.Say("no gap is open, so there is nothing to confirm")
@@ -28,7 +29,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 	var plan []string
 	for _, g := range r.gaps {
 		if !g.Unproven() {
-			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d is not fully backfilled: %s", g.ID, g), HintText: g.Hint()}
+			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d is not fully backfilled: %s", g.ID, g), Fix: g.Remedy()}
 		}
 		plan = append(plan, fmt.Sprintf("close gap %d, which is backfilled, on the confirmation that none of its rows was deleted", g.ID))
 	}
@@ -41,7 +42,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 			case err != nil:
 				return "", pg.Describe(err)
 			case !closed:
-				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("gap %d has changed, and was not confirmed", g.ID), HintText: `run "walpost status"`}
+				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("gap %d has changed, and was not confirmed", g.ID), Fix: problem.Do("run %q", walpost.Status)}
 			}
 		}
 		return health.Plural(int64(len(r.gaps)), "gap") + " confirmed and closed: " + r.flags.Confirm, nil

@@ -113,7 +113,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	}
 	if len(job.Gaps) == 0 && !slices.ContainsFunc(tables.Tables(), job.HasTable) {
 		why := job.Failures[0].Why
-		if stored.GapProblem(why.HintText).NeedsFrom() {
+		if stored.GapProblem(why.Hint()).NeedsFrom() {
 			return nil, &backfill.UndecidedError{Doubt: why}
 		}
 		return nil, why

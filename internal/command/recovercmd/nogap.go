@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -35,12 +36,12 @@ func (r *recovering) noGap(ctx context.Context) error {
 	}
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(command.OrEmpty(live.Detail))), HintText: command.OrEmpty(live.Hint)}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(command.OrEmpty(live.Detail))), Fix: live.Hint}
 	}
 	if live != nil && live.StillLooking() {
 		return &problem.Error{
 			Code: cli.Failure, Err: errors.New("the relay is still checking whether events are missing in Kafka: " + health.OrUnknown(command.OrEmpty(live.Detail))),
-			HintText: `run this again in a moment; "walpost status" shows the relay's state`,
+			Fix: problem.Do("run this again in a moment; %q shows the relay's state", walpost.Status),
 		}
 	}
 	if err := r.unseen(ctx); err != nil {
@@ -51,7 +52,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 
 // noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
 func noGapText(info *slot.Info, live *health.Instance) string {
-	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" shows the next step`
+	none, ask := "no gap is open, so recover has nothing to publish; but ", fmt.Sprintf("; %q shows the next step", walpost.Status)
 	switch {
 	case live != nil && live.State == string(relay.Holding):
 		return none + "events are waiting, because the relay is stalled: " + strings.ReplaceAll(health.OrUnknown(command.OrEmpty(live.Detail)), "\n", " ") + ask
@@ -90,18 +91,19 @@ func (r *recovering) unseen(ctx context.Context) error {
 	}
 	lost, err := command.LostTopic(ctx, kafka, had, left.TopicIDs)
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + e.Error()), HintText: e.Hint()}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + e.Error()), Fix: e.Remedy()}
 	}
 	if err != nil {
 		return &problem.Error{
 			Code: cli.Failure, Err: fmt.Errorf(command.NotKnownYet+"no gap is recorded, and Kafka did not respond to this command: %w", err),
-			HintText: `check kafka.brokers and the login, and run this again; "walpost status" shows the relay's state`,
+			Fix: problem.Do("check kafka.brokers and the login, and run this again; %q shows the relay's state", walpost.Status),
 		}
 	}
 	if lost != "" {
 		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("topic %q has lost records, and no relay has recorded the gap yet", lost),
-			HintText: `run this again in a minute. If the error persists, start or restart "walpost run", and check that kafka.brokers points to the relay's cluster`,
+			Fix: problem.Do("run this again in a minute. If the error persists, start or restart %q, and check that kafka.brokers points to the relay's cluster",
+				walpost.Run),
 		}
 	}
 	return nil
@@ -115,7 +117,8 @@ func (r *recovering) unavailable(ctx context.Context) error {
 	}
 	for _, reason := range q.Reasons {
 		if reason.Reason == sink.Unavailable {
-			return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + health.Meaning(&reason)), HintText: `"walpost status" shows how to restore the partition; then run this again`}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + health.Meaning(&reason)),
+				Fix: problem.Do("%q shows how to restore the partition; then run this again", walpost.Status)}
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
@@ -35,12 +36,12 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if len(r.gaps) == 1 && r.gaps[0].Reason == checkpoint.Upgraded {
 			gap = r.gaps[0]
 		}
-		steps = append(steps, "leave the gap open: "+gap.Hint())
+		steps = append(steps, r.Textf("leave the gap open: %s", gap.Remedy()))
 	}
 	var here []checkpoint.Gap // whose events this server has
 	for _, g := range r.gaps {
 		if g.Reason == checkpoint.OldPrimary {
-			steps = append(steps, fmt.Sprintf("leave gap %d open: %s", g.ID, g.Hint()))
+			steps = append(steps, r.Textf("leave gap %d open: %s", g.ID, g.Remedy()))
 		} else {
 			here = append(here, g)
 		}
@@ -92,7 +93,8 @@ func (r *recovering) refuseFrom() error {
 		return nil
 	}
 	return cli.UsageError("--from would give up older events that were never published",
-		`run "walpost recover" without --from: it publishes the missing events, and requires --from only if it cannot determine which rows were published`)
+		problem.Do("run %q without --from: it publishes the missing events, and requires --from only if it cannot determine which rows were published",
+			walpost.Recover))
 }
 
 // publishing are the steps for the rows of each table.
@@ -137,10 +139,11 @@ func (r *recovering) lacking(ctx context.Context) string {
 		return err
 	})
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return `counting the events missing in Kafka takes too long for a plan; "walpost verify" counts them`
+		return fmt.Sprintf("counting the events missing in Kafka takes too long for a plan; %q counts them", walpost.Verify)
 	}
 	if sink.IsDenied(err) {
-		return "cannot count the events missing in Kafka: " + cli.SingleSpaced(err.Error()) + "; " + problem.HintOr(err, `"walpost verify" shows the missing ACL`)
+		return r.Textf("cannot count the events missing in Kafka: %s; %s",
+			cli.SingleSpaced(err.Error()), problem.RemedyOr(err, problem.Do("%q shows the missing ACL", walpost.Verify)))
 	}
 	if err != nil {
 		return ""
@@ -161,8 +164,8 @@ func (r *recovering) lacking(ctx context.Context) string {
 		}
 	}
 	if report.Deleted > 0 {
-		text += fmt.Sprintf(`; it may also lack the %d whose rows cleanup has deleted, which recover cannot publish: "walpost verify" counts those that are missing, `+
-			"and rows can be restored from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)", report.Deleted)
+		text += fmt.Sprintf(`; it may also lack the %d whose rows cleanup has deleted, which recover cannot publish: %q counts those that are missing, `+
+			"and rows can be restored from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)", report.Deleted, walpost.Verify)
 	}
 	return text
 }
@@ -176,9 +179,6 @@ const compareTime = time.Minute
 // print is the plan.
 func (r *recovering) print(ctx context.Context) error {
 	steps := r.steps(ctx)
-	for i := range steps {
-		steps[i] = r.WithFlags(steps[i])
-	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
 	if err := ctx.Err(); err != nil {
@@ -243,6 +243,6 @@ func (r *recovering) warnOfCapacity(ctx context.Context) {
 		needed++
 	}
 	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
-		r.Warn("the relay briefly needs a second slot to read the table; without it, newer events are published before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
+		r.Warn("the relay briefly needs a second slot to read the table; without it, newer events are published before those of the gap: "+e.Text, e.Remedy().Then("do that before the relay starts"))
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -70,7 +70,7 @@ func Run(ctx context.Context, a *command.App, f Options, show func(Plan) error) 
 	}
 	for _, id := range f.Gaps {
 		if cfg.Postgres.Shares > 1 && owners[id] == "" {
-			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
+			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), problem.Do("%q shows the gaps", walpost.Status))
 		}
 	}
 	return a.RunShares(ctx, cfg, shares, command.Spec{Purpose: "recover", Server: command.SlotAndPrimary}, func(s *command.Session) error {
@@ -92,7 +92,8 @@ func (r *recovering) run(ctx context.Context) (err error) {
 		if state, err := status.ReadSnapshot(ctx, r.SlotConn, r.info, false); err != nil {
 			return pg.Describe(err)
 		} else if state != "" { // a slot created here would open a false gap
-			return r.Say("no gap is open, so recover has nothing to publish; but the initial snapshot is " + string(state) + `; "walpost status" shows the next step`)
+			return r.Say(fmt.Sprintf("no gap is open, so recover has nothing to publish; but the initial snapshot is %s; %q shows the next step",
+				string(state), walpost.Status))
 		}
 	}
 	if errors.Is(r.slotErr, slot.ErrNotFound) {
@@ -144,7 +145,7 @@ func (r *recovering) run(ctx context.Context) (err error) {
 		return err
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
-		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine during the recovery", health.Plural(more, "event")), HintText: toQuarantine}
+		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine during the recovery", health.Plural(more, "event")), Fix: toQuarantine}
 	}
 	return nil
 }
@@ -167,7 +168,7 @@ func (r *recovering) examine(ctx context.Context) (err error) {
 // refuseUnreadable is an error if the relay can read no outbox table, and warns if it can read only some.
 func (r *recovering) refuseUnreadable() error {
 	if hint := r.grants(); hint != "" && len(r.unread) < len(r.tables) {
-		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", hint)
+		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", problem.Plain(hint))
 	} else if hint != "" {
 		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), HintText: hint}
 	}
@@ -201,7 +202,7 @@ func (r *recovering) warnOfDeleting(ctx context.Context) {
 		return
 	}
 	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, selected.Tables); len(names) > 0 {
-		r.Warn(command.LostSlotText(names), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
+		r.Warn(command.LostSlotText(names), problem.Do("stop deleting rows in the application, and let retention.published delete them once they are in Kafka"))
 	}
 }
 
@@ -235,9 +236,9 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-			return problem.WithHint(err, `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`)
+			return problem.WithHint(err, problem.Do("as the owner, run %q for this role, then try again; a restore may have left the privileges out", walpost.InitGrantRelay))
 		}
-		return problem.WithHint(err, `"walpost init" creates the tables that store gaps`)
+		return problem.WithHint(err, problem.Do("%q creates the tables that store gaps", walpost.Init))
 	}
 	r.Source.DescribeGaps(r.gaps)
 	r.slotErr = r.Source.Lost(r.info, r.ConnConfig.Database, r.gaps)
@@ -255,7 +256,7 @@ func (r *recovering) findTables(ctx context.Context) error {
 	r.tables = selected.Tables
 	for _, t := range selected.Waiting.In(tables.Unpublished) {
 		if !slices.Contains(r.tables, t.Name) {
-			r.Warn("the plan does not include "+t.Name.String()+", which the publication lacks", "the next relay adds and backfills that table, or reports it")
+			r.Warn("the plan does not include "+t.Name.String()+", which the publication lacks", problem.Do("the next relay adds and backfills that table, or reports it"))
 		}
 	}
 	return err
@@ -269,7 +270,7 @@ func (r *recovering) choose() error {
 	}
 	for _, id := range r.flags.Gaps {
 		if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool { return g.ID == id }) {
-			return cli.UsageError(fmt.Sprintf("--gap: there is no open gap %d", id), `"walpost recover --plan" shows the open gaps`)
+			return cli.UsageError(fmt.Sprintf("--gap: there is no open gap %d", id), problem.Do("%q shows the open gaps", walpost.RecoverPlan))
 		}
 	}
 	r.gaps = slices.DeleteFunc(r.gaps, func(g checkpoint.Gap) bool {
@@ -284,10 +285,10 @@ func (r *recovering) choose() error {
 
 // ask is an error where --gap has to say which gap is meant.
 func (r *recovering) ask() error {
-	done, hint := "published", checkpoint.Gap.Hint
+	done, hint := "published", checkpoint.Gap.Remedy
 	if r.flags.GiveUp != "" {
-		done, hint = "given up", func(g checkpoint.Gap) string {
-			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shell.Quote(r.flags.GiveUp), g.ID)
+		done, hint = "given up", func(g checkpoint.Gap) *problem.Remedy {
+			return problem.Run(walpost.GiveUp.With(r.flags.GiveUp).ForGap(g.ID))
 		}
 	}
 	if len(r.gaps) < 2 || r.flags.GiveUp == "" && (!r.gaps[0].Apart || r.Config.Messages()) {
@@ -295,7 +296,7 @@ func (r *recovering) ask() error {
 	}
 	list := command.Problems{&problem.Error{Text: fmt.Sprintf("nothing was %s: %d gaps are open; select one with --gap", done, len(r.gaps))}}
 	for _, g := range r.gaps {
-		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, g), HintText: hint(g)})
+		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, g), Fix: hint(g)})
 	}
 	return &problem.Error{Code: cli.Decision, Err: list}
 }
@@ -326,7 +327,8 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 		if err := r.makeSlot(ctx); err != nil {
 			return "", err
 		}
-		made = `; the new slot retains WAL until "walpost run" reads it; if no relay will run again, drop it with "walpost slot drop --reason retired"`
+		made = r.Textf("; the new slot retains WAL until %q reads it; if no relay will run again, drop it with %q",
+			walpost.Run, walpost.SlotDropWhy.With("retired"))
 		if len(r.gaps) == 0 { // no relay had noted it before
 			var err error
 			if r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot); err != nil {
@@ -341,7 +343,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 	}
 	// A gap that a replay has mended is closed in the same way as one whose events are lost. verify reads no messages and no marks.
 	if !r.Config.Messages() && r.Config.Postgres.MarkColumn == "" {
-		made += "; " + r.WithFlags(`events may still be missing: "walpost verify --settle 0s" checks those whose rows are still in the table`)
+		made += r.Textf("; events may still be missing: %q checks those whose rows are still in the table", walpost.VerifyNow)
 	}
 	return fmt.Sprintf("%s closed without publishing anything: %s%s", health.Plural(int64(len(r.gaps)), "gap"), r.flags.GiveUp, made), nil
 }
@@ -507,7 +509,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			held, asked = r.RelayStall(ctx), time.Now()
 		}
 		if held != nil {
-			said = held.Error() + "; " + r.WithFlags(problem.Hint(held))
+			said = held.Error() + "; " + r.WithFlags(problem.RemedyOf(held))
 		}
 		p.Note(said)
 		select {
@@ -571,8 +573,8 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	gaps, others := r.split(open)
 	for _, g := range gaps {
 		if !g.Requested && g.Problem != "" {
-			text, hint := g.ProblemParts()
-			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
+			text, _ := g.ProblemParts()
+			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), Fix: g.Remedy()}
 		}
 	}
 	if len(gaps) == 0 {
@@ -582,12 +584,12 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		}
 		how = stored.Reword(how)
 		if len(others) > 0 {
-			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), HintText: others[0].Hint()}
+			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), Fix: others[0].Remedy()}
 		}
 		return how + r.inQuarantine(ctx), true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
-		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
+		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), Fix: gaps[0].Remedy()}
 	}
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
 		if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, gaps, r.wanted); err != nil {
@@ -626,9 +628,9 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		return "the relay is backfilling the missing events", false, nil
 	}
 	if r.relayRuns(ctx, info) {
-		return `waiting for the running relay; "walpost status" shows its state`, false, nil
+		return fmt.Sprintf("waiting for the running relay; %q shows its state", walpost.Status), false, nil
 	}
-	return `waiting for a relay to backfill the missing events: start "walpost run", or use --offline`, false, nil
+	return fmt.Sprintf("waiting for a relay to backfill the missing events: start %q, or use --offline", walpost.Run), false, nil
 }
 
 // betweenSessions is how long a relay that was seen is taken to run. After a refill it waits, without the slot, until the server has counted deleted rows.
@@ -645,7 +647,7 @@ func (r *recovering) quarantined(ctx context.Context) int64 {
 	return q.Events - waitedForLoss(q)
 }
 
-const toQuarantine = `"walpost status" shows the fix for each cause`
+var toQuarantine = problem.Do("%q shows the fix for each cause", walpost.Status)
 
 // inQuarantine is what the outcome says of events that wait there; empty: none do. A gap is closed also when Kafka has refused its events.
 func (r *recovering) inQuarantine(ctx context.Context) string {
@@ -653,5 +655,5 @@ func (r *recovering) inQuarantine(ctx context.Context) string {
 	if events == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; but the quarantine has %s, which may belong to the gap: %s", health.Plural(events, "event"), toQuarantine)
+	return r.Textf("; but the quarantine has %s, which may belong to the gap: %s", health.Plural(events, "event"), toQuarantine)
 }

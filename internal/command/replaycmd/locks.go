@@ -48,7 +48,7 @@ func lockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 	if !ours {
 		e := &problem.Error{Code: cli.Failure, Err: fmt.Errorf("run %s is already in progress in another process", name), HintText: "wait for it, or stop it"}
 		if who, hint := pg.Holder(ctx, conn, lock); who != "" {
-			e.Err, e.HintText = fmt.Errorf("%w: %s", e.Err, who), hint
+			e.Err, e.Fix = fmt.Errorf("%w: %s", e.Err, who), problem.Plain(hint)
 		}
 		return e
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -82,7 +83,8 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 		return nil // each event that is named has its row
 	}
 	if found > 0 && found < named {
-		r.Warn(fmt.Sprintf("only %d of the %d requested events are selected", found, named), "the others have no row, are not published yet, or do not match the other flags")
+		r.Warn(fmt.Sprintf("only %d of the %d requested events are selected", found, named),
+			problem.Do("the others have no row, are not published yet, or do not match the other flags"))
 	}
 	tables := make([]string, len(r.source.Tables))
 	for i, def := range r.source.Tables {
@@ -334,7 +336,7 @@ func (r *replaying) steps() []string {
 		if !r.Source.RecoverPublishes(p.gaps[i]) {
 			continue
 		}
-		steps = append(steps, fmt.Sprintf("gap %d is open: run \"walpost recover\" first, because it ignores replayed events and would send them again", p.gaps[i].ID))
+		steps = append(steps, fmt.Sprintf("gap %d is open: run %q first, because it ignores replayed events and would send them again", p.gaps[i].ID, walpost.Recover))
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
 		if i := p.topics[name]; i.Compacted && !i.Empty {
@@ -350,16 +352,16 @@ func (r *replaying) refused() error {
 	if n := len(p.quarantined); n > 0 && !r.flags.WithoutQuarantined && !r.sel.WithoutQuarantined {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("%d aggregates, such as %s, have quarantined events or a blocked topic: replayed events would be published ahead of the waiting ones", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
-			HintText: `resolve the events in "walpost quarantine list" first, or skip these aggregates with --without-quarantined`,
+			Fix: problem.Do("resolve the events in %q first, or skip these aggregates with --without-quarantined", walpost.QuarantineList),
 		}
 	}
 	if p.Events == 0 {
 		e := &problem.Error{Code: cli.Findings, Err: errors.New("the selection matches no published event that is still in the table")}
 		if p.Cleaned != nil {
-			e.HintText = "cleanup has deleted rows of that time: " + withoutRows
+			e.Fix = problem.Do("cleanup has deleted rows of that time: %s", withoutRows)
 		}
 		if p.Newer != nil {
-			e.Err, e.HintText = fmt.Errorf("%w; %s are skipped", e.Err, p.Newer), p.later()
+			e.Err, e.Fix = fmt.Errorf("%w; %s are skipped", e.Err, p.Newer), problem.Plain(p.later())
 		}
 		return e
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -33,7 +33,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	resumable := true
 	if err := state.Save(ctx, r.Conn); errors.Is(err, checkpoint.ErrNoStore) {
 		resumable = false
-		r.Warn("this run cannot be resumed: "+err.Error(), `"walpost init" creates walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
+		r.Warn("this run cannot be resumed: "+err.Error(), problem.Do("%q creates walpost.replay; %q grants the privileges", walpost.Init, walpost.InitGrantRelay))
 	} else if err != nil {
 		return "", pg.Describe(err)
 	}
@@ -92,21 +92,21 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 		return outcome, nil
 	}
-	hint := "continue with: walpost replay --resume " + shell.Quote(name)
+	hint := problem.Do("continue with: %s", walpost.ReplayResume.With(name))
 	if r.Config.Retention.Published > 0 {
-		hint += "; until then cleanup may delete rows that the run has not published yet"
+		hint = hint.Then("until then cleanup may delete rows that the run has not published yet")
 	}
 	if !resumable {
-		hint = ""
+		hint = nil
 	}
 	if errors.Is(err, ErrInterrupted) {
-		return "", &problem.Error{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), HintText: hint}
+		return "", &problem.Error{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), Fix: hint}
 	}
-	if first := problem.Hint(err); first != "" {
-		hint = first + "; then " + hint
+	if first := problem.RemedyOf(err); first != nil {
+		hint = first.Then("then %s", hint)
 		if resumable {
-			hint += "; the events of the run's last few seconds will be sent again"
+			hint = hint.Then("the events of the run's last few seconds will be sent again")
 		}
 	}
-	return "", &problem.Error{Code: cli.Failure, Err: err, HintText: hint}
+	return "", &problem.Error{Code: cli.Failure, Err: err, Fix: hint}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -105,7 +106,8 @@ func Replay(ctx context.Context, a *command.App, f *Options) error {
 	if err != nil {
 		return err
 	}
-	if err := command.RequireOutboxTable(cfg, "events cannot be replayed", "consumers can read them again from Kafka, as long as the topic keeps them"); err != nil {
+	if err := command.RequireOutboxTable(cfg, "events cannot be replayed",
+		problem.Do("consumers can read them again from Kafka, as long as the topic keeps them")); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -286,7 +288,7 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 	point := published.Before
 	if point == "" {
 		return &problem.Error{Code: cli.Decision, Err: errors.New("cannot determine which events are published"),
-			HintText: `run this while the relay ("walpost run") is running, so that it can confirm them`}
+			Fix: problem.Do("run this while the relay (%q) is running, so that it can confirm them", walpost.Run)}
 	}
 	r.sel.WrittenBefore, r.plan.Behind = point, published.Behind
 	if oldest, failed := strconv.ParseUint(point, 10, 64); failed == nil && oldest < next { // a cursor gives a snapshot, which is exact
@@ -316,7 +318,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 	if lost, _ := command.LostTopic(ctx, kafka, had, r.left.TopicIDs); lost != "" { // the replay itself says what does not answer
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %q has lost records, and no relay has recorded the gap yet: a replay would hide it", lost),
-			HintText: `start "walpost run" to record the gap; "walpost status" then shows how to publish the missing events`,
+			Fix: problem.Do("start %q to record the gap; %q then shows how to publish the missing events", walpost.Run, walpost.Status),
 		}
 	}
 	return nil
@@ -333,7 +335,7 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 	}
 	defer kafka.CloseIdle()
 	if err := topology.RefuseCopy(ctx, kafka, r.Conn, r.Config.Postgres.Slot, r.left); err != nil {
-		return &problem.Error{Code: cli.Decision, Err: err, HintText: "to publish from this database anyway, name the topic with --to-topic; " + problem.Hint(err)}
+		return &problem.Error{Code: cli.Decision, Err: err, Fix: problem.Do("to publish from this database anyway, name the topic with --to-topic; %s", problem.RemedyOf(err))}
 	}
 	return nil
 }

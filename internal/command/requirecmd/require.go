@@ -146,7 +146,7 @@ func (o Options) apply(ctx context.Context, s *command.Session, statements []str
 	}
 	err := o.execute(ctx, s.Conn, statements[last])
 	if err != nil {
-		s.Warn("an unused trigger may remain on the outbox", "run the command again")
+		s.Warn("an unused trigger may remain on the outbox", problem.Do("run the command again"))
 	}
 	return cmp.Or(failed, err)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -38,7 +39,7 @@ func (r *slotRun) drainCursor(ctx context.Context, wait time.Duration, plan bool
 			} else if !done {
 				return "", &problem.Error{
 					Code: cli.Failure, Err: fmt.Errorf("the cursor still has unpublished events after %s", wait),
-					HintText: `"walpost status" shows what delays the relay; nothing is lost, and drain can be run again`,
+					Fix: problem.Do("%q shows what delays the relay; nothing is lost, and drain can be run again", walpost.Status),
 				}
 			}
 			return r.published(ctx, began)
@@ -54,7 +55,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 		return err
 	}
 	if r.flags.Gap {
-		return cli.UsageError("--leave-gap needs a replication slot", `"walpost drain" publishes the cursor's events`)
+		return cli.UsageError("--leave-gap needs a replication slot", problem.Do("%q publishes the cursor's events", walpost.Drain))
 	}
 	cursor, err := r.awaitLeaseEnd(ctx)
 	if err != nil {
@@ -75,7 +76,8 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 	if (q.Events > 0 || len(gaps) > 0) && !r.flags.Skip && !r.flags.Plan {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("cursor %q has quarantined events or an open gap", name),
-			HintText: `resolve them as "walpost status" shows; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop`,
+			Fix: problem.Do("resolve them as %q shows; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop",
+				walpost.Status),
 		}
 	}
 	op := command.Operation{Reason: r.flags.Reason, GivesUp: rows > 0, Plan: append([]string{fmt.Sprintf("drop cursor %q", name)}, leaving(int(q.Events))...)}

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -88,10 +89,10 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		case time.Since(began) > wait:
 			late := &problem.Error{
 				Code: cli.Failure, Err: fmt.Errorf("the slot is at %s after %s, and has not reached %s", at, wait, end),
-				HintText: `"walpost status" shows what delays the relay; nothing is lost, and drain can be run again`,
+				Fix: problem.Do("%q shows what delays the relay; nothing is lost, and drain can be run again", walpost.Status),
 			}
 			for _, p := range r.holding(ctx) {
-				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), problem.Hint(p)+"; nothing is lost, and drain can be run again"
+				late.Err, late.Fix = fmt.Errorf("%w: %w", late.Err, p), problem.RemedyOf(p).Then("nothing is lost, and drain can be run again")
 			}
 			if r.Running != nil {
 				p.Note(fmt.Sprintf("timed out after %s; stopping this command's relay, which waits up to %s for the events in flight (relay.drain_timeout)", wait, r.Config.Relay.DrainTimeout))
@@ -102,9 +103,9 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		case time.Since(asked) > 3*time.Second:
 			asked = time.Now()
 			if list := r.holding(ctx); len(list) > 0 {
-				p.Note(list[0].Error() + "; " + problem.Hint(list[0]))
+				p.Note(r.Textf("%s; %s", list[0].Error(), problem.RemedyOf(list[0])))
 			} else if info.InRecovery && info.CurrentLSN < end {
-				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.SlotConn).HintText)
+				p.Note(r.Textf("the standby has not replayed the newest events yet; %s", slot.Lagging(ctx, r.SlotConn).Remedy()))
 			}
 		}
 		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))
@@ -132,7 +133,8 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 		if time.Since(began) > wait {
 			return &problem.Error{
 				Code: cli.Findings, Err: errors.New("the slot is drained, but " + command.NotKnownYet + "the check for an advanced slot has not finished"),
-				HintText: `keep "walpost run" running until it logs the result of that check (ten minutes if it has no permission to read the tables or topics), then run this again`,
+				Fix: problem.Do("keep %q running until it logs the result of that check (ten minutes if it has no permission to read the tables or "+
+					"topics), then run this again", walpost.Run),
 			}
 		}
 		if left.Advanced != nil {
@@ -159,18 +161,19 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 		return "", err
 	}
 	if denied != nil {
-		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: problem.Hint(denied)}
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), Fix: problem.RemedyOf(denied)}
 	}
 	r.Source.DescribeGaps(gaps)
 	if len(gaps) > 0 {
-		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), HintText: gaps[0].Hint()}
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), Fix: gaps[0].Remedy()}
 	}
 	q, err := r.Quarantine(ctx)
 	if err != nil {
 		return "", err
 	}
 	if q.Events > 0 {
-		return fmt.Sprintf(`everything up to %s is published, except for %s in quarantine: see "walpost quarantine list"`, end, health.Plural(q.Events, "event")), nil
+		return r.Textf("everything up to %s is published, except for %s in quarantine: see %q",
+			end, health.Plural(q.Events, "event"), walpost.QuarantineList), nil
 	}
 	return "everything up to " + end + " is published", nil
 }

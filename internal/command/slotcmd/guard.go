@@ -30,7 +30,7 @@ func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict
 	tick := time.NewTicker(r.Config.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
-		r.Warn(risk.Text, risk.HintText)
+		r.Warn(risk.Text, risk.Remedy())
 	}
 	said := guard.Stage(-1)
 	for {
@@ -47,7 +47,7 @@ func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &slot.Error{Text: health.WALText(r.info, &v), HintText: v.Hint(r.info)}
+				err = &slot.Error{Text: health.WALText(r.info, &v), Fix: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &problem.Error{Code: cli.Findings, Err: err}
@@ -73,7 +73,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), HintText: v.Hint(r.info)}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), Fix: v.Hint(r.info)}
 		}
 		return err
 	}

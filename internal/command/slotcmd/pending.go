@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -163,7 +164,7 @@ func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 	case gap != nil:
 		r.passed = gap
 	case left.Advanced != nil:
-		r.passed = &checkpoint.Gap{From: left.Advanced.From, To: left.Advanced.To, Detail: `no relay has found out yet whether the slot was advanced past events; "walpost drain" does that`}
+		r.passed = &checkpoint.Gap{From: left.Advanced.From, To: left.Advanced.To, Detail: fmt.Sprintf("no relay has found out yet whether the slot was advanced past events; %q does that", walpost.Drain)}
 	case maybe && r.flags.Gap:
 		r.passed = &checkpoint.Gap{From: max(left.LSN, left.Began), To: found.Slot, Detail: "it is not known whether a relay has moved the slot there"}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -91,18 +91,20 @@ func (r *slotRun) refuse(given string) error {
 	if given == "" || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return nil
 	}
-	hint := `"walpost drain" publishes them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop`
+	hint := problem.Do("%q publishes them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop", walpost.Drain)
 	switch {
 	case r.passed != nil:
-		hint = `add --leave-gap: "walpost recover" then publishes them from the table; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop`
+		hint = problem.Do("add --leave-gap: %q then publishes them from the table; for the last resort (--skip-undelivered), "+
+			"see docs/operator-commands.md#drain-and-drop", walpost.Recover)
 	case r.noPublication && r.foreign:
-		hint = "pass the slot's publication with --publication to count them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop"
+		hint = problem.Do("pass the slot's publication with --publication to count them; " +
+			"for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop")
 	case r.noPublication:
-		hint = `"walpost init" recreates the publication, and then ` + hint
+		hint = problem.Do("%q recreates the publication, and then %s", walpost.Init, hint)
 	case r.next != nil:
-		hint = r.next.hint() + "; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop"
+		hint = r.next.hint().Or("for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop")
 	}
-	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
+	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), Fix: hint}
 }
 
 // Advance moves the slot forward. It refuses to pass unpublished events unless the options say what becomes of them.
@@ -132,7 +134,7 @@ func (r *slotRun) advance(ctx context.Context) error {
 }
 
 // quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
-func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
+func (r *slotRun) quarantined(ctx context.Context, publish *problem.Remedy) (events int, err error) {
 	q, err := r.Quarantine(ctx)
 	if err != nil {
 		return 0, err
@@ -142,7 +144,7 @@ func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, 
 	}
 	return events, &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
-		HintText: publish + "; or leave them to the next slot of these tables with --leave-gap",
+		Fix: publish.Or("or leave them to the next slot of these tables with --leave-gap"),
 	}
 }
 
@@ -151,7 +153,7 @@ func leaving(events int) []string {
 	if events == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" creates a slot for these tables again`, health.Plural(int64(events), "event"))}
+	return []string{fmt.Sprintf("leave %s in quarantine, until %q creates a slot for these tables again", health.Plural(int64(events), "event"), walpost.Init)}
 }
 
 // Drop drops the slot. It refuses while events are unpublished or quarantined, unless the options say what becomes of them.
@@ -178,13 +180,14 @@ func (r *slotRun) drop(ctx context.Context) error {
 	if err := r.refuse(given); err != nil {
 		return err
 	}
-	publish := `fix the causes and publish them with "walpost quarantine retry --all --offline"`
+	publish := problem.Do("fix the causes and publish them with %q", walpost.RetryAllOffline)
 	next, err := command.ReplacedBy(ctx, r.Conn, r.info)
 	if err != nil {
 		return err
 	}
 	if next != "" {
-		publish = fmt.Sprintf(`transfer them to slot %[1]q, which replaced this one: run this with --skip-undelivered, stop the relay of that slot, run "walpost init --slot %[2]s", and start its relay again`, next, shell.Quote(next))
+		publish = problem.Do("transfer them to slot %q, which replaced this one: run this with --skip-undelivered, stop the relay of that slot, "+
+			"run %q, and start its relay again", next, walpost.InitSlot.With(next))
 	}
 	waiting, err := r.quarantined(ctx, publish)
 	if err != nil {
@@ -211,7 +214,8 @@ func (r *slotRun) drop(ctx context.Context) error {
 func (r *slotRun) warnOfPatroni(ctx context.Context) {
 	if patroniRuns(ctx, r.SlotConn) {
 		r.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it recreates the slot, which then retains WAL indefinitely", r.info.Name),
-			"remove the slot from Patroni's configuration (patronictl edit-config), before or after this command; Patroni then drops the slot that it created")
+			problem.Do("remove the slot from Patroni's configuration (patronictl edit-config), before or after this command; "+
+				"Patroni then drops the slot that it created"))
 	}
 }
 
@@ -228,12 +232,12 @@ func (r *slotRun) dropLost(ctx context.Context) error {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
-	waiting, err := r.quarantined(ctx, `"walpost recover" recreates the slot, and its relay publishes them once the causes are fixed`)
+	waiting, err := r.quarantined(ctx, problem.Do("%q recreates the slot, and its relay publishes them once the causes are fixed", walpost.Recover))
 	if err != nil {
 		return err
 	}
 	op := command.Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping() + " and is no longer usable"}, leaving(waiting)...)}
-	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" recreates it and backfills the events that it did not send`, r.info.Name),
+	return r.end(ctx, op, r.Textf("slot %q is dropped; %q recreates it and backfills the events that it did not send", r.info.Name, walpost.Recover),
 		func(ctx context.Context) error { return slot.Drop(ctx, r.SlotConn, r.info.Name) })
 }
 
@@ -248,7 +252,8 @@ func (r *slotRun) dropped(ctx context.Context, missing error) error {
 		return missing
 	}
 	if left.Publication == "" { // it is noted
-		return r.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" transfers its quarantined events to the replacement slot NEW`, r.info.Name))
+		return r.Say(fmt.Sprintf("slot %q does not exist, and nothing is left to do; %q transfers its quarantined events to the replacement slot NEW",
+			r.info.Name, walpost.InitNewSlot))
 	}
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
@@ -257,7 +262,8 @@ func (r *slotRun) dropped(ctx context.Context, missing error) error {
 		return err
 	}
 	op := command.Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("record the missing slot %q as permanently dropped", r.info.Name)}}
-	return r.end(ctx, op, fmt.Sprintf(`slot %q was already dropped; "walpost init --slot NEW" transfers its quarantined events to the replacement slot NEW`, r.info.Name),
+	return r.end(ctx, op, r.Textf("slot %q was already dropped; %q transfers its quarantined events to the replacement slot NEW",
+		r.info.Name, walpost.InitNewSlot),
 		func(context.Context) error { return nil })
 }
 
@@ -275,9 +281,10 @@ func (r *slotRun) end(ctx context.Context, op command.Operation, outcome string,
 	}
 	if other != "" && !r.flags.Skip {
 		return &problem.Error{
-			Code:     cli.Decision,
-			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
-			HintText: `"walpost recover" recreates the slot and publishes them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop`,
+			Code: cli.Decision,
+			Err:  fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
+			Fix: problem.Do("%q recreates the slot and publishes them; for the last resort (--skip-undelivered), see docs/operator-commands.md#drain-and-drop",
+				walpost.Recover),
 		}
 	}
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {

@@ -2,14 +2,15 @@ package slotcmd
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source/readers"
@@ -28,17 +29,17 @@ type successor struct {
 }
 
 // hint says how to publish the events that remain.
-func (s *successor) hint() string {
-	steps := `"walpost drain"`
+func (s *successor) hint() *problem.Remedy {
+	steps := problem.Do("%q", walpost.Drain)
 	switch {
 	case s.lags:
-		return fmt.Sprintf("%s also has these events: run this again when its relay has published them", s)
+		return problem.Do("%s also has these events: run this again when its relay has published them", s)
 	case s.OpenGaps:
-		return fmt.Sprintf(`%s has open gaps: close them as "walpost status %s" shows, and run this again`, s, s.flags)
+		return problem.Do("%s has open gaps: close them as %q shows, and run this again", s, walpost.Status.For(s.flags))
 	case !s.proven:
-		steps = `"walpost init ` + s.flags + `" and ` + steps
+		steps = problem.Do("%q and %s", walpost.Init.For(s.flags), steps)
 	}
-	return fmt.Sprintf("%s may not have published them: stop its relay, run %s, start that relay, and run this again", s, steps)
+	return problem.Do("%s may not have published them: stop its relay, run %s, start that relay, and run this again", s, steps)
 }
 
 // findSuccessor sets r.next, if there is a successor.

@@ -55,10 +55,10 @@ func noteTakeover(ctx context.Context, s *command.Session, stored pglogrepl.LSN,
 func TakeSlot(ctx context.Context, a *command.App, cfg *config.Config, plan *takeover.Plan, release *takeover.Release) error {
 	for _, found := range plan.Findings {
 		if found.Level == takeover.LevelDecision {
-			return &problem.Error{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
+			return &problem.Error{Code: cli.Decision, Err: errors.New(found.Text), Fix: found.Fix}
 		}
 		if found.Level == takeover.LevelFinding {
-			a.Warn(found.Text, found.HintText)
+			a.Warn(found.Text, found.Fix)
 		}
 	}
 	if err := await(ctx, release); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -66,7 +67,7 @@ func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Opt
 	if !first.Before(end) {
 		return cli.UsageError("--daily compares whole days, and none has ended since --from", "pass an earlier --from, or omit --daily")
 	}
-	open, uncomparable, mend := 0, 0, "fix the findings"
+	open, uncomparable, mend := 0, 0, problem.Do("fix the findings")
 	write := func(day time.Time, line dayLine) error {
 		known.add(day, line)
 		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
@@ -91,7 +92,7 @@ func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Opt
 			line.Proven = report.Proven()
 			// A proven day is not compared again, so the file would never tell what has become of these events.
 			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
-				line.Proven, mend = false, `resolve the events in quarantine ("walpost quarantine list" shows them), fix the findings if there are any`
+				line.Proven, mend = false, problem.Do("resolve the events in quarantine (%q shows them), fix the findings if there are any", walpost.QuarantineList)
 			}
 			line.Events, line.Fingerprint = report.Events, Fingerprint(report.Report)
 			line.Text, failed = show(report)
@@ -125,7 +126,7 @@ func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Opt
 	if open > 0 {
 		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, health.Plural(int64(open), "day")),
-			HintText: mend + ", and run this again; if they cannot be fixed, start after that day with --from",
+			Fix: problem.Do("%s, and run this again; if they cannot be fixed, start after that day with --from", mend),
 		}
 	}
 	if uncomparable > 0 {

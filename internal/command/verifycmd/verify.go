@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -94,7 +95,7 @@ type Result struct {
 	Gaps   []checkpoint.Gap // the open ones
 	Source source.Source
 	// PendingHint names the command that publishes the pending events, if there are any.
-	PendingHint string
+	PendingHint *problem.Remedy
 }
 
 // Proven reports whether every event is known to be in Kafka.
@@ -114,12 +115,12 @@ func (r *Result) RecoverFirst() bool {
 }
 
 // GapRemedy says what to do about one of the gaps.
-func (r *Result) GapRemedy(g checkpoint.Gap) string {
+func (r *Result) GapRemedy(g checkpoint.Gap) *problem.Remedy {
 	if g.Unproven() && r.Counts[verify.Missing] > 0 {
-		return "first publish the missing events. Then, " + g.Hint()
+		return problem.Do("first publish the missing events").Then("Then, %s", g.Remedy())
 	}
 	if g.Reason == checkpoint.OldPrimary || g.Unseen() != "" || g.Problem != "" {
-		return g.Hint()
+		return g.Remedy()
 	}
 	return r.Source.GapRemedy(g)
 }
@@ -178,7 +179,7 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 func snapshotCondition(ctx context.Context, s *command.Session, def *slot.Definition) (string, error) {
 	condition, err := mapping.SnapshotCondition(ctx, s.Conn, s.Config, def)
 	if _, invalid := errors.AsType[*slot.Error](err); invalid {
-		s.Warn(err.Error()+", so the rows that it excluded count as missing", `before you replay, verify again with --from and a time after "walpost init"`)
+		s.Warn(err.Error()+", so the rows that it excluded count as missing", problem.Do("before you replay, verify again with --from and a time after %q", walpost.Init))
 		return "", nil
 	}
 	return condition, err

@@ -102,6 +102,7 @@ func (r *reading) revise(s *setting, v verdict) {
 	for i := range r.report.Entries {
 		if e := &r.report.Entries[i]; e.Key == s.written && e.Origin == s.origin {
 			e.Decision, e.Severity, e.Does, e.Difference, e.HintText, e.Variable, e.near = v.decision, v.severity, v.does, v.difference, v.hint, v.variable, v.near
+			e.fix = v.fix
 		}
 	}
 }

@@ -1,6 +1,11 @@
 package connectorconfig
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+)
 
 // connectRules are those of Kafka Connect itself. Transforms and converters are
 // decided about beforehand.
@@ -70,7 +75,7 @@ func decideTolerance(r *reading, s *setting) verdict {
 			decision = Honoured
 		}
 		return differs(decision, "an event that cannot be published is quarantined, and later events of its aggregate are blocked",
-			"Debezium drops the event and continues", `"walpost quarantine list" shows such events and how to fix them`)
+			"Debezium drops the event and continues", problem.Do("%q shows such events and how to fix them", walpost.QuarantineList))
 	default:
 		return malformed(s, "use none or all")
 	}

@@ -1,11 +1,13 @@
 package connectorconfig
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 var slotForm = lazyregexp.New(`^[a-z0-9_]{1,63}$`)
@@ -103,7 +105,7 @@ func decidePlugin(r *reading, s *setting) verdict {
 		return refused("Debezium "+r.version.String()+" no longer supports wal2json", "use pgoutput")
 	}
 	return differs(Honoured, "reads with pgoutput, which is built into PostgreSQL", "Debezium reads with "+v,
-		`walpost cannot read a slot of another plugin: "walpost debezium takeover --plan" shows how to switch to a new slot without a gap`)
+		fmt.Sprintf("walpost cannot read a slot of another plugin: %q shows how to switch to a new slot without a gap", walpost.TakeoverPlan))
 }
 
 // retries notes that walpost does not give up.

@@ -3,6 +3,9 @@ package connectorconfig
 import (
 	"encoding/hex"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // valueRules decide what a column's value looks like.
@@ -127,7 +130,7 @@ func decideTimeMode(r *reading, s *setting) verdict {
 	v := oneOf(modes, "representation of dates and times", func(r *reading, v string) { r.spec.Modes.Time = v })(r, s)
 	if r.spec.Modes.Time == "structured" {
 		return differs(Honoured, "a table is refused if its records use a date, time or interval column; other records are unaffected",
-			"Debezium 3.7.1 publishes such values as structs", `run "walpost check" to find such columns`)
+			"Debezium 3.7.1 publishes such values as structs", problem.Do("run %q to find such columns", walpost.Check))
 	}
 	if r.spec.Modes.Time == "connect" && (isString(r.spec.Key) || isString(r.spec.Value)) {
 		v.severity = SeverityNote

@@ -3,6 +3,8 @@ package connectorconfig
 import (
 	"cmp"
 	"slices"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Decision about a key.
@@ -45,7 +47,11 @@ type Entry struct {
 	Variable string `json:"-"`
 
 	near bool // it looks like a misspelt key
+	fix  *problem.Remedy
 }
+
+// Remedy returns HintText with its commands as values.
+func (e *Entry) Remedy() *problem.Remedy { return cmp.Or(e.fix, problem.Plain(e.HintText)) }
 
 // NeedsAttention says that the user should read the entry: walpost does not run with
 // it, differs, or there is something to do.

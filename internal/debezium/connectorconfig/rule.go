@@ -18,7 +18,8 @@ type verdict struct {
 	does       string
 	difference string
 	hint       string
-	variable   string // see Entry.Variable
+	fix        *problem.Remedy // the source of hint, for a difference
+	variable   string          // see Entry.Variable
 	// near says that the key looks like a misspelt one, so that it is read first.
 	near bool
 }
@@ -49,8 +50,9 @@ func noted(does, difference string) verdict {
 }
 
 // differs is a verdict on what walpost does in another way.
-func differs(decision Decision, does, difference, hint string) verdict {
-	return verdict{decision: decision, severity: SeverityDiffers, does: does, difference: difference, hint: hint}
+func differs[A problem.Advice](decision Decision, does, difference string, hint A) verdict {
+	fix := problem.AsRemedy(hint)
+	return verdict{decision: decision, severity: SeverityDiffers, does: does, difference: difference, hint: fix.String(), fix: fix}
 }
 
 // advised is like noted, with something to do about it.

@@ -1,6 +1,11 @@
 package kafkaconnect
 
-import "math"
+import (
+	"math"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+)
 
 // ValueCost is what a Budget charges for one value, in bytes.
 const ValueCost = 96
@@ -15,8 +20,9 @@ func (tooLargeError) Error() string {
 }
 
 // Hint says in one line what to do.
-func (tooLargeError) Hint() string {
-	return `raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run "walpost quarantine retry"`
+func (tooLargeError) Remedy() *problem.Remedy {
+	return problem.Do("raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run %q",
+		walpost.Retry)
 }
 
 // Budget bounds what one stage of a translation produces from one row. A stage charges

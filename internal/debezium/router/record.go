@@ -388,7 +388,8 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 
 // failed is the fault of a column, a converter or a transform.
 func (p *Plan) failed(c *decoder.Change, column string, err error) error {
-	reject := p.reject(c, column, err.Error(), problem.HintOr(err, "correct the row"))
+	reject := p.reject(c, column, err.Error(), "correct the row")
+	reject.Fix = problem.RemedyOf(err)
 	reject.Passing, reject.TooLarge = passing(err), errors.Is(err, kafkaconnect.ErrTooLarge)
 	return reject
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -126,7 +128,8 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 			Kind: slot.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, but publication %q does not; a new publication would not apply to the slot's retained WAL",
 				opt.Slot, opt.Spec.PublicationName),
-			HintText: `set publication.name to the slot's publication; if walpost has published from the slot, "walpost init" recreates the publication`,
+			Fix: problem.Do("set publication.name to the slot's publication").
+				Or("if walpost has published from the slot, %q recreates the publication", walpost.Init),
 		}
 	}
 	for _, s := range steps {

@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/offsets"
 	"github.com/walpost/walpost/internal/debezium/start"
@@ -84,11 +86,11 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 		}
 	}
 	if !p.Protection.Usable {
-		p.find(LevelFinding, p.Protection.Text, "the first step sets them up; events that Debezium has published are deduplicated either way")
+		p.find(LevelFinding, p.Protection.Text, problem.Do("the first step sets them up; events that Debezium has published are deduplicated either way"))
 	}
 	p.lookAtTransforms(opt.Spec)
 	if opt.Spec.FlushManual {
-		p.find(LevelNote, "lsn.flush.mode=manual: like Debezium, walpost confirms no LSN, so the slot retains WAL", "set lsn.flush.mode=connector")
+		p.find(LevelNote, "lsn.flush.mode=manual: like Debezium, walpost confirms no LSN, so the slot retains WAL", problem.Do("set lsn.flush.mode=connector"))
 	}
 	slices.SortStableFunc(p.Findings, func(a, b Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	switch {
@@ -108,16 +110,16 @@ func (p *Plan) lookAtTransforms(spec *connectorconfig.Spec) {
 			p.Protection.Text = "the checkpoint tables exist, but events have no id header: " + lostProtection
 		}
 		p.find(LevelFinding, "a transform drops the id header, so events cannot be deduplicated: in-flight events are published twice at takeover and whenever walpost is killed",
-			"remove id from the headers option of DropHeaders")
+			problem.Do("remove id from the headers option of DropHeaders"))
 	case spec.Stamps():
 		p.find(LevelFinding, "a transform writes Debezium's current time into events, so events that Debezium has published but not confirmed are published twice",
-			"set table.field.event.timestamp and restart the connector before the takeover")
+			problem.Do("set table.field.event.timestamp and restart the connector before the takeover"))
 	}
 }
 
 func rank(l Level) int { return slices.Index([]Level{LevelDecision, LevelFinding, LevelNote}, l) }
 
-func (p *Plan) find(level Level, text, hint string) {
+func (p *Plan) find(level Level, text string, hint *problem.Remedy) {
 	p.Findings = append(p.Findings, Finding{level, text, hint})
 }
 
@@ -128,13 +130,13 @@ func (p *Plan) decide(err error) error {
 	if !ok || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied {
 		return err
 	}
-	p.find(LevelDecision, e.Error(), e.HintText)
+	p.find(LevelDecision, e.Error(), e.Remedy())
 	return nil
 }
 
 // lookAtSlot says whether the relay could stream from it.
 func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
-	const anew = `run "walpost run --debezium FILE --snapshot initial", which recreates the slot and publishes all rows of the table`
+	anew := problem.Do("run %q, which recreates the slot and publishes all rows of the table", walpost.RunDebezium.And(walpost.RunSnapshot))
 	if !p.Slot.Exists {
 		text := fmt.Sprintf("slot %q does not exist", p.Slot.Name)
 		if spec.SlotDropOnStop {
@@ -145,14 +147,14 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 	}
 	if p.foreign() {
 		p.find(LevelDecision, fmt.Sprintf("slot %q uses plugin %s, which walpost does not support", p.Slot.Name, p.Slot.Plugin),
-			"follow the steps to create a pgoutput slot that continues from Debezium's position without a gap")
+			problem.Do("follow the steps to create a pgoutput slot that continues from Debezium's position without a gap"))
 		return false
 	}
 	if err := slot.CheckSlot(p.Slot, database); err != nil {
-		hint := ""
+		var hint *problem.Remedy
 		if e, ok := errors.AsType[*slot.Error](err); ok {
-			if hint = e.HintText; e.Kind == slot.ErrLost {
-				hint = fmt.Sprintf("record that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
+			if hint = e.Remedy(); e.Kind == slot.ErrLost {
+				hint = problem.Do("record that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
 			}
 		}
 		p.find(LevelDecision, err.Error(), hint)
@@ -160,7 +162,7 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 	}
 	if p.Slot.WALStatus == "unreserved" {
 		p.find(LevelFinding, "the slot retains more WAL than max_slot_wal_keep_size allows, and will be invalidated at the next checkpoint",
-			"raise max_slot_wal_keep_size and reload now, then take over")
+			problem.Do("raise max_slot_wal_keep_size and reload now, then take over"))
 	}
 	return true
 }
@@ -181,7 +183,8 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 		if p.Slot.Exists {
 			p.find(LevelDecision,
 				fmt.Sprintf("publication %q does not exist, but slot %q does; a new publication would not apply to the slot's retained WAL", opt.Publication, opt.Slot),
-				"set publication.name to the slot's publication; if it was dropped, the rows written since are not in the stream")
+				problem.Do("set publication.name to the slot's publication").
+					Or("if it was dropped, the rows written since are not in the stream"))
 		}
 		return nil
 	}
@@ -191,7 +194,7 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 		return p.decide(err)
 	}
 	for _, s := range p.Publication.Steps {
-		p.find(LevelFinding, s.Text, "walpost does this at startup; publish earlier rows from the table if they are not in Kafka yet")
+		p.find(LevelFinding, s.Text, problem.Do("walpost does this at startup; publish earlier rows from the table if they are not in Kafka yet"))
 	}
 	var there []slot.Table
 	for _, t := range p.Tables {
@@ -219,7 +222,7 @@ func (p *Plan) lookAtStored(ctx context.Context, opt *Options) {
 	case !published && !p.settled(o):
 		p.lookAtRows(why, opt.Snapshot)
 	case stored.State == StateUnknown && stored.Place != "" && o == nil:
-		p.find(LevelNote, "Debezium's stored position was not compared with the slot: "+stored.Text, "")
+		p.find(LevelNote, "Debezium's stored position was not compared with the slot: "+stored.Text, nil)
 	}
 	if o != nil {
 		p.Findings = append(p.Findings, p.Stored.compare(p.Slot, p.Protection.Had, opt.KeepAlives)...)
@@ -237,15 +240,15 @@ func (p *Plan) settled(o *offsets.Offset) bool {
 func (p *Plan) lookAtRows(why, answer string) {
 	switch answer {
 	case "initial":
-		p.find(LevelNote, why+": walpost first publishes all rows of the table that are missing from Kafka", "")
+		p.find(LevelNote, why+": walpost first publishes all rows of the table that are missing from Kafka", nil)
 	case "none":
-		p.find(LevelNote, why+": the rows are assumed to be published and are skipped", `"walpost replay" can publish them later`)
+		p.find(LevelNote, why+": the rows are assumed to be published and are skipped", problem.Do("%q can publish them later", walpost.Replay))
 	default:
 		hint := "if Debezium is taking its snapshot, let it finish; otherwise pass --snapshot initial to publish the rows missing from Kafka. For the alternative (--snapshot none), see docs/from-debezium.md"
 		if p.Stored.State == StateUnknown && !p.Stored.Snapshot && p.Stored.Delivered == 0 {
 			hint += ". To check Debezium's stored position instead, pass --worker, --offset-file or --offset-topic"
 		}
-		p.find(LevelDecision, why, hint)
+		p.find(LevelDecision, why, problem.Plain(hint))
 	}
 }
 
@@ -284,12 +287,13 @@ select case when r.rolsuper then (select rolsuper from pg_roles where rolname = 
 
 func (p *Plan) lookAtHolder(ctx context.Context, conn *pgx.Conn, opt *Options) error {
 	if p.Slot.Active && strings.HasPrefix(p.Slot.HolderApplication, ours) {
-		p.find(LevelFinding, "another walpost instance is already using the slot: this instance would stand by until it stops", `see "walpost status"`)
+		p.find(LevelFinding, "another walpost instance is already using the slot: this instance would stand by until it stops", problem.Do("see %q", walpost.Status))
 		return nil
 	}
 	if opt.Spec.SlotDropOnStop {
 		p.find(LevelFinding, "slot.drop.on.stop=true: Debezium drops the slot when it is stopped, losing any unpublished changes",
-			"set slot.drop.on.stop=false and restart the connector before stopping it; alternatively, kill its worker, or pause it and use --terminate")
+			problem.Do("set slot.drop.on.stop=false and restart the connector before stopping it; "+
+				"alternatively, kill its worker, or pause it and use --terminate"))
 	}
 	if !p.Slot.Active || !opt.Terminate || p.Slot.ActivePID == nil {
 		return nil
@@ -303,7 +307,7 @@ func (p *Plan) lookAtHolder(ctx context.Context, conn *pgx.Conn, opt *Options) e
 		return pg.Describe(err)
 	case !may:
 		p.find(LevelFinding, "walpost's role lacks the privilege to terminate the session that is using the slot",
-			"stop the connector, or grant pg_signal_backend to the role (only a superuser can terminate a superuser's session)")
+			problem.Do("stop the connector, or grant pg_signal_backend to the role (only a superuser can terminate a superuser's session)"))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/slot"
 )
@@ -22,9 +23,9 @@ const (
 
 // Finding is one thing that was found, and what to do about it.
 type Finding struct {
-	Level    Level
-	Text     string
-	HintText string // may be empty
+	Level Level
+	Text  string
+	Fix   *problem.Remedy
 }
 
 // Plan is what Look finds.

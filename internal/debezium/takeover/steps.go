@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -54,8 +55,8 @@ func (p *Plan) steps(opt *Options) {
 		add(Walpost, "scans the topics of the pending events for records written "+since+", and skips events that are already in Kafka")
 	}
 	add(Walpost, fmt.Sprintf("streams from %s and runs like walpost run --debezium", p.Slot.ConfirmedFlushLSN))
-	add(You, `once "walpost status" reports streaming, use this command for future starts; `+
-		"leave the connector stopped and keep its file for a rollback"+settings(opt, p.Slot.Name), opt.Run+flags(opt, p.Slot.Name))
+	add(You, fmt.Sprintf("once %q reports streaming, use this command for future starts; leave the connector stopped and keep its file for a rollback%s",
+		walpost.Status, settings(opt, p.Slot.Name)), opt.Run+flags(opt, p.Slot.Name))
 }
 
 // flags name the slot and the publication where the connector's file names others.

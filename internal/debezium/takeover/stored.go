@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/offsets"
 	"github.com/walpost/walpost/slot"
@@ -203,6 +204,6 @@ func (s *Stored) behind(at pglogrepl.LSN, had, keepAlives bool) []Finding {
 	return []Finding{{
 		LevelFinding,
 		between + ": another client has consumed or advanced the slot, so events committed in between will not be streamed",
-		"if those events are not in Kafka, publish them from the table; Debezium would skip them silently",
+		problem.If("those events are not in Kafka", "publish them from the table; Debezium would skip them silently"),
 	}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -135,7 +136,7 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 			return
 		}
 	case !info.Exists && d.stored.Known() && !d.facts.Messages:
-		err = &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), HintText: "walpost recover"}
+		err = &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), Fix: problem.Run(walpost.Recover)}
 	case err == nil && d.facts.Tables.OK():
 		err = source.CheckOwner(ctx, d.conn, d.cfg, d.tables)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -50,13 +50,9 @@ func (v *view) document() g.Node {
 
 func (v *view) verdict() g.Node {
 	answers := g.Group{term("Missing", scrubbed(v.Missing)), term("WAL limit", scrubbed(v.WAL))}
-	if len(v.Findings) > 0 && v.Findings[0].Next != "" {
+	if len(v.Findings) > 0 && v.Findings[0].Next != nil {
 		f := v.Findings[0]
-		next := v.hint(f.Next)
-		if f.NextIsCommand {
-			next = command(cli.Cut(logging.Scrub(v.complete(f.Next))))
-		}
-		answers = append(answers, term("Next", next, aside(g.Text("as "+f.Role))))
+		answers = append(answers, term("Next", v.hint(f.Next), aside(g.Text("as "+f.Role))))
 	}
 	if m := v.Maintenance; m != nil {
 		answers = append(answers, term("Maintenance", g.Textf("until %s UTC: ", utc(m.Until)), scrubbed(m.Reason)))
@@ -95,10 +91,10 @@ func (v *view) flow() g.Node {
 }
 
 func (v *view) finding(f health.Finding) g.Node {
-	hint := health.HintAfter(v.Findings[0].Next, f.Hint)
+	hint := f.Hint.After(v.Findings[0].Next)
 	return item(f.Severity,
 		h.P(h.B(labelled(f.Code.String()), g.Text(":")), g.Text(" "), scrubbed(f.Text)),
-		g.If(hint != "", h.P(h.Class("hint"), v.hint(hint))),
+		g.If(hint != nil, h.P(h.Class("hint"), v.hint(hint))),
 	)
 }
 
@@ -207,19 +203,25 @@ func labelled(code string) g.Node {
 	return h.Span(h.Title("Code: "+code), g.Text(text))
 }
 
-// inlineCommand matches the forms in which a hint has a command: in quotes, in parentheses, or as a call in SQL.
-var inlineCommand = lazyregexp.New(`"(?:walpost|kafka-\S+) (?:'[^']*'|[^"])+"|kafka-[a-z-]+\.sh [^)]+|select pg_\w+\([^)]*\)`)
-
-// hint shows a hint with its commands as code.
-func (v *view) hint(s string) g.Node {
-	s = cli.Cut(logging.Scrub(v.complete(s)))
+// hint shows a remedy with its commands as code, without their quotes. It is plain text if it had to be masked or cut.
+func (v *view) hint(r *problem.Remedy) g.Node {
+	r = r.With(v.flags)
+	parts := r.Layout().Restore(cli.Cut(logging.Scrub(r.String()))).Text()
 	var nodes g.Group
-	end := 0
-	for _, at := range inlineCommand.FindAllStringIndex(s, -1) {
-		nodes = append(nodes, g.Text(s[end:at[0]]), command(strings.Trim(s[at[0]:at[1]], `"`)))
-		end = at[1]
+	for i, part := range parts {
+		if part.Code {
+			nodes = append(nodes, command(part.String()))
+			continue
+		}
+		if i > 0 && parts[i-1].Code {
+			part.Words = strings.TrimPrefix(part.Words, `"`)
+		}
+		if i+1 < len(parts) && parts[i+1].Code {
+			part.Words = strings.TrimSuffix(part.Words, `"`)
+		}
+		nodes = append(nodes, g.Text(part.Words))
 	}
-	return append(nodes, g.Text(s[end:]))
+	return nodes
 }
 
 // command shows a command line that wraps between its words, and not at their hyphens.

@@ -6,7 +6,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	_ "embed" // the style sheet and script
+	_ "embed"
 	"encoding/base64"
 	"errors"
 	"net/http"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -40,18 +41,15 @@ var errSlow = &pg.Error{Text: "PostgreSQL did not respond within " + patience.St
 type Page struct {
 	gatherer status.Gatherer
 	version  string
-	complete func(hint string) string
+	flags    problem.Flags
 	history  history
 	latest   atomic.Pointer[[]admin.Status]
 	facts    singleflight.Query[*health.Facts]
 }
 
-// New takes the gatherer of the relay's configuration. complete adds flags to the commands in hints, and may be nil.
-func New(g *status.Gatherer, version string, complete func(hint string) string) *Page {
-	p := &Page{gatherer: *g, version: version, complete: complete}
-	if complete == nil {
-		p.complete = func(hint string) string { return hint }
-	}
+// New takes the gatherer of the relay's configuration. flags may be nil.
+func New(g *status.Gatherer, version string, flags problem.Flags) *Page {
+	p := &Page{gatherer: *g, version: version, flags: flags}
 	p.gatherer.Operations = true
 	p.facts.Ask, p.facts.Timeout = p.gather, patience
 	return p

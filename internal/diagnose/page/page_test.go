@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -21,7 +23,7 @@ func TestForeignTextStaysText(t *testing.T) {
 	const nasty = `</title><img src=x>" postgres://u:hunter2@db`
 	f := &health.Facts{
 		Source: health.SlotSource{},
-		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: new(nasty)},
+		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: problem.Plain(nasty)},
 		Quarantine:  &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Topic: nasty, Reason: nasty, Events: 1}}},
 		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
 		Maintenance: &checkpoint.Maintenance{Reason: nasty},
@@ -91,11 +93,11 @@ func TestHistory(t *testing.T) {
 
 func TestCommandsAreCode(t *testing.T) {
 	t.Parallel()
-	v := &view{complete: func(hint string) string { return hint }}
-	for hint, want := range map[string]string{
-		`run "walpost peek --in-topic '<"'", then`: `run <code>walpost peek <span>--in-topic</span> &#39;&lt;&#34;&#39;</code>, then`,
-		`it (kafka-topics.sh --create), or`:        `it (<code><span>kafka-topics.sh</span> <span>--create</span></code>), or`,
-		`slot "walpost": select pg_reload_conf()`:  `slot &#34;walpost&#34;: <code>select pg_reload_conf()</code>`,
+	v := &view{}
+	for hint, want := range map[*problem.Remedy]string{
+		problem.Do("run %q, then", walpost.ReplayTopics.With(`<"`)):            `run <code>walpost replay <span>--in-topic</span> &#39;&lt;&#34;&#39;</code>, then`,
+		problem.Do("it (%s), or", problem.Literal("kafka-topics.sh --create")): `it (<code><span>kafka-topics.sh</span> <span>--create</span></code>), or`,
+		problem.SQL("select pg_reload_conf()").Prefix(`slot "walpost": `):      `slot &#34;walpost&#34;: <code>select pg_reload_conf()</code>`,
 	} {
 		var b bytes.Buffer
 		if must.OK(t, v.hint(hint).Render(&b)); b.String() != want {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -30,7 +31,7 @@ type view struct {
 	Instances           []health.Replica
 	Timeline            []entry
 
-	complete func(hint string) string
+	flags problem.Flags
 }
 
 type retained struct {
@@ -47,7 +48,7 @@ type gap struct {
 func (p *Page) newView(f *health.Facts) *view {
 	v := &view{
 		Report: health.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
-		Retained: retainedOf(f), Instances: f.Replicas(), complete: p.complete,
+		Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
 	samples, changes := p.history.read()

@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -41,8 +42,8 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	case hidden.History:
 		return nil, &pg.Error{
 			Text: pg.HistoryDeniedText,
-			HintText: "grant usage on schema walpost to " + role + "; " + grant +
-				`; if a relay uses this role, run "walpost init --grant-relay ` + shell.Quote(conn.Config().User) + `" instead`,
+			Fix: problem.Do("grant usage on schema walpost to %s; %s", role, grant).
+				Or("if a relay uses this role, run %q instead", walpost.InitGrantRelay.With(conn.Config().User)),
 		}, nil
 	}
 	return nil, nil, nil

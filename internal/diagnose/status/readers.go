@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/readers"
 )
@@ -17,22 +19,22 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
 	own := &g.Own
 	peers := g.Peers()
 	for _, r := range g.Others {
-		drop := "walpost slot drop " + g.Flags(r) + " --reason replaced"
+		drop := walpost.SlotDropWhy.With("replaced").For(g.Flags(r))
 		switch {
 		case !r.Exists:
 		case !g.Known && f.Serving == nil && f.Cursor == nil && (f.Slot == nil || !f.Slot.Exists):
 			f.Serving = new(health.Advice(health.WrongSlot, fmt.Sprintf("%s has never existed, and %s already serves these tables", own, r),
-				"correct the configuration to "+g.Flags(r)+`; run "walpost init" only to replace that reader or to add a second one`, ""))
+				problem.Do("correct the configuration to %s; run %q only to replace that reader or to add a second one", g.Flags(r), walpost.Init)))
 		case !own.Active: // either of two idle readers may be the one to keep
 		case !r.Used:
 			f.Notes = append(f.Notes, health.Advice(health.UnusedReader, fmt.Sprintf("%s also reads these tables, and no relay has used it yet", r),
-				`if it was created by mistake, run "`+drop+`"`, ""))
+				problem.If("it was created by mistake", "run %q", drop)))
 		case !slices.Contains(peers, r):
 		case readers.Connected(ctx, conn, r):
-			f.Found = append(f.Found, health.Advice(health.DuplicateReader, fmt.Sprintf("the relay of %s publishes the same tables to the same topics", r), "", ""))
+			f.Found = append(f.Found, health.Advice(health.DuplicateReader, fmt.Sprintf("the relay of %s publishes the same tables to the same topics", r), ""))
 		case !r.Active && !r.Quarantined: // quarantined events are reported as stranded
 			f.Found = append(f.Found, health.Advice(health.AbandonedReader, fmt.Sprintf("%s has published the same tables, and has no relay", r),
-				`it retains WAL or outbox rows until you run "`+drop+`"`, drop))
+				problem.Describe("it retains WAL or outbox rows until you run %q", drop)).WithCommand(drop))
 			if r.Polls() {
 				f.Found[len(f.Found)-1].NeedOwner()
 			}

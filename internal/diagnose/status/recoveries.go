@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -41,5 +43,5 @@ func FindRecovery(ctx context.Context, conn *pgx.Conn, slot string) []health.Fin
 		return nil
 	}
 	return []health.Finding{health.Advice(health.SlotRecovered, "a relay began to recover from a lost slot at "+recent[0].At.UTC().Format(time.RFC3339),
-		`run "walpost verify", because a restore looks like a failover; then run "walpost maintenance acknowledge --reason WHY"`, "walpost verify")}
+		problem.Do("run %q, because a restore looks like a failover; then run %q", walpost.Verify, walpost.Acknowledge)).WithCommand(walpost.Verify)}
 }

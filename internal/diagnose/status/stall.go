@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -40,15 +41,15 @@ const (
 var unannounced = []health.Code{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, health.PostgresSilent}
 
 // StallJob returns the job that announces the relay's findings in pg_stat_activity, once one has lasted for stallAfter.
-func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, completeHint func(string) string) job.Job {
-	return g.announceJob("announce stalls", completeHint, func() (string, []health.Finding) {
+func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, flags problem.Flags) job.Job {
+	return g.announceJob("announce stalls", flags, func() (string, []health.Finding) {
 		s := snapshot()
 		return stallPrefix + url.QueryEscape(s.Instance) + "/", findingsToAnnounce(&s)
 	})
 }
 
 // announceJob returns a job that announces the findings of current, under an application_name with its prefix.
-func (g *Gatherer) announceJob(name string, completeHint func(string) string, current func() (prefix string, found []health.Finding)) job.Job {
+func (g *Gatherer) announceJob(name string, flags problem.Flags, current func() (prefix string, found []health.Finding)) job.Job {
 	db := &job.Conn{Dial: g.connect}
 	var announced string // the connection's last query; empty: there is no connection
 	var announcedAt time.Time
@@ -60,7 +61,7 @@ func (g *Gatherer) announceJob(name string, completeHint func(string) string, cu
 			return nil, nil
 		}
 		for i := range found {
-			found[i].Hint = completeHint(found[i].Hint)
+			found[i] = found[i].WithFlags(flags)
 		}
 		conn, err := db.Open(ctx)
 		if sql := stallQuery(prefix, found); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
@@ -125,7 +126,8 @@ func stallQuery(prefix string, found []health.Finding) string {
 			add("cause", i, f.Cause)
 		}
 		add("text", i, f.Text)
-		add("hint", i, f.Hint)
+		add("hint", i, f.Hint.String())
+		add("layout", i, string(f.Hint.Layout()))
 	}
 	return sql
 }
@@ -196,7 +198,7 @@ func parseStall(instance, codes, query string) (found []health.Finding) {
 		if n, err := strconv.ParseInt(get("since"), 10, 64); err == nil {
 			since = time.Unix(n, 0).UTC()
 		}
-		f := health.Stall(instance, code, get("cause"), get("text"), get("hint"), impact, since)
+		f := health.Stall(instance, code, get("cause"), get("text"), problem.Layout(get("layout")).Restore(get("hint")), impact, since)
 		f.Subject = get("subject")
 		found = append(found, *f)
 	}

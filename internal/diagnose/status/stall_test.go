@@ -1,20 +1,21 @@
 package status
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func TestStallRoundTrip(t *testing.T) {
 	t.Parallel()
 	since := time.Unix(1_700_000_000, 0).UTC()
-	sent := []health.Finding{*health.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", `create "x"`, health.Delays, since)}
+	sent := []health.Finding{*health.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", problem.Do(`create "x"`), health.Delays, since)}
 	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.OtherPartitioner, health.JobFailed} {
-		sent = append(sent, *health.Stall("abc", code, "", "text", "hint", health.Attention, time.Time{}))
+		sent = append(sent, *health.Stall("abc", code, "", "text", problem.Do("hint"), health.Attention, time.Time{}))
 	}
 	sent[4].Subject = "survey"
 	sql := stallQuery(stallPrefix+"abc/", sent)
@@ -23,13 +24,13 @@ func TestStallRoundTrip(t *testing.T) {
 		t.Errorf("the texts became SQL, or the name is too long: %s", sql)
 	}
 	codes := strings.TrimPrefix(name, stallPrefix+"abc/")
-	if got := parseStall("abc", codes, sql); !slices.Equal(got, sent) {
+	if got := parseStall("abc", codes, sql); fmt.Sprint(got) != fmt.Sprint(sent) {
 		t.Errorf("got %+v, want %+v", got, sent)
 	}
 	sent[0].Text = strings.Repeat("x", 2000)
 	sql = stallQuery(stallPrefix+"abc/", sent)
 	got := parseStall("abc", codes, sql)
-	if len(sql) > longestQuery || got[0].Hint != sent[0].Hint || !strings.Contains(got[0].Text, "instance abc") || !slices.Equal(got[1:], sent[1:]) {
+	if len(sql) > longestQuery || got[0].Hint.String() != sent[0].Hint.String() || !strings.Contains(got[0].Text, "instance abc") || fmt.Sprint(got[1:]) != fmt.Sprint(sent[1:]) {
 		t.Errorf("with a long text, %d bytes give %+v", len(sql), got)
 	}
 	got = parseStall("abc", codes, "<insufficient privilege>")

@@ -32,7 +32,7 @@ var surveyLock sync.Mutex
 // their findings reach the metrics.
 func (g *Gatherer) SurveyJob(snapshot func() relay.Snapshot, request job.Signal) job.Job {
 	current := func() admin.Status {
-		return admin.StatusFrom(snapshot(), func(hint string) string { return hint })
+		return admin.StatusFrom(snapshot(), nil)
 	}
 	return scheduleSurvey(request, func(ctx context.Context) ([]health.Finding, error) { return g.survey(ctx, current) })
 }

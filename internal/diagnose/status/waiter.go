@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
@@ -26,8 +27,8 @@ func waitPrefix(slot string) string {
 }
 
 // WaitJob returns the job that announces the waits between two instances, in the way of StallJob.
-func (g *Gatherer) WaitJob(wait func() (health.WaitKind, relay.Snapshot), completeHint func(string) string) job.Job {
-	return g.announceJob("announce waits", completeHint, func() (string, []health.Finding) {
+func (g *Gatherer) WaitJob(wait func() (health.WaitKind, relay.Snapshot), flags problem.Flags) job.Job {
+	return g.announceJob("announce waits", flags, func() (string, []health.Finding) {
 		kind, s := wait()
 		code := health.ParseCode(s.Reason)
 		if kind == "" || code == health.TooManyConnections {

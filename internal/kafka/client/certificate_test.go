@@ -41,7 +41,7 @@ func TestExpiredClientCertificate(t *testing.T) {
 		must.OK(t, err)
 		_, err = conn.Read(make([]byte, 1))
 		_ = conn.Close()
-		if v := Classify(err); !strings.Contains(ErrorText(err), c.text) || !strings.Contains(v.Hint, c.hint) || v.Reason != "tls" {
+		if v := Classify(err); !strings.Contains(ErrorText(err), c.text) || !strings.Contains(v.Hint.String(), c.hint) || v.Reason != "tls" {
 			t.Errorf("%v; %s; want %q and %q", err, v.Hint, c.text, c.hint)
 		}
 	}

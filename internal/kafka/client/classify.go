@@ -14,6 +14,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
@@ -48,8 +49,8 @@ func (c Class) String() string {
 // call them before you change Hint yourself.
 type Verdict struct {
 	Class  Class
-	Reason string // a short, stable name for metrics and readiness
-	Hint   string // what an operator can do
+	Reason string          // a short, stable name for metrics and readiness
+	Hint   *problem.Remedy // what an operator can do
 
 	StaleMetadata  bool // refresh the metadata before the retry
 	MaybeStored    bool // the broker may have stored the batch, so a retry must send the same records
@@ -58,9 +59,9 @@ type Verdict struct {
 	ReplicaTrouble bool // the partition's replicas are at fault: keep it out of other partitions' requests
 	ReadingBack    bool // the broker refused the batch, and the sink is searching the partition for it
 
-	timedOut       bool   // a connection failed because the broker did not respond
-	remedy         string // Hint without its opening condition, if it has one
-	followerFormat string // Hint with %s for the partition's followers, if it mentions them
+	timedOut       bool            // a connection failed because the broker did not respond
+	remedy         *problem.Remedy // Hint without its opening condition, if it has one
+	followerFormat string          // Hint with %s for the partition's followers, if it mentions them
 }
 
 // Reasons for failures that have no Kafka error code.
@@ -74,7 +75,7 @@ const (
 	ReasonThrottled      = "THROTTLED"
 )
 
-var twoClusters = Verdict{Class: Permanent, Reason: "two_clusters", Hint: "list only the brokers of one cluster in kafka.brokers"}
+var twoClusters = Verdict{Class: Permanent, Reason: "two_clusters", Hint: problem.Do("list only the brokers of one cluster in kafka.brokers")}
 
 // Classify interprets an error of a request. After a transport error the outcome is unknown, unless the
 // request cannot have been sent.
@@ -91,53 +92,55 @@ func Classify(err error) Verdict {
 	case errors.As(err, &noToken):
 		return noToken.verdict()
 	case errors.Is(err, errLoginRate):
-		return Verdict{Class: Passing, Reason: ReasonLoginRate, Hint: "if this persists, find the clients that reconnect most often, or use larger brokers"}
+		return Verdict{Class: Passing, Reason: ReasonLoginRate, Hint: problem.If("this persists", "find the clients that reconnect most often, or use larger brokers")}
 	case errors.As(err, &refusedToken):
 		v := ClassifyCode(kafka.SASLAuthenticationFailed)
-		v.Hint = refusedToken.hint
+		v.Hint = problem.Plain(refusedToken.hint)
 		return v
 	case errors.As(err, &foreign):
 		return Verdict{Class: Passing, Reason: ReasonAnotherCluster, StaleMetadata: true,
-			Hint: "point the address back at the original cluster. If the new cluster replaces it permanently, " +
-				"stop the old one: walpost then switches over and reports what is missing"}
+			Hint: problem.Do("point the address back at the original cluster").
+				Or("If the new cluster replaces it permanently, stop the old one: walpost then switches over and reports what is missing")}
 	case errors.Is(err, ErrNoProducers):
 		return Verdict{Class: Permanent, Reason: "no_idempotent_producers",
-			Hint: "use a Kafka version or service tier that supports idempotent producers, which walpost requires"}
+			Hint: problem.Do("use a Kafka version or service tier that supports idempotent producers, which walpost requires")}
 	case errors.As(err, &malformed):
 		return Verdict{Class: Passing, Reason: "wrong_answer", MaybeStored: true, StaleMetadata: true,
-			Hint: "check that kafka.brokers and the broker's advertised.listeners point to a broker and that no proxy alters its responses; " +
-				"if both are true, please report this as a bug"}
+			Hint: problem.Do("check that kafka.brokers and the broker's advertised.listeners point to a broker and that no proxy alters its responses").
+				Or("if both are true, please report this as a bug")}
 	case errors.As(err, &quota):
 		return Verdict{Class: Passing, Reason: ReasonThrottled,
-			Hint: "raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage"}
+			Hint: problem.Do("raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage")}
 	case errors.As(err, &code):
 		return ClassifyCode(code)
 	case errors.Is(err, errNoBrokers):
 		return Verdict{Class: Passing, Reason: "no_brokers", StaleMetadata: true,
-			Hint: "no action is needed if the broker has just started. Otherwise the controller cannot reach it: " +
-				"check the broker's advertised.listeners and the controller's log"}
+			Hint: problem.Do("no action is needed if the broker has just started").
+				Else("Otherwise the controller cannot reach it: check the broker's advertised.listeners and the controller's log")}
 	case errors.As(err, &certificate):
-		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true, Hint: certificate.Hint()}
+		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true, Hint: problem.RemedyOf(certificate)}
 	case isExpired(err):
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
-			Hint: "renew the broker's certificate, or the CA in kafka.tls.ca_file; if both are valid, correct this machine's clock"}
+			Hint: problem.Do("renew the broker's certificate, or the CA in kafka.tls.ca_file").
+				Or("if both are valid, correct this machine's clock")}
 	case isTLS(err):
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
-			Hint: "check kafka.tls: the CA, the server name and the listener's port. " +
-				`A "remote error" can mean that the broker requires a client certificate from an issuer in its truststore (kafka.tls.cert_file and key_file)`}
+			Hint: problem.Do("check kafka.tls: the CA, the server name and the listener's port").
+				Then(`A "remote error" can mean that the broker requires a client certificate from an issuer in its truststore ` +
+					"(kafka.tls.cert_file and key_file)")}
 	case errors.As(err, &dns):
 		return Verdict{Class: Passing, Reason: ReasonDNS, StaleMetadata: true,
-			Hint: "check DNS on this host, or correct the host name in kafka.brokers or in the broker's advertised.listeners"}
+			Hint: problem.Do("check DNS on this host, or correct the host name in kafka.brokers or in the broker's advertised.listeners")}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Verdict{Class: Passing, Reason: ReasonRefused, StaleMetadata: true,
-			Hint: "check that the broker is running and that kafka.brokers and its advertised.listeners match one of its listeners. " +
-				"If it was removed permanently, update kafka.brokers and restart walpost"}
+			Hint: problem.Do("check that the broker is running and that kafka.brokers and its advertised.listeners match one of its listeners").
+				Or("If it was removed permanently, update kafka.brokers and restart walpost")}
 	}
-	v := Verdict{Class: Passing, Reason: ReasonConnection, MaybeStored: true, StaleMetadata: true, remedy: wrongListener + connectionLimit}
+	v := Verdict{Class: Passing, Reason: ReasonConnection, MaybeStored: true, StaleMetadata: true, remedy: problem.Do(wrongListener).Or(connectionLimit)}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
-		v.timedOut, v.remedy = true, silentBroker+"; if it has never responded, "+wrongListener
+		v.timedOut, v.remedy = true, problem.Do(silentBroker).Or("if it has never responded, %s", wrongListener)
 	}
-	v.Hint = "if this persists, " + v.remedy
+	v.Hint = v.remedy.Prefix(unlessItLasts)
 	return v
 }
 
@@ -147,7 +150,7 @@ func ClassifyCode(code kafka.Error) Verdict {
 		return v
 	}
 	return Verdict{Class: Unknown, Reason: "KAFKA_ERROR_" + strconv.Itoa(int(code)), MaybeStored: true,
-		Hint: "check the broker's log for this error, and please report it as a bug"}
+		Hint: problem.Do("check the broker's log for this error, and please report it as a bug")}
 }
 
 // IsCode reports whether reason names one of Kafka's error codes, which proves that a broker responded.

@@ -123,7 +123,7 @@ func TestCodesHaveReasons(t *testing.T) {
 			t.Errorf("codes %d and %d share the reason %s", code, other, v.Reason)
 		}
 		seen[v.Reason] = code
-		if (v.Class == Poison || v.Class == Fenced) && v.Hint == "" {
+		if (v.Class == Poison || v.Class == Fenced) && v.Hint == nil {
 			t.Errorf("code %d: no hint", code)
 		}
 	}
@@ -138,7 +138,7 @@ func TestHintsNameTheSetting(t *testing.T) {
 		kafka.UnsupportedForMessageFormat: {" message.format.version of the topic", "log.message.format.version of the brokers"},
 	} {
 		for _, setting := range settings {
-			if hint := Classify(code).Hint; !strings.Contains(hint, setting) {
+			if hint := Classify(code).Hint; !strings.Contains(hint.String(), setting) {
 				t.Errorf("%v: %q does not name %s", code, hint, setting)
 			}
 		}

@@ -55,8 +55,11 @@ func (e *Error) Error() string {
 	return where + ": " + e.Detail + " (" + e.Verdict.Reason + ")"
 }
 
-// Hint returns what to do.
-func (e *Error) Hint() string { return e.Verdict.Hint }
+// Hint renders the remedy for users of package sink.
+func (e *Error) Hint() string { return e.Remedy().String() }
+
+// Remedy returns what to do.
+func (e *Error) Remedy() *problem.Remedy { return e.Verdict.Hint }
 
 // StepError names the step of a command that failed with err, and the brokers. It returns nil if err is nil.
 func (c *Client) StepError(step string, err error) error {
@@ -64,8 +67,8 @@ func (c *Client) StepError(step string, err error) error {
 		return nil
 	}
 	return &problem.Error{
-		Text:     "cannot " + step + " in Kafka at " + strings.Join(c.opt.Brokers, ",") + ": " + ErrorText(err),
-		HintText: problem.HintOr(err, Classify(err).Hint), Err: err,
+		Text: "cannot " + step + " in Kafka at " + strings.Join(c.opt.Brokers, ",") + ": " + ErrorText(err),
+		Fix:  problem.RemedyOr(err, Classify(err).Hint), Err: err,
 	}
 }
 
@@ -114,10 +117,13 @@ func (e *StalledError) Error() string { return ErrorText(e.Err) }
 // Unwrap returns the cause.
 func (e *StalledError) Unwrap() error { return e.Err }
 
-// Hint returns what to do. It does not advise waiting, because the error has already lasted.
-func (e *StalledError) Hint() string {
+// Hint renders the remedy for users of package sink.
+func (e *StalledError) Hint() string { return e.Remedy().String() }
+
+// Remedy returns what to do. It does not advise waiting, because the error has already lasted.
+func (e *StalledError) Remedy() *problem.Remedy {
 	v := Classify(e.Err)
-	if v.Reason != ReasonConnection && v.remedy != "" {
+	if v.Reason != ReasonConnection && v.remedy != nil {
 		return v.remedy
 	}
 	return v.Hint

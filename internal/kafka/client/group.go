@@ -16,6 +16,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/syncgroup"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 )
 
@@ -66,12 +67,12 @@ func (c *Client) wakeTransactionCoordinator(ctx context.Context, id string) {
 }
 
 // ExplainGroupError returns why a group request failed, and what to do.
-func (c *Client) ExplainGroupError(ctx context.Context, group string, err error) (cause, hint string) {
+func (c *Client) ExplainGroupError(ctx context.Context, group string, err error) (cause string, hint *problem.Remedy) {
 	switch {
 	case errors.Is(err, kafka.GroupAuthorizationFailed):
-		return ErrorText(err), "grant READ on the group " + group + " to walpost's principal"
+		return ErrorText(err), problem.Do("grant READ on the group %s to walpost's principal", group)
 	case NoCoordinator(err):
-		return "the cluster has no group coordinator", c.CoordinatorHint(ctx, groupTopic, "offsets.topic.replication.factor")
+		return "the cluster has no group coordinator", problem.Plain(c.CoordinatorHint(ctx, groupTopic, "offsets.topic.replication.factor"))
 	}
 	return ErrorText(err), Classify(err).Hint
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,25 +11,27 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // Parts of hints.
 const (
 	silentBroker    = "check whether the broker hangs or the network drops packets (if the broker is only slow, raise kafka.request_timeout)"
 	wrongListener   = "check that kafka.tls and kafka.sasl match the listener's TLS or SASL settings, and that the port belongs to a broker rather than a controller"
-	connectionLimit = "; if the broker is at its connection limit, raise max.connections or max.connections.per.ip"
+	connectionLimit = "if the broker is at its connection limit, raise max.connections or max.connections.per.ip"
 	unlessItLasts   = "if this persists, "
 	anyFollowers    = "the partition's follower brokers"
 	tooFewReplicas  = "start %s, or lower min.insync.replicas of the topic to the number of remaining replicas"
 	// Metadata lists only the brokers that have the listener through which it was requested.
-	ifDataLost      = `. If the data is permanently lost, see "A partition has no leader" in docs/troubleshooting.md`
+	ifDataLost      = `If the data is permanently lost, see "A partition has no leader" in docs/troubleshooting.md`
 	missingListener = "give it a listener with the same name as the one that walpost uses (listeners, advertised.listeners)"
 )
 
 // NoLeaderAdvice ends a hint for a partition without a leader whose replicas are unknown. Otherwise use LeaderHint.
-const NoLeaderAdvice = `"walpost check" prints the command that lists the brokers of a partition without a leader; ` +
-	"if the leader is running, " + missingListener + ifDataLost
+var NoLeaderAdvice = problem.Do("%q prints the command that lists the brokers of a partition without a leader", walpost.Check).
+	Or("if the leader is running, %s", missingListener).Or(ifDataLost)
 
 // ToolFlags returns the flags with which Kafka's command-line tools reach this cluster.
 func (c *Client) ToolFlags() string {
@@ -43,13 +44,14 @@ func (c *Client) ToolFlags() string {
 
 // ifLasting gives v a hint to do nothing unless the failure lasts.
 func (v Verdict) ifLasting(remedy string) Verdict {
-	v.Hint, v.remedy = unlessItLasts+remedy, remedy
+	v.remedy = problem.Plain(remedy)
+	v.Hint = v.remedy.Prefix(unlessItLasts)
 	return v
 }
 
 // aboutFollowers gives v a hint that has the partition's followers in place of %s.
 func (v Verdict) aboutFollowers(format string) Verdict {
-	v.Hint, v.followerFormat = fmt.Sprintf(format, anyFollowers), format
+	v.Hint, v.followerFormat = problem.Do(format, anyFollowers), format
 	return v
 }
 
@@ -73,10 +75,10 @@ func (v Verdict) WithAdvertised(addrs []string) Verdict {
 	if len(addrs) == 0 {
 		return v
 	}
-	v.Hint = "the cluster responds and advertises its brokers at " + strings.Join(addrs[:min(len(addrs), 5)], ", ") + advice +
-		", or correct advertised.listeners on the brokers"
+	v.Hint = problem.Do("the cluster responds and advertises its brokers at %s%s, or correct advertised.listeners on the brokers",
+		strings.Join(addrs[:min(len(addrs), 5)], ", "), advice)
 	if v.Reason == ReasonConnection {
-		v.Hint += connectionLimit
+		v.Hint = v.Hint.Or(connectionLimit)
 	}
 	v.remedy = v.Hint
 	return v
@@ -84,7 +86,8 @@ func (v Verdict) WithAdvertised(addrs []string) Verdict {
 
 // AsRoutineDisconnect opens the hint of a ReasonConnection with the harmless causes of a closed connection.
 func (v Verdict) AsRoutineDisconnect() Verdict {
-	v.Hint = "walpost reconnects automatically when a broker closes an idle connection or one whose login has expired (connections.max.reauth.ms). If this persists: " + v.remedy
+	v.Hint = problem.Do("walpost reconnects automatically when a broker closes an idle connection or one whose login has expired (connections.max.reauth.ms)").
+		Else("If this persists: %s", v.remedy)
 	return v
 }
 
@@ -111,9 +114,9 @@ func ReplicasOf(p *metadata.ResponsePartition) (r Replicas) {
 func (v Verdict) WithReplicas(r Replicas) Verdict {
 	switch {
 	case r.Single && v.followerFormat == tooFewReplicas:
-		v.Hint = "the partition has only one replica: lower min.insync.replicas of the topic to 1, or give it more replicas"
+		v.Hint = problem.Do("the partition has only one replica: lower min.insync.replicas of the topic to 1, or give it more replicas")
 	case len(r.Lagging) > 0 && v.followerFormat != "":
-		v.Hint = fmt.Sprintf(v.followerFormat, nameBrokers(r.Lagging))
+		v.Hint = problem.Do(v.followerFormat, nameBrokers(r.Lagging))
 	}
 	return v
 }
@@ -127,16 +130,17 @@ func HiddenRecords(r Replicas) Verdict {
 }
 
 // LeaderHint returns how to restore the leader of a partition with these replicas. brokers are those that are up.
-func LeaderHint(replicas []int32, brokers []metadata.ResponseBroker) string {
+func LeaderHint(replicas []int32, brokers []metadata.ResponseBroker) *problem.Remedy {
 	down := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return HasBroker(brokers, id) })
 	switch {
 	case len(replicas) == 0:
 		return ClassifyCode(kafka.LeaderNotAvailable).Hint
 	case len(down) == 0: // a broker that is stopping, a failed disk and a new disk all look like this
-		return "unless a broker is stopping or starting, check the disk of " + nameBrokers(replicas) +
-			": restore the partition's data and restart the broker" + ifDataLost
+		return problem.Do("unless a broker is stopping or starting, check the disk of %s: restore the partition's data and restart the broker",
+			nameBrokers(replicas)).Or(ifDataLost)
 	}
-	return "start " + nameBrokers(down) + ": no other replica is in sync; if it is already running, " + missingListener + ifDataLost
+	return problem.Do("start %s: no other replica is in sync", nameBrokers(down)).
+		Or("if it is already running, %s", missingListener).Or(ifDataLost)
 }
 
 // The internal topics in which coordinators keep their state. The first request for a coordinator creates its topic.

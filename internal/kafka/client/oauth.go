@@ -66,12 +66,12 @@ type tokenError struct{ cause error }
 func (e *tokenError) Error() string { return e.cause.Error() }
 
 func (e *tokenError) verdict() Verdict {
-	v := Verdict{Class: Passing, Reason: ReasonTokenService, Hint: "check the token service"}
+	v := Verdict{Class: Passing, Reason: ReasonTokenService, Hint: problem.Do("check the token service")}
 	var kind problem.Classified
 	if errors.As(e.cause, &kind) && !kind.Passing() {
 		v.Class = Permanent
 	}
-	v.Hint = problem.HintOr(e.cause, v.Hint)
+	v.Hint = problem.RemedyOr(e.cause, v.Hint)
 	return v
 }
 

@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -74,12 +74,12 @@ func (r *Reader) Explain(err error) error {
 func (r *Reader) WithWaitHint(v client.Verdict, err error) client.Verdict {
 	switch {
 	case errors.Is(err, errEndsEarly):
-		v.Hint = "no action is needed: a partition has lost records or its new leader is lagging. " +
-			"walpost continues in a few seconds and reports a gap if records were lost"
+		v.Hint = problem.Do("no action is needed: a partition has lost records or its new leader is lagging. " +
+			"walpost continues in a few seconds and reports a gap if records were lost")
 	case errors.Is(err, kafka.UnknownTopicOrPartition): // no event waits for that topic
-		v.Hint = "no action is needed: a previously used topic was deleted or a broker has just started. walpost continues in a few seconds"
+		v.Hint = problem.Do("no action is needed: a previously used topic was deleted or a broker has just started. walpost continues in a few seconds")
 	case errors.Is(err, kafka.LeaderNotAvailable):
-		v.Hint = fmt.Sprintf("walpost resumes publishing to the other partitions within %s. For this partition, %s", r.Limits.Total, v.Hint)
+		v.Hint = v.Hint.Prefix("walpost resumes publishing to the other partitions within %s. For this partition, ", r.Limits.Total)
 	}
 	return v
 }

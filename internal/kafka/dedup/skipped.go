@@ -34,7 +34,7 @@ func explain(cause error) string {
 	case errors.Is(cause, kafka.UnknownTopicOrPartition):
 		return "the topic was deleted, or recreated with fewer partitions"
 	}
-	return client.ErrorText(cause) + "; " + client.Classify(cause).Hint
+	return client.ErrorText(cause) + "; " + client.Classify(cause).Hint.String()
 }
 
 // Summary counts the partitions and explains one of them. It is empty if there are none.

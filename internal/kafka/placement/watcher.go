@@ -83,7 +83,7 @@ func (w *Watcher) report(topic string, sample *Sample) {
 	defer w.mu.Unlock()
 	if w.mismatch == nil && sample.Other() != "" {
 		w.mismatch = problem.New(fmt.Sprintf("topic %s, before walpost first wrote to it: %v", topic, err),
-			problem.Hint(err)+"; if the move is intended, restart the relay to clear this warning")
+			problem.RemedyOf(err).Or("if the move is intended, restart the relay to clear this warning"))
 	}
 }
 

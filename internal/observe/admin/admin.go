@@ -11,7 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay"
 )
@@ -25,13 +27,13 @@ const (
 
 // Options of a Server; Listen, Snapshot, Live and Metrics are required.
 type Options struct {
-	Listen       string // host:port; an empty host is every address
-	Snapshot     func() relay.Snapshot
-	Live         func() error // nil when the loops turn
-	Metrics      *metrics.Metrics
-	Log          *zap.Logger
-	CompleteHint func(hint string) string // completes the commands in a hint; nil: they stay
-	WALGuard     func() *WALGuard
+	Listen     string // host:port; an empty host is every address
+	Snapshot   func() relay.Snapshot
+	Live       func() error // nil when the loops turn
+	Metrics    *metrics.Metrics
+	Log        *zap.Logger
+	RelayFlags problem.Flags // completes the commands in a hint; nil: they stay
+	WALGuard   func() *WALGuard
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
 	// gives each to Observe.
 	Shares map[string]func() relay.Snapshot
@@ -82,9 +84,6 @@ func New(opt Options) (*Server, error) {
 		snapshot: &singleflight.Query[relay.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
 		shares:   make(map[string]*singleflight.Query[relay.Snapshot]),
 	}
-	if opt.CompleteHint == nil {
-		s.opt.CompleteHint = asIs
-	}
 	for name, snapshot := range opt.Shares {
 		s.shares[name] = &singleflight.Query[relay.Snapshot]{Ask: snapshot, Timeout: patience}
 	}
@@ -98,7 +97,7 @@ func New(opt Options) (*Server, error) {
 	s.listener = listener
 	s.own, err = listenOwn(listener.Addr())
 	if s.ownTaken = errors.Is(err, syscall.EADDRINUSE); s.ownTaken {
-		s.log.Warn(`another process has bound the admin listener's Unix socket, so "walpost status" reaches it instead of the relay`, zap.Error(err),
+		s.log.Warn(fmt.Sprintf("another process has bound the admin listener's Unix socket, so %q reaches it instead of the relay", walpost.Status), zap.Error(err),
 			zap.String("hint", `"ss -xlp" shows the process: stop it and restart walpost, or set admin.listen to another port`))
 	}
 	s.http = &http.Server{
@@ -118,8 +117,6 @@ func New(opt Options) (*Server, error) {
 func Observe(m *metrics.Metrics, snapshot func() relay.Snapshot) {
 	m.Observe(func() metrics.Values { return values(snapshot()) })
 }
-
-func asIs(hint string) string { return hint }
 
 // Addr is where the server listens.
 func (s *Server) Addr() string { return s.listener.Addr().String() }

@@ -14,7 +14,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -52,13 +54,19 @@ const here, elsewhere = "127.0.0.1:5000", "192.0.2.1:5000"
 func TestHintsAreComplete(t *testing.T) {
 	t.Parallel()
 	snapshot := full()
+	snapshot.Hint = problem.Run(walpost.Status)
+	for i, h := range snapshot.Sink.Holds {
+		if problem.RemedyOf(h.Err) != nil {
+			snapshot.Sink.Holds[i].Err = problem.WithHint(h.Err, snapshot.Hint)
+		}
+	}
 	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.ClockWrong} {
 		snapshot.Findings = append(snapshot.Findings, health.Received(code, health.RelayOnly, "detail", snapshot.Hint))
 	}
 	s := setup(t, snapshot, nil)
-	s.opt.CompleteHint = func(hint string) string { return hint + " of orders" }
+	s.opt.RelayFlags = func(c walpost.Command) walpost.Command { return c.For("--slot flagged") }
 	for path, want := range map[string]int{"/readyz": 1, "/status.json": 10} {
-		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, ` of orders"`) != want {
+		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, " --slot flagged") != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)
 		}
 	}
@@ -68,7 +76,7 @@ func TestAnswersAreScrubbed(t *testing.T) {
 	t.Parallel()
 	refusal := errors.New(`cannot accept "auth=Bearer hunter2hunter2"`)
 	snapshot := full()
-	snapshot.Detail, snapshot.Hint, snapshot.SlotErr, snapshot.Sink.Holds[0].Err = refusal.Error(), refusal.Error(), refusal, refusal
+	snapshot.Detail, snapshot.Hint, snapshot.SlotErr, snapshot.Sink.Holds[0].Err = refusal.Error(), problem.Plain(refusal.Error()), refusal, refusal
 	s := setup(t, snapshot, refusal)
 	for _, path := range []string{"/status.json", "/readyz", "/livez", "/q/health/ready"} {
 		if _, body := ask(s, path, here); strings.Contains(body, "hunter2") || !strings.Contains(body, "Bearer ********") || !json.Valid([]byte(body)) {
@@ -91,7 +99,7 @@ func TestReadyz(t *testing.T) {
 			`{"ready":true,"state":"streaming","slot":"orders","reason":null,"since":"2026-01-02T03:04:05Z"}`,
 		},
 		"holding": {
-			relay.Snapshot{State: relay.Holding, Reason: "poison", Detail: "event secret-id", Hint: "secret", SlotName: "orders", Since: since, Poison: &relay.Poison{EventID: "secret-id"}}, "/readyz", 503,
+			relay.Snapshot{State: relay.Holding, Reason: "poison", Detail: "event secret-id", Hint: problem.Do("secret"), SlotName: "orders", Since: since, Poison: &relay.Poison{EventID: "secret-id"}}, "/readyz", 503,
 			`{"ready":false,"state":"holding","slot":"orders","reason":"poison","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"waiting": {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -16,13 +17,14 @@ type Finding struct {
 	Origin  health.Origin `json:"origin,omitempty"`
 	Subject string        `json:"subject,omitempty"` // tells findings with one code apart
 	Trouble
+	HintLayout problem.Layout `json:"hint_layout,omitempty"`
 }
 
 // mostOfOneCode bounds the findings with the same code and alert in a Status.
 const mostOfOneCode = 3
 
 // addFindings fills in the list of findings, and the older fields that repeat one of them.
-func (s *Status) addFindings(from *relay.Snapshot, complete func(string) string) {
+func (s *Status) addFindings(from *relay.Snapshot, flags problem.Flags) {
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
 	for _, f := range from.Diagnose() {
@@ -33,7 +35,8 @@ func (s *Status) addFindings(from *relay.Snapshot, complete func(string) string)
 		if f.Origin != "" { // a reader derives the other findings itself
 			entry.Subject = f.Subject
 		}
-		entry.Trouble = Trouble{text(f.Text), text(complete(f.Hint))}
+		entry.Trouble = Trouble{Detail: text(f.Text)}
+		entry.Hint, entry.HintLayout = render(f.Hint, flags)
 		s.Findings = append(s.Findings, entry)
 		for _, old := range s.olderFields() {
 			if old.code == f.Code {
@@ -72,7 +75,7 @@ func (s *Status) Live() *health.Instance {
 		return nil
 	}
 	live := &health.Instance{
-		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint,
+		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.HintLayout.Restore(orEmpty(s.Hint)),
 		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
 		At: s.At, Streaming: s.Slot.Streaming, Publication: orEmpty(s.Publication), Cluster: orEmpty(s.KafkaCluster),
@@ -96,19 +99,19 @@ func (s *Status) Live() *health.Instance {
 	}
 	for _, h := range s.Holds {
 		live.Holds = append(live.Holds, health.Hold{
-			Topic: orEmpty(h.Topic), Reason: h.Reason, Detail: orEmpty(h.Detail), Hint: orEmpty(h.Hint), Transient: h.Class == sink.Passing.String(), Since: h.Since,
+			Topic: orEmpty(h.Topic), Reason: h.Reason, Detail: orEmpty(h.Detail), Hint: h.HintLayout.Restore(orEmpty(h.Hint)), Transient: h.Class == sink.Passing.String(), Since: h.Since,
 		})
 	}
 	for _, f := range s.Findings {
 		if f.Origin != "" {
-			found := health.Received(f.Code, f.Origin, orEmpty(f.Detail), orEmpty(f.Hint))
+			found := health.Received(f.Code, f.Origin, orEmpty(f.Detail), f.HintLayout.Restore(orEmpty(f.Hint)))
 			found.Subject = f.Subject
 			live.Reported = append(live.Reported, found)
 		}
 	}
 	for _, old := range s.olderFields() {
 		if t := *old.field; t != nil && s.Findings == nil { // a relay of an earlier release
-			live.Reported = append(live.Reported, health.Received(old.code, health.RelayOnly, orEmpty(t.Detail), orEmpty(t.Hint)))
+			live.Reported = append(live.Reported, health.Received(old.code, health.RelayOnly, orEmpty(t.Detail), problem.Plain(orEmpty(t.Hint))))
 		}
 	}
 	return live

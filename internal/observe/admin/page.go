@@ -50,7 +50,7 @@ func (s *Server) record(ctx context.Context) (stop func()) {
 		defer tick.Stop()
 		for {
 			if snapshot, ok := s.snapshot.Get(ctx); ok {
-				s.opt.Page.Record(s.withShares(ctx, StatusFrom(snapshot, asIs)))
+				s.opt.Page.Record(s.withShares(ctx, StatusFrom(snapshot, nil)))
 			}
 			select {
 			case <-ctx.Done():

@@ -89,9 +89,9 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	if !body.Ready && body.Reason == nil {
 		body.Reason = text(string(snapshot.State))
 	}
-	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, asIs)).Codes(), func(c health.Code) bool { return c.String() == orEmpty(body.Reason) })
+	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, nil)).Codes(), func(c health.Code) bool { return c.String() == orEmpty(body.Reason) })
 	if s.isLocal(r) {
-		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.CompleteHint(snapshot.Hint)), MaintenanceFrom(snapshot.Maintenance)
+		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(snapshot.Hint.With(s.opt.RelayFlags).String()), MaintenanceFrom(snapshot.Maintenance)
 	}
 	if !body.Ready {
 		return http.StatusServiceUnavailable, body
@@ -116,7 +116,7 @@ func (s *Server) status(r *http.Request) (int, any) {
 }
 
 func (s *Server) statusFrom(snapshot relay.Snapshot) Status {
-	status := StatusFrom(snapshot, s.opt.CompleteHint)
+	status := StatusFrom(snapshot, s.opt.RelayFlags)
 	if s.opt.WALGuard != nil {
 		status.WALGuard = s.opt.WALGuard()
 	}

@@ -28,6 +28,7 @@ type Status struct {
 	Reason        *string           `json:"reason"`
 	Detail        *string           `json:"detail"`
 	Hint          *string           `json:"hint"`
+	HintLayout    problem.Layout    `json:"hint_layout,omitempty"`
 	Findings      []Finding         `json:"findings"`
 	LagSeconds    *float64          `json:"lag_seconds"`
 	LagExact      bool              `json:"lag_exact"` // false: a bound
@@ -200,22 +201,23 @@ type Gap struct {
 
 // Hold is a partition or topic that does not move.
 type Hold struct {
-	Topic     *string   `json:"topic"`
-	Partition *int32    `json:"partition"`
-	Class     string    `json:"class"`
-	Reason    string    `json:"reason"`
-	Detail    *string   `json:"detail"`
-	Hint      *string   `json:"hint"`
-	Since     time.Time `json:"since"`
-	Attempts  int       `json:"attempts"`
+	Topic      *string        `json:"topic"`
+	Partition  *int32         `json:"partition"`
+	Class      string         `json:"class"`
+	Reason     string         `json:"reason"`
+	Detail     *string        `json:"detail"`
+	Hint       *string        `json:"hint"`
+	HintLayout problem.Layout `json:"hint_layout,omitempty"`
+	Since      time.Time      `json:"since"`
+	Attempts   int            `json:"attempts"`
 }
 
-// StatusFrom a snapshot. The hints pass way.
-func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
+// StatusFrom a snapshot. flags may be nil.
+func StatusFrom(s relay.Snapshot, flags problem.Flags) Status {
 	out := Status{
 		At: s.At.UTC(), StartedAt: s.StartedAt.UTC(), Instance: s.Instance,
 		State: string(s.State), Since: s.Since.UTC(), Ready: s.Ready, StandbyReady: s.StandbyReady,
-		Reason: text(s.Reason), Detail: text(s.Detail), Hint: text(complete(s.Hint)),
+		Reason: text(s.Reason), Detail: text(s.Detail),
 		LagExact: s.AgeExact,
 		Slot:     ownSlot(s),
 		Positions: Positions{
@@ -233,7 +235,7 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 		},
 		Ignored: s.Ignored, Gaps: GapsFrom(s.Gaps), KafkaOnly: s.KafkaOnly.Events, Holds: []Hold{}, HoldCount: s.Sink.HoldCount,
 		Protection: Protection{
-			Fence: text(s.Sink.Protection.Fence), Tail: text(s.Sink.Protection.Tail), Checkpoint: text(s.CheckpointOff), Copy: text(s.CopyOff),
+			Fence: text(s.Sink.Protection.Fence), Tail: text(s.Sink.Protection.Tail), Checkpoint: text(s.CheckpointOff.String()), Copy: text(s.CopyOff),
 		},
 		PublicationOK: s.PublicationOK, PolledAt: instant(s.SlotAt),
 		LastServerMessage: instant(s.LastServerMessage), LastKafkaContact: instant(s.Sink.LastContact),
@@ -266,9 +268,10 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 	}
 	out.Maintenance = MaintenanceFrom(s.Maintenance)
 	for i := range s.Sink.Holds {
-		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], complete))
+		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], flags))
 	}
-	out.addFindings(&s, complete)
+	out.Hint, out.HintLayout = render(s.Hint, flags)
+	out.addFindings(&s, flags)
 	return out
 }
 
@@ -326,16 +329,22 @@ func MaintenanceFrom(m *checkpoint.Maintenance) *Maintenance {
 	return &Maintenance{m.Since.UTC(), m.Until.UTC(), clip(m.Reason), m.By}
 }
 
-func hold(h *sink.Hold, complete func(string) string) Hold {
+func hold(h *sink.Hold, flags problem.Flags) Hold {
 	out := Hold{
 		Topic: text(h.Topic), Partition: partition(h.Partition), Class: h.Class.String(), Reason: h.Reason,
 		Since: h.Since.UTC(), Attempts: h.Attempts,
 	}
 	if h.Err != nil {
 		out.Detail = text(h.Err.Error())
-		out.Hint = text(complete(problem.Hint(h.Err)))
+		out.Hint, out.HintLayout = render(problem.RemedyOf(h.Err), flags)
 	}
 	return out
+}
+
+// render returns a hint with the relay's flags, and its layout for "walpost status".
+func render(r *problem.Remedy, flags problem.Flags) (*string, problem.Layout) {
+	r = r.With(flags)
+	return text(r.String()), r.Layout()
 }
 
 // maxText bounds a text. Event ids and the servers' error texts come from

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -25,7 +26,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func full() relay.Snapshot {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	return relay.Snapshot{
-		At: at, StartedAt: at, Instance: "i", State: relay.Holding, Since: at, Reason: "poison", Detail: "detail", Hint: "hint",
+		At: at, StartedAt: at, Instance: "i", State: relay.Holding, Since: at, Reason: "poison", Detail: "detail", Hint: problem.Do("hint"),
 		SlotName: "orders", SystemID: "7000", Timeline: 1, SlotStreaming: true, Received: 0x300, LowWater: 0x200, Confirmed: 0x100,
 		LastServerMessage: at, LastEventCommit: at, OldestPending: at, Age: 1500 * time.Millisecond, AgeKnown: true, AgeExact: true,
 		ClockSkew: time.Millisecond, SkewKnown: true, Pending: 2, EventsReceived: 7, EventsPublished: 5, PublishedSec: 2.5,
@@ -90,7 +91,7 @@ func TestStatusIsBounded(t *testing.T) {
 	t.Parallel()
 	huge := "x" + strings.Repeat("é", 1<<20)
 	s := full()
-	s.Detail, s.Hint, s.Poison.EventID, s.Poison.Reason, s.SlotErr = huge, huge, huge, huge, errors.New(huge)
+	s.Detail, s.Hint, s.Poison.EventID, s.Poison.Reason, s.SlotErr = huge, problem.Plain(huge), huge, huge, errors.New(huge)
 	for range sink.MaxHolds {
 		s.Sink.Holds = append(s.Sink.Holds, sink.Hold{Topic: "t", Err: errors.New(huge)})
 	}
@@ -109,7 +110,7 @@ func TestHintOfAWrappedError(t *testing.T) {
 	t.Parallel()
 	s := full()
 	s.Sink.Holds[0].Err = fmt.Errorf("send: %w", s.Sink.Holds[0].Err)
-	if h := StatusFrom(s, asIs).Holds[0].Hint; h == nil || *h != "make it smaller" {
+	if h := StatusFrom(s, nil).Holds[0].Hint; h == nil || *h != "make it smaller" {
 		t.Errorf("got %v", h)
 	}
 }
@@ -118,7 +119,7 @@ func TestPreparedTransactionHasNoPID(t *testing.T) {
 	t.Parallel()
 	s := full()
 	s.Slot.RestartPinner = &slot.Pinner{Prepared: "gid", Age: time.Hour}
-	p := StatusFrom(s, asIs).Slot.RestartPinner
+	p := StatusFrom(s, nil).Slot.RestartPinner
 	if p == nil || p.PID != nil || p.Prepared == nil || *p.Prepared != "gid" || p.AgeSeconds != 3600 {
 		t.Errorf("got %+v", p)
 	}

@@ -12,7 +12,7 @@ func values(s relay.Snapshot) metrics.Values {
 		LastEvent: s.LastEventCommit, LastServerMessage: s.LastServerMessage,
 		InFlightEvents: s.Sink.InFlightRecords, InFlightBytes: s.Sink.InFlightBytes, InFlightLimitBytes: s.Sink.LimitBytes,
 		Held: s.Sink.HoldCount, DeletedTopics: len(s.Sink.Deleted), Gaps: len(s.Gaps), Maintenance: s.Maintenance != nil, MaintenanceKnown: s.MaintenanceKnown, KafkaOnly: s.KafkaOnly.Events, Poison: s.Poison != nil,
-		FenceOff: s.Sink.Protection.Fence != "", TailOff: s.Sink.Protection.Tail != "", CheckpointOff: s.CheckpointOff != "", CopyOff: s.CopyOff != "",
+		FenceOff: s.Sink.Protection.Fence != "", TailOff: s.Sink.Protection.Tail != "", CheckpointOff: s.CheckpointOff != nil, CopyOff: s.CopyOff != "",
 		Received: uint64(s.Received), LowWater: uint64(s.LowWater),
 		Slot: s.Slot, PollSuccess: s.SlotErr == nil, PollTook: s.SlotTook, PollAt: s.SlotAt,
 		PublicationOK: s.PublicationOK,

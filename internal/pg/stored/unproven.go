@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Unproven is the problem of a gap whose rows are all backfilled, and that lacks only the proof that none was deleted.
@@ -34,13 +36,13 @@ func (u Unproven) Problem(hint string) string {
 func (u Unproven) AwaitsTransaction() bool { return strings.HasSuffix(u.Because, Unreported) }
 
 // Unproven decodes a result of Unproven.Problem. ok is false for any other problem.
-func (p GapProblem) Unproven() (u Unproven, hint string, ok bool) {
+func (p GapProblem) Unproven() (u Unproven, hint *problem.Remedy, ok bool) {
 	rest := Explanation(Explanation(p).Hint())
 	doubt, found := strings.CutPrefix(rest.Cause(), unprovenUpTo)
 	position, because, _ := strings.Cut(doubt, unprovenBecause)
 	upTo, err := strconv.ParseUint(position, 10, 64)
 	if !p.Published() || !found || err != nil {
-		return Unproven{}, "", false
+		return Unproven{}, nil, false
 	}
-	return Unproven{Summary: Explanation(p).Cause(), UpTo: upTo, Because: because}, rest.Hint(), true
+	return Unproven{Summary: Explanation(p).Cause(), UpTo: upTo, Because: because}, rest.Remedy(), true
 }

@@ -1,11 +1,14 @@
 package event
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Reject says why a row, or a whole table, does not make events. It names the
@@ -17,6 +20,7 @@ type Reject struct {
 	LSN      pglogrepl.LSN
 	Text     string
 	HintText string
+	Fix      *problem.Remedy // replaces HintText
 	// Passing says that something outside did not answer, so that the row may do later.
 	Passing bool
 	// TooLarge says that the row is larger than an event may be.
@@ -50,7 +54,10 @@ func (e *Reject) Error() string {
 }
 
 // Hint says what to do about it.
-func (e *Reject) Hint() string { return e.HintText }
+func (e *Reject) Hint() string { return e.Remedy().String() }
+
+// Remedy returns what to do.
+func (e *Reject) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
 
 // printable keeps an id fit for a line of text: a long one is cut, and one that
 // holds anything odd is quoted.

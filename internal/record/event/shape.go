@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // shape is a kind of table that is recognised by its columns' names.
@@ -174,7 +176,8 @@ func unrecognised(at map[string]int, t *Table) *Reject {
 	}
 	return &Reject{
 		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "), Unmapped: true,
-		HintText: `map the columns in the configuration, as "walpost init" proposes; ` +
-			"if one was renamed, give both names: [new, old]; if one was dropped, add it again and fill it in the same transaction",
+		Fix: problem.Do("map the columns in the configuration, as %q proposes", walpost.Init).
+			Or("if one was renamed, give both names: [new, old]").
+			Or("if one was dropped, add it again and fill it in the same transaction"),
 	}
 }

@@ -21,7 +21,7 @@ func parseTemplate(s string, allow Allow) (template.Template, error) {
 	}
 	parts, fault := template.ParseTopic(s)
 	if fault != nil {
-		return bad(fault.Text, fault.HintText)
+		return bad(fault.Text, fault.Hint())
 	}
 	length := 0
 	for _, p := range parts {

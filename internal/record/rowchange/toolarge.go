@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
@@ -34,15 +36,18 @@ func TooLarge(c *decoder.Change, plan route.Plan) error {
 	r := &event.Reject{
 		TooLarge: true, LSN: c.LSN,
 		Text: fmt.Sprintf("%d bytes exceed the event size limit (relay.max_event_bytes)", c.Long),
-		HintText: fmt.Sprintf(`set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and run "walpost quarantine retry"; for alternatives, see docs/quarantine.md`,
-			size, memoryFor(size)),
+		Fix: problem.Do("set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and run %q",
+			size, memoryFor(size), walpost.Retry).
+			Or("for alternatives, see docs/quarantine.md"),
 	}
 	if c.Long > mostEver {
-		r.Text, r.HintText = fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), `give the event a smaller payload with "walpost quarantine replace"; for alternatives, see docs/quarantine.md`
+		r.Text, r.Fix = fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
+			Or("for alternatives, see docs/quarantine.md")
 	}
 	if c.Long >= slot.UnprintedSize {
 		r.Text = "PostgreSQL cannot send the row: its text exceeds 1 GB or cannot be converted to UTF-8"
-		r.HintText = `if the payload is the cause, use "walpost quarantine replace"; otherwise see "Replacing and discarding" in docs/quarantine.md`
+		r.Fix = problem.If("the payload is the cause", "use %q", walpost.Replace).
+			Else(`otherwise see "Replacing and discarding" in docs/quarantine.md`)
 	}
 	if found, ok := plan.(route.LookupPlan); ok {
 		column := found.Columns().ID

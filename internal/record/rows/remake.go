@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
@@ -105,7 +106,7 @@ func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoin
 	return decoder.Complete(c, row)
 }
 
-const replaceHint = `supply the payload with "walpost quarantine replace ID --payload FILE --reason WHY"`
+var replaceHint = problem.Do("supply the payload with %q", walpost.ReplacePayload)
 
 // fromTable reads the omitted values of a snapshot row from its table. The stored table name is trusted only if
 // the configuration and the catalog agree: another name could be a view that runs functions with our privileges.

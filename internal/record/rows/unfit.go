@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
@@ -35,7 +36,7 @@ func (r *Remaking) refit(ctx context.Context, c *decoder.Change) (*sink.Record, 
 	for i, was := range lacked {
 		if err == nil && record.Value == nil && r.Payload == nil && was.Kind == decoder.Unchanged && c.New[i].Kind == decoder.Null {
 			return nil, false, problem.New("column "+c.Relation.Columns[i].Name+" is still NULL in this row, and the event would be a tombstone",
-				`fill the column, then run "walpost quarantine retry"`)
+				problem.Do("fill the column, then run %q", walpost.Retry))
 		}
 	}
 	return record, needed, err
@@ -57,7 +58,7 @@ func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*sl
 	}
 	def, err := slot.FindTable(ctx, conn, name)
 	if def == nil && err == nil {
-		err = problem.New("the table no longer exists", `create it with the mapped columns, then run "walpost quarantine retry"`)
+		err = problem.New("the table no longer exists", problem.Do("create it with the mapped columns, then run %q", walpost.Retry))
 	}
 	return def, err
 }
@@ -66,7 +67,7 @@ func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*sl
 func stillUnfit(rel *decoder.Relation, err error) error {
 	reject, ok := errors.AsType[*event.Reject](err)
 	if !ok {
-		reject = &event.Reject{Table: slot.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), HintText: problem.Hint(err)}
+		reject = &event.Reject{Table: slot.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), Fix: problem.RemedyOf(err)}
 	}
 	reject.Unfit = true
 	return reject

@@ -37,7 +37,7 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		_, noTime, _ := mapping.RetentionTime(ctx, conn, cfg, def)
 		for _, refused := range []*pg.Error{noCondition, noTime} {
 			if refused != nil {
-				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + t.String() + " can be deleted: " + refused.Text, HintText: refused.HintText})
+				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + t.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
 			}
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/pg"
@@ -75,26 +77,26 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	if plan == nil {
 		return nil
 	}
-	warn := func(text, hint string) {
-		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
+	warn := func(text string, hint *problem.Remedy) {
+		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, Fix: hint})
 	}
 	id, _, key := plan.LookupColumns()
 	var proven, indexed bool
 	switch err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); {
 	case err != nil, proven:
 	case id == key:
-		warn(idIsKey(def, id).Text, `map id to a column that is different for each event; "walpost verify" lists events that share an id`)
+		warn(idIsKey(def, id).Text, problem.Do("map id to a column that is different for each event; %q lists events that share an id", walpost.Verify))
 	case !indexed:
 		create := fmt.Sprintf("create unique index concurrently on %s (%s)", def.Table, pg.QuoteIfNeeded(id))
 		if def.Partitioned {
 			create = "create a unique index on it and the partition key columns"
 		}
 		warn(fmt.Sprintf("the id column %s of table %s has no unique index: %s", id, def.Table, idsAreRepeats),
-			"map id to a column that is different for each event; if this column is unique: "+create)
+			problem.Do("map id to a column that is different for each event").Or("if this column is unique: %s", create))
 	}
 	if hasOtherIDs(ctx, conn, def, id) {
 		warn(fmt.Sprintf("the ids in column %s of table %s are not UUIDs: by default, a consumer that uses package outbox or receive_record stops at such an event", id, def.Table),
-			"pass any_id => true to receive_record, or set AnyID in Go; other consumers accept any id")
+			problem.Do("pass any_id => true to receive_record, or set AnyID in Go; other consumers accept any id"))
 	}
 	if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
 		list = append(list, unique)
@@ -108,7 +110,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	for _, h := range entry.Headers {
 		if meant := meantHeader(h.Name); meant != "" {
 			warn(fmt.Sprintf("table %s provides the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
-				"if that is a typo, correct the name in the headers of the table in the configuration")
+				problem.If("that is a typo", "correct the name in the headers of the table in the configuration"))
 		}
 	}
 	return list

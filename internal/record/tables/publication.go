@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -41,7 +42,7 @@ func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes 
 	byName, err := pg.CheckSelected(ctx, conn, names, deletes)
 	for i, name := range names {
 		if e := byName[name]; e != nil {
-			refused[tables[i]] = &slot.Error{Kind: slot.ErrTable, Text: e.Text, HintText: e.HintText, Err: e}
+			refused[tables[i]] = &slot.Error{Kind: slot.ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
 		}
 	}
 	return refused, err
@@ -74,8 +75,8 @@ func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, t s
 	return &slot.Error{
 		Kind: slot.ErrPublication,
 		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
-		HintText: "give the table a replica identity, usually a primary key that is not deferrable; or, if no subscriber needs more than inserts: alter publication " +
-			pg.QuoteIdent(p.Name) + " set (publish = 'insert')",
+		Fix: problem.Do("give the table a replica identity, usually a primary key that is not deferrable").
+			Or("or, if no subscriber needs more than inserts: alter publication %s set (publish = 'insert')", pg.QuoteIdent(p.Name)),
 	}
 }
 
@@ -121,7 +122,7 @@ select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(c.re
 
 // notPublished describes selected tables that the publication lacks. The grants come first: the backfill of the earlier
 // rows starts as soon as the tables are added.
-func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) (problem, err error) {
+func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) (fault, err error) {
 	more := len(tables) - mostNamed
 	tables = tables[:min(len(tables), mostNamed)]
 	schemas, names := split(tables)
@@ -142,10 +143,11 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 		hint = fmt.Sprintf("grant usage on schema %s to %s; grant select on %s to %[2]s; %[4]s", strings.Join(slices.Compact(schemas), ", "), role, Quoted(tables), hint)
 	}
 	return &slot.Error{
-		Kind:     slot.ErrPublication,
-		Text:     fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
-		HintSQL:  hint,
-		HintText: hint + "; or change the configuration so that it does not select the table. The relay needs SELECT on the table to backfill its earlier rows",
+		Kind: slot.ErrPublication,
+		Text: fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
+		Fix: problem.SQL(hint).
+			Or("or change the configuration so that it does not select the table").
+			Then("The relay needs SELECT on the table to backfill its earlier rows"),
 	}, nil
 }
 

@@ -80,7 +80,7 @@ func (o *Outbox) Selector(readOnly bool, log *zap.Logger) slot.Selector {
 		case s.Problem == nil || errors.Is(s.Problem, ErrNoTable):
 			logged.Store("")
 		case logged.Swap(s.Problem.Error()) != s.Problem.Error():
-			log.Error("a selected table is not published", zap.Error(s.Problem), zap.String("hint", problem.Hint(s.Problem)))
+			log.Error("a selected table is not published", zap.Error(s.Problem), zap.Stringer("hint", problem.RemedyOf(s.Problem)))
 		}
 		matches := slot.Matches{Tables: s.Published[len(o.Named):], Err: s.Problem}
 		for _, t := range s.Waiting {

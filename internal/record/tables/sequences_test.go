@@ -26,7 +26,7 @@ func TestSequenceGoesOn(t *testing.T) {
 		t.Fatalf("got %v, want the statement", err)
 	}
 	for _, want := range []int64{64, 165} {
-		testkit.Exec(t, dsn, reused.HintText)
+		testkit.Exec(t, dsn, reused.Hint())
 		var id int64
 		if err := conn.QueryRow(t.Context(), `insert into "Out" (n) values (1) returning id`).Scan(&id); err != nil || id != want {
 			t.Errorf("the next id is %d, want %d: %v", id, want, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -33,9 +34,10 @@ func (m *Mismatch) Error() string {
 		pg.QuoteIdent(m.Column), m.Table, time.Time{}.In(time.FixedZone("", int(m.Offset.Seconds()))).Format("-07:00"))
 }
 
-// Hint names the setting that resolves the mismatch.
-func (m *Mismatch) Hint() string {
-	return "set retention.time_zone (--retention-time-zone) to the application's time zone, such as Europe/Berlin or UTC, for the relay and all commands"
+// Remedy names the setting that resolves the mismatch.
+func (m *Mismatch) Remedy() *problem.Remedy {
+	return problem.Do("set retention.time_zone (--retention-time-zone) to the application's time zone, such as Europe/Berlin or UTC, " +
+		"for the relay and all commands")
 }
 
 const saveSQL = `

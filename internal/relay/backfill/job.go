@@ -12,7 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -184,14 +184,15 @@ func (j *Job) refuseIfExpired(ctx context.Context, table *slot.Definition) error
 			return &UndecidedError{&problem.Error{
 				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
 					table, offset, p.Topic, p.Number),
-				HintText: chooseRows,
+				Fix: chooseRows,
 			}}
 		}
 	}
 	return nil
 }
 
-const chooseRows = `"walpost recover --plan" counts what Kafka lacks; "walpost recover ` + stored.FromTime + `" publishes what of it was written since, and "--from all" all of it`
+var chooseRows = problem.Do(`%q counts what Kafka lacks; %q publishes what of it was written since, and "--from all" all of it`,
+	walpost.RecoverPlan, walpost.RecoverFrom)
 
 // refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
 // knowledge lags unless the relay stopped cleanly, so only Kafka shows whether they were published, and only
@@ -220,8 +221,9 @@ func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, 
 	for _, name := range cut {
 		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
 			return &UndecidedError{&problem.Error{
-				Text:     fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
-				HintText: chooseRows + `; if "walpost drain" succeeded before, and nothing was written since: "walpost recover --give-up REASON"`,
+				Text: fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
+				Fix: chooseRows.
+					Or("if %q succeeded before, and nothing was written since: %q", walpost.Drain, walpost.GiveUp),
 			}}
 		}
 	}

@@ -7,14 +7,14 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
-const (
-	lateText  = "newer events are published before those of a gap, so the order of their aggregates may break"
-	olderHint = `the backfill starts when the older transactions have ended; "walpost status" names the oldest`
-)
+const lateText = "newer events are published before those of a gap, so the order of their aggregates may break"
+
+var olderHint = problem.Do("the backfill starts when the older transactions have ended; %q names the oldest", walpost.Status)
 
 // Late returns the finding that the stream has passed one of the open gaps before its backfill, or nil.
 func (s *Scheduler) Late(open []checkpoint.Gap) error {
@@ -26,9 +26,9 @@ func (s *Scheduler) Late(open []checkpoint.Gap) error {
 			return problem.New(lateText, olderHint)
 		case g.Problem != "":
 			cause, _ := g.ProblemParts()
-			return problem.New(lateText+": "+cause, g.Hint())
+			return problem.New(lateText+": "+cause, g.Remedy())
 		default:
-			return problem.New(lateText, g.Hint())
+			return problem.New(lateText, g.Remedy())
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
@@ -93,8 +94,8 @@ func (e Evidence) Judge() Verdict {
 		why = counterReset
 	case !e.Declared || c.Counted:
 		return Verdict{Unproven: true, Doubt: &problem.Error{
-			Text:     "the session with PID " + c.BusyPID + stored.Unreported,
-			HintText: "wait: the relay checks again when that transaction has ended. Or, " + confirmHint,
+			Text: "the session with PID " + c.BusyPID + stored.Unreported,
+			Fix:  problem.Do("wait: the relay checks again when that transaction has ended").Or("Or, %s", confirmHint),
 		}}
 	}
 	switch {
@@ -103,15 +104,14 @@ func (e Evidence) Judge() Verdict {
 	case e.Declared && (!e.FromDump || e.anchored() && !e.WasPublished):
 		return Verdict{Proof: stored.OnDeclaration}
 	case e.FromDump:
-		return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, HintText: confirmHint}}
+		return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, Fix: confirmHint}}
 	}
-	return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, HintText: confirmHint + ". Set retention.only_walpost_deletes to answer this in advance"}}
+	return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, Fix: confirmHint.Then("Set retention.only_walpost_deletes to answer this in advance")}}
 }
 
-const (
-	counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore or a dropped table"
-	confirmHint  = `if only walpost deletes outbox rows, nothing is missing: "walpost recover --confirm REASON"`
-)
+const counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore or a dropped table"
+
+var confirmHint = problem.If("only walpost deletes outbox rows", "nothing is missing: %q", walpost.Confirm)
 
 // doubtDeletion is the verdict after a counted deletion.
 func (e Evidence) doubtDeletion(what string) Verdict {
@@ -141,8 +141,9 @@ func (e Evidence) anchored() bool {
 // ask is a doubt that only an operator can resolve.
 func ask(format string, args ...any) *problem.Error {
 	return &problem.Error{
-		Text:     fmt.Sprintf(format, args...),
-		HintText: `nothing tells whether rows were deleted before they were published: compare with what the application knows, then "walpost recover --give-up REASON"`,
+		Text: fmt.Sprintf(format, args...),
+		Fix: problem.Do("nothing tells whether rows were deleted before they were published: compare with what the application knows, then %q",
+			walpost.GiveUp),
 	}
 }
 

@@ -41,7 +41,7 @@ func TestJudge(t *testing.T) {
 		if (proof == "") != (tt.proof == "") || !strings.Contains(proof, tt.proof) {
 			t.Errorf("%s: proof %q, want %q", name, proof, tt.proof)
 		}
-		if (doubt == nil) != (tt.doubt == "") || doubt != nil && (!strings.Contains(doubt.Text, tt.doubt) || doubt.HintText == "") {
+		if (doubt == nil) != (tt.doubt == "") || doubt != nil && (!strings.Contains(doubt.Text, tt.doubt) || doubt.Hint() == "") {
 			t.Errorf("%s: doubt %+v, want %q with a hint", name, doubt, tt.doubt)
 		}
 	}

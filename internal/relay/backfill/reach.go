@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
@@ -52,14 +53,15 @@ func (j *Job) swappedTables() *problem.Error {
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
 	}
 	doubt := &problem.Error{
-		Text:     "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
-		HintText: "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+		Text: "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
+		Fix:  problem.If("there is such a table", "publish its rows: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
 	}
 	if len(others) > 0 {
 		doubt.Text += ": " + strings.Join(unique(others), ", ") + " may have had that name"
 	}
 	if j.SlotIntact() {
-		doubt.HintText = "if that table was in the publication, the stream may have brought its rows: look in Kafka first, and leave those out; " + doubt.HintText
+		doubt.Fix = problem.If("that table was in the publication",
+			"the stream may have brought its rows: look in Kafka first, and leave those out; %s", doubt.Remedy())
 	}
 	return doubt
 }
@@ -115,8 +117,8 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*problem.Error, 
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from "+t.String())
 	}
 	return &problem.Error{
-		Text:     name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
-		HintText: "if nobody has published its rows, do it: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+		Text: name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
+		Fix:  problem.If("nobody has published its rows", "do it: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
 	}, nil
 }
 
@@ -145,11 +147,12 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 			dropped = append(dropped, g.Name)
 		}
 	}
-	doubt := &problem.Error{HintText: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
+	doubt := &problem.Error{Fix: problem.Do("nothing tells whether all their rows were published: compare with what the application knows, then %q", walpost.GiveUp)}
 	switch {
 	case len(attach) > 0:
 		doubt.Text = "partitions were detached, and their rows are not among them"
-		doubt.HintText = "attach them again, with the bounds that they had: " + strings.Join(unique(attach), "; ") + `; then "walpost recover". If all their rows were published: "walpost recover --give-up REASON"`
+		doubt.Fix = problem.Do("attach them again, with the bounds that they had: %s; then %q", strings.Join(unique(attach), "; "), walpost.Recover).
+			Or("If all their rows were published: %q", walpost.GiveUp)
 	case len(dropped) > 0:
 		doubt.Text = "partitions were dropped, and rows may be missing with them: " + strings.Join(unique(dropped), ", ")
 	case len(emptied) > 0:
@@ -222,16 +225,20 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table s
 	switch {
 	case len(others) > 0: // naming it here too would publish all its events twice
 		doubt.Text += "; the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
-		doubt.HintText = `if that relay has published all its rows from since the gap began, or nobody wants them: "walpost recover --give-up REASON"`
+		doubt.Fix = problem.Do("if that relay has published all its rows from since the gap began, or nobody wants them: %q", walpost.GiveUp)
 	case known:
-		doubt.HintText = "name it there (--table " + shell.Quote(name) + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`
+		doubt.Fix = problem.Do("name it there (--table %s), restart walpost, and call %q, which publishes all its rows that Kafka lacks (--plan shows them first)",
+			shell.Quote(name), walpost.Recover).
+			Or("if all its rows were published, or nobody wants them: %q", walpost.GiveUp)
 	case gap.Asked: // another request would take as long
-		doubt.HintText = "look yourself whether it has rows from since the gap began, which stops no events: " + newRowsSQL(name, j.Since) +
-			`; if it has none, or all of these were published, or nobody wants them: "walpost recover --give-up REASON"; if some are missing, name the table in the configuration (--table ` + shell.Quote(name) +
-			`), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first)`
+		doubt.Fix = problem.Do("look yourself whether it has rows from since the gap began, which stops no events: %s", newRowsSQL(name, j.Since)).
+			Or("if it has none, or all of these were published, or nobody wants them: %q", walpost.GiveUp).
+			Or("if some are missing, name the table in the configuration (--table %s), restart walpost, and call %q, "+
+				"which publishes all its rows that Kafka lacks (--plan shows them first)", shell.Quote(name), walpost.Recover)
 	default: // its events may be old and gone from Kafka, and naming it would publish them again
-		doubt.HintText = `"walpost recover" looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read ` + name +
-			`. If all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`
+		doubt.Fix = problem.Do("%q looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read %s",
+			walpost.Recover, name).
+			Or("If all its rows were published, or nobody wants them: %q", walpost.GiveUp)
 	}
 	return doubt, nil
 }

@@ -41,7 +41,7 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 	} {
 		doubt := conclude(t, &store{others: []checkpoint.OtherSlot{other}}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")
-		if named != (hint != "") || named && (!strings.HasPrefix(doubt.HintText, hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
+		if named != (hint != "") || named && (!strings.HasPrefix(doubt.Hint(), hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
 			t.Errorf("%+v: doubt %+v", other, doubt)
 		}
 	}
@@ -64,7 +64,7 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 		gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Entries: []string{"17000 " + test.table}, Asked: test.asked, PublishedBefore: "700"}
 		doubt := conclude(t, &store{}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, test.table)
-		if named != (test.hint != "") || named && !strings.HasPrefix(doubt.HintText, test.hint) {
+		if named != (test.hint != "") || named && !strings.HasPrefix(doubt.Hint(), test.hint) {
 			t.Errorf("%+v: doubt %+v", test, doubt)
 		}
 	}

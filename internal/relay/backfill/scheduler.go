@@ -270,7 +270,7 @@ func (s *Scheduler) TooLarge(ctx context.Context, plan Plan) (large []checkpoint
 // StopWaiting lets the stream go on until the transactions that are open have ended.
 func (s *Scheduler) StopWaiting(ctx context.Context) {
 	s.olderOpen.Store(true)
-	s.opt.Log.Warn("gap backfill postponed", zap.Error(ErrOlder), zap.String("hint", olderHint))
+	s.opt.Log.Warn("gap backfill postponed", zap.Error(ErrOlder), zap.Stringer("hint", olderHint))
 	s.noteLate(func(g checkpoint.Gap) bool { return g.Requested })
 	s.olderEnded(ctx)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
@@ -60,8 +61,8 @@ func (j *Job) planSearch(ctx context.Context) error {
 			}
 			if why != "" {
 				j.Unread[s.table] = &problem.Error{
-					Text:     "nothing was sent from " + s.table + ", because its rows may have been published before, and " + why,
-					HintText: `"walpost recover --from all" publishes the rows that it does not find in Kafka; ` + stored.FromTime + " leaves out older ones",
+					Text: "nothing was sent from " + s.table + ", because its rows may have been published before, and " + why,
+					Fix:  problem.Do("%q publishes the rows that it does not find in Kafka; %s leaves out older ones", walpost.RecoverAll, stored.FromTime),
 				}
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -45,8 +46,8 @@ func (j *Job) separateUnread() {
 		switch {
 		case Limited(g) && len(g.Dropped) > 0 && (!read || j.Wanted == checkpoint.Wanted{} && !g.FromDump()):
 			j.Failures = append(j.Failures, Failure{g, &problem.Error{
-				Text:     g.Dropped[0] + " was dropped before its backfill, so its events may be missing",
-				HintText: `if they are needed, have the application write them again; then "walpost recover --give-up REASON"`,
+				Text: g.Dropped[0] + " was dropped before its backfill, so its events may be missing",
+				Fix:  problem.If("they are needed", "have the application write them again; then %q", walpost.GiveUp),
 			}})
 		case len(unread) == 0:
 			rest = append(rest, g)

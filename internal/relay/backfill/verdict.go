@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
@@ -132,7 +133,8 @@ func (j *Job) topicsWithoutRows(result Result) *problem.Error {
 		return nil
 	}
 	return &problem.Error{
-		Text:     stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
-		HintText: `"walpost verify --settle 0s" names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: "walpost recover --give-up REASON"`,
+		Text: stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
+		Fix: problem.Do("%q names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: %q",
+			walpost.VerifyNow, walpost.GiveUp),
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -80,12 +82,12 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.mu.Unlock()
 	if !gap.Lengthened {
-		hint := gap.Hint()
+		hint := gap.Remedy()
 		if gap.Refillable() && !gap.Polled && !gap.Messages {
-			hint = `run "walpost recover" unless the relay backfills the gap automatically`
+			hint = problem.Do("run %q unless the relay backfills the gap automatically", walpost.Recover)
 		}
 		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", stored.Reword(gap.Detail)),
-			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", hint))
+			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.Stringer("hint", hint))
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -218,34 +220,35 @@ func (v *Verdict) String() string {
 }
 
 // Hint is what to do about it, by whose fault it is.
-func (v *Verdict) Hint(i *slot.Info) string {
+func (v *Verdict) Hint(i *slot.Info) *problem.Remedy {
 	switch v.Fault {
 	case Transaction:
 		if p := i.RestartPinner; p != nil && p.Prepared != "" {
-			return fmt.Sprintf("the relay is up to date, but the prepared transaction %q retains WAL: %s", p.Prepared, p.End())
+			return problem.Do("the relay is up to date, but the prepared transaction %q retains WAL: %s", p.Prepared, p.End())
 		} else if p != nil {
-			return fmt.Sprintf("the relay is up to date, but the transaction of PID %d (%s) retains WAL: finish it, or %s", p.PID, p.Application, p.End())
+			return problem.Do("the relay is up to date, but the transaction of PID %d (%s) retains WAL: finish it, or %s", p.PID, p.Application, problem.Literal(p.End()))
 		}
 		if !i.Active {
-			return `start "walpost run": little is left to publish, but PostgreSQL releases WAL only while the slot is consumed`
+			return problem.Do("start %q: little is left to publish, but PostgreSQL releases WAL only while the slot is consumed", walpost.Run)
 		}
 		if p := i.Unaged; p != nil {
-			return fmt.Sprintf("if the oldest open transaction, of PID %d (%s), persists, finish it, or %s. "+
-				"It may retain the WAL, but this role needs pg_read_all_stats to see its age", p.PID, p.Application, p.End())
+			return problem.Do("if the oldest open transaction, of PID %d (%s), persists, finish it, or %s", p.PID, p.Application, problem.Literal(p.End())).
+				Warn("It may retain the WAL, but this role needs pg_read_all_stats to see its age")
 		}
-		return "unless the next checkpoint releases the WAL, check pg_stat_activity on the primary as a superuser. " +
-			"The relay is up to date, and its role sees no old transaction"
+		return problem.Do("unless the next checkpoint releases the WAL, check pg_stat_activity on the primary as a superuser").
+			Then("The relay is up to date, and its role sees no old transaction")
 	case OtherSlot:
-		return fmt.Sprintf("start the consumer of slot %q; if it is retired, see docs/operator-commands.md#drain-and-drop", i.OtherSlot)
+		return problem.Do("start the consumer of slot %q", i.OtherSlot).
+			Or("if it is retired, see docs/operator-commands.md#drain-and-drop")
 	case Archiver:
-		return "check the PostgreSQL log for why archive_command or archive_library fails; the WAL is released once archiving works again"
+		return problem.Do("check the PostgreSQL log for why archive_command or archive_library fails; the WAL is released once archiving works again")
 	case KeepSize:
-		return "lower wal_keep_size, and reload the server; standbys with a slot do not need it"
+		return problem.Do("lower wal_keep_size, and reload the server; standbys with a slot do not need it")
 	}
 	if i.Active {
-		return `the relay is not keeping up: check "walpost status" for the cause, or ` + v.RaiseLimit()
+		return problem.Do("the relay is not keeping up: check %q for the cause, or %s", walpost.Status, v.RaiseLimit())
 	}
-	return `start "walpost run", or ` + v.RaiseLimit()
+	return problem.Do("start %q, or %s", walpost.Run, v.RaiseLimit())
 }
 
 // RaiseLimit returns the hint that names the setting which limits the retained WAL.

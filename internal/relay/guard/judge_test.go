@@ -81,10 +81,10 @@ func TestJudge(t *testing.T) {
 		if v.Stage == Release && v.Helps != (v.Fault == Ours) {
 			t.Errorf("%s: letting the slot go helps: %t", test.name, v.Helps)
 		}
-		if v.Stage > Calm && (v.String() == "" || v.Hint(test.in.Slot) == "") {
+		if v.Stage > Calm && (v.String() == "" || v.Hint(test.in.Slot) == nil) {
 			t.Errorf("%s: nothing is said", test.name)
 		}
-		if v.Stage > Calm && v.Limit == "budget" && strings.Contains(v.Hint(test.in.Slot), "max_slot_wal_keep_size") {
+		if v.Stage > Calm && v.Limit == "budget" && strings.Contains(v.Hint(test.in.Slot).String(), "max_slot_wal_keep_size") {
 			t.Errorf("%s: the hint names another limit: %s", test.name, v.Hint(test.in.Slot))
 		}
 	}
@@ -96,7 +96,7 @@ func TestNoTransactionIsSeen(t *testing.T) {
 	for active, want := range map[bool]string{true: "sees no old transaction", false: `start "walpost run"`} {
 		i := info(8*gb, 0, 0)
 		i.Active = active
-		if v := Judge(Input{Slot: i, Budget: 8 * gb}); !strings.Contains(v.Hint(i), want) {
+		if v := Judge(Input{Slot: i, Budget: 8 * gb}); !strings.Contains(v.Hint(i).String(), want) {
 			t.Errorf("active %t: %s", active, v.Hint(i))
 		}
 	}
@@ -108,7 +108,7 @@ func TestOtherSlotHolds(t *testing.T) {
 	i := info(1*gb, 0, 0)
 	i.OtherSlot, i.OtherSlotsMax = "old", new(40*gb)
 	v := Judge(Input{Slot: i, Budget: 10 * gb})
-	if hint := v.Hint(i); v.Fault != OtherSlot || !strings.Contains(hint, `start the consumer of slot "old"`) {
+	if hint := v.Hint(i); v.Fault != OtherSlot || !strings.Contains(hint.String(), `start the consumer of slot "old"`) {
 		t.Errorf("fault %q: %s", v.Fault, hint)
 	}
 }
@@ -123,7 +123,7 @@ func TestPreparedTransaction(t *testing.T) {
 		v := Judge(Input{Slot: i, Budget: retained})
 		const want = `the relay is up to date, but the prepared transaction "it's" retains WAL: ` +
 			`check the application's transaction manager: if it has committed the other participants, commit prepared 'it''s', otherwise rollback prepared 'it''s', in database shop`
-		if hint := v.Hint(i); v.Stage != Release || v.Fault != Transaction || hint != want {
+		if hint := v.Hint(i); v.Stage != Release || v.Fault != Transaction || hint.String() != want {
 			t.Errorf("%d bytes: %s, fault %q: %s", retained, v.Stage, v.Fault, hint)
 		}
 	}

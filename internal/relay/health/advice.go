@@ -1,11 +1,18 @@
 package health
 
-// Advice returns a finding with a text and a hint. A command that is not empty becomes its next step.
-func Advice(code Code, text, hint, command string) Finding {
-	f := finding(code, text, hint)
-	if command != "" {
-		f.run(command)
-	}
+import (
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+)
+
+// Advice returns a finding with a text and a hint.
+func Advice[A problem.Advice](code Code, text string, hint A) Finding {
+	return finding(code, text, hint)
+}
+
+// WithCommand returns the finding with a command as its next step.
+func (f Finding) WithCommand(c walpost.Command) Finding {
+	f.run(c)
 	return f
 }
 

@@ -6,7 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // CheckOutcome is the result of a check that init or the relay makes, too. The zero value means that it did not run.
@@ -186,12 +187,12 @@ func (f *CheckPostgresFacts) checkOutbox(w *checkWriter) {
 }
 
 func (f *CheckPostgresFacts) checkObject(item checkItem, o CheckObject) {
-	command := "walpost init"
+	command := walpost.Init
 	if f.NoTable {
-		command += " --create-table"
+		command = walpost.InitCreateTable
 	}
 	if !f.MayInit {
-		item, command = item.by(checkTableOwner), command+" --grant-relay "+shell.Quote(f.Role)
+		item, command = item.by(checkTableOwner), command.And(walpost.InitGrantRelay.With(f.Role))
 	}
 	switch {
 	case o.Statement != "" && !f.MayInit:
@@ -201,9 +202,9 @@ func (f *CheckPostgresFacts) checkObject(item checkItem, o CheckObject) {
 	case o.RelayCreates:
 		item.pass("%q does not exist yet; the relay creates it at startup", o.Name)
 	case o.NeverCreated && item.code == "walpost_tables" && f.Source.runsWithoutTables():
-		item.add(Warn, "walpost's tables do not exist; without them there is no quarantine, and a crash duplicates events", command)
+		item.advise(Warn, "walpost's tables do not exist; without them there is no quarantine, and a crash duplicates events", problem.Run(command))
 	case o.NeverCreated:
-		item.add(Fail, fmt.Sprintf("%q does not exist yet", o.Name), command)
+		item.advise(Fail, fmt.Sprintf("%q does not exist yet", o.Name), problem.Run(command))
 	case item.outcome(o.CheckOutcome):
 		item.pass("%s", o.Seen)
 	}

@@ -2,15 +2,12 @@ package health
 
 import (
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
 )
 
 // CheckLine is one line of "walpost check". Code and Subject identify it, whatever its severity.
@@ -83,8 +80,13 @@ func (i checkItem) by(role string) checkItem {
 }
 
 func (i checkItem) add(severity Severity, text, next string) {
+	i.advise(severity, text, problem.Plain(next))
+}
+
+// advise writes the line. Its next step is the whole remedy, since a line has no hint.
+func (i checkItem) advise(severity Severity, text string, next *problem.Remedy) {
 	f := Finding{Severity: severity, Part: i.to.part, Text: text, Next: next}
-	if next != "" {
+	if next != nil {
 		f.Role = i.role
 	}
 	i.to.Lines = append(i.to.Lines, CheckLine{i.code, f, i.subject})
@@ -98,24 +100,14 @@ func (i checkItem) skip() {
 
 // problem reports an error with its own hint, in the words of init and the relay.
 func (i checkItem) problem(severity Severity, err error) {
-	text, next := err.Error(), problem.HintOr(err, "fix the cause, and run the check again")
-	if sql := leadingSQL(err); sql != "" { // the statement stands alone, so that it can be pasted
-		if remark, ok := strings.CutPrefix(next, sql); ok {
-			text, next = text+" (about the fix: "+strings.TrimLeft(remark, ";, ")+")", sql
-		}
+	text, next := err.Error(), problem.RemedyOr(err, "fix the cause, and run the check again")
+	first := next.First()
+	remark := problem.Plain(strings.TrimPrefix(first.Warning.String(), ", ")).Append(next.After(next.Next()))
+	if first.SQL != "" && remark != nil { // the statement stands alone, so that it can be pasted
+		text += " (about the fix: " + remark.String() + ")"
+		next = problem.SQL(first.SQL)
 	}
-	i.add(severity, text, next)
-}
-
-// leadingSQL returns the statement with which an error's hint begins, or "".
-func leadingSQL(err error) string {
-	if e, ok := errors.AsType[*slot.Error](err); ok && e.HintSQL != "" {
-		return e.HintSQL
-	}
-	if e, ok := errors.AsType[*pg.Error](err); ok {
-		return e.HintSQL
-	}
-	return ""
+	i.advise(severity, text, next)
 }
 
 // certificateNotice is how long before its expiry a certificate gets a warning.

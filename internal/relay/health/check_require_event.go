@@ -3,6 +3,9 @@ package health
 import (
 	"fmt"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // CheckGuards is what "walpost require-event" has installed for the configured outbox.
@@ -24,7 +27,7 @@ type CheckGuard struct {
 // check writes no line if nothing is guarded.
 func (f CheckGuards) check(w *checkWriter) {
 	const code = "require_event"
-	const reinstall = `run "walpost require-event TABLE" again, with the guard's --columns and --warn`
+	reinstall := problem.Do("run %q again, with the guard's --columns and --warn", walpost.RequireEvent)
 	if f.Err != nil {
 		w.item(code, "").problem(Warn, f.Err)
 	}
@@ -40,17 +43,17 @@ func (f CheckGuards) check(w *checkWriter) {
 		}
 		switch {
 		case !g.Enabled:
-			item.add(Fail, fmt.Sprintf("a trigger that guards %s is missing or disabled, so changes without an event go unnoticed", target), reinstall)
+			item.advise(Fail, fmt.Sprintf("a trigger that guards %s is missing or disabled, so changes without an event go unnoticed", target), reinstall)
 		case g.BrokenOutbox != "":
-			item.add(Fail, fmt.Sprintf("the trigger on outbox %s is missing or disabled, as after replacing that table, so a change to %s %s even with its event",
+			item.advise(Fail, fmt.Sprintf("the trigger on outbox %s is missing or disabled, as after replacing that table, so a change to %s %s even with its event",
 				g.BrokenOutbox, target, effect), reinstall)
 		default:
 			item.pass("a change to %s without an event %s", target, effect)
 		}
 	}
 	for _, outbox := range f.Unused {
-		w.item(code, outbox).by(checkTableOwner).add(Fail,
+		w.item(code, outbox).by(checkTableOwner).advise(Fail,
 			fmt.Sprintf("outbox %s has the trigger of require-event, but the guarded table or its triggers are missing", outbox),
-			reinstall+", or with --remove")
+			problem.Do("%s, or with --remove", reinstall))
 	}
 }

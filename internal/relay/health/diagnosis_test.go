@@ -71,7 +71,7 @@ func TestRightCause(t *testing.T) {
 		}},
 		{"between retries, from another machine", MappingMismatch, "(4m 12s)", "(0s)", func(f *Facts) {
 			f.exits()
-			f.LastActive, f.Announced = noon, []Finding{*Stall("abc", MappingMismatch, "", "", "", Stops, earlier)}
+			f.LastActive, f.Announced = noon, []Finding{*Stall("abc", MappingMismatch, "", "", nil, Stops, earlier)}
 		}},
 
 		{"login rate", KafkaUnreachable, "rate of new connections", "password", func(f *Facts) {
@@ -82,10 +82,10 @@ func TestRightCause(t *testing.T) {
 		{"standby in the DSN", OK, "Next: none", "standby", func(f *Facts) { f.Followers, f.Standbys = []string{"db2"}, []slot.OnStandby{{Usable: true}} }},
 
 		{"standby relay with another template", RoutingDiffers, "routes events differently", "Not publishing", func(f *Facts) {
-			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", "", Attention, time.Time{})}
+			f.Announced = []Finding{*Stall("def", RoutingDiffers, "", "", nil, Attention, time.Time{})}
 		}},
 		{"overtaken gap that has just been closed", OK, "Next: none", "order", func(f *Facts) {
-			f.Announced = []Finding{*Stall("abc", BackfillLate, "", "", "", Attention, time.Time{})}
+			f.Announced = []Finding{*Stall("abc", BackfillLate, "", "", nil, Attention, time.Time{})}
 		}},
 		{"standby relay without Kafka", KafkaUnreachable, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
 		{"standby relay with another publication", Publication, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.PublicationErr = noPub }},
@@ -127,7 +127,7 @@ func TestRightCause(t *testing.T) {
 		c.change(f)
 		r, next := Diagnose(f), "none"
 		if first := r.First(); first != nil {
-			next = first.Next
+			next = first.Next.String()
 		}
 		shown := fmt.Sprintf("%s\nMissing: %s\nNext: %s\n%v", r.Verdict.Text, r.Missing, next, r.Parts)
 		if r.Verdict.Code != c.code || !strings.Contains(shown, c.want) || strings.Contains(shown, c.wrong) {

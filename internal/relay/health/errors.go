@@ -10,22 +10,23 @@ import (
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
-// Hint returns the hint of an error, or general advice if it has none.
-func Hint(err error) string {
-	if h := problem.Hint(err); h != "" {
+// RemedyOf returns the remedy of an error, or general advice if it has none.
+func RemedyOf(err error) *problem.Remedy {
+	if h := problem.RemedyOf(err); h != nil {
 		return h
 	}
 	if pg.SQLState(err) != "" {
-		return problem.HintOr(pg.Describe(err), "walpost retries automatically; if the error persists, check the PostgreSQL log")
+		return problem.RemedyOr(pg.Describe(err), "walpost retries automatically; if the error persists, check the PostgreSQL log")
 	}
 	if slot.IsPassing(err) || FromPostgres(err) {
-		return "walpost retries automatically; if the error persists, check the PostgreSQL log and the network"
+		return problem.Do("walpost retries automatically; if the error persists, check the PostgreSQL log and the network")
 	}
-	return "walpost retries automatically; if the error persists, report it as a bug and include this log"
+	return problem.Do("walpost retries automatically; if the error persists, report it as a bug and include this log")
 }
 
 // RefusalCode returns the code for an error with which PostgreSQL or its TLS handshake has answered.
@@ -67,4 +68,4 @@ func FromPostgres(err error) bool {
 }
 
 // KafkaOnlyHint is the next step for events that Kafka has and the database has lost.
-const KafkaOnlyHint = `"walpost kafka-only" lists them; once you have reconciled them with the application's data, run "walpost kafka-only --close REASON"`
+var KafkaOnlyHint = problem.Do("%q lists them; once you have reconciled them with the application's data, run %q", walpost.KafkaOnly, walpost.KafkaOnlyClose)

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -52,7 +54,8 @@ func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, too
 		report := func(code Code, topics []string) Finding {
 			alter := "kafka-configs.sh " + toolFlags + " --alter --entity-type topics --entity-name " + shell.Quote(topics[0]) + " --add-config " + rule.fix
 			return finding(code, rule.text+" in "+Plural(len(topics), "topic")+": "+FirstNames(topics),
-				`run "`+alter+`", and republish deleted events with "walpost replay"; if the setting is intended, list the topic in topics.lossy`)
+				problem.Do(`run "%s", and republish deleted events with %q`, problem.Literal(alter), walpost.Replay).
+					Or("if the setting is intended, list the topic in topics.lossy"))
 		}
 		if topics := switched[true]; topics != nil {
 			f.Found = append(f.Found, report(rule.code, topics))

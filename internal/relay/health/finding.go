@@ -2,7 +2,11 @@
 // "walpost status", /readyz, the status page and "walpost check" all show these findings, so they agree.
 package health
 
-import "time"
+import (
+	"time"
+
+	"github.com/walpost/walpost/internal/base/problem"
+)
 
 // Severity orders findings.
 type Severity string
@@ -46,7 +50,7 @@ type Finding struct {
 	// Text is one sentence with the cause or the value seen.
 	Text string `json:"text"`
 	// Next is the one command or step that resolves it, if there is any.
-	Next string `json:"next,omitempty"`
+	Next *problem.Remedy `json:"next,omitempty"`
 	// Role is who can take that step, such as "table owner".
 	Role string `json:"role,omitempty"`
 
@@ -55,9 +59,8 @@ type Finding struct {
 	// Cause is Text in a few words, for the verdict.
 	Cause string `json:"cause,omitempty"`
 	// Hint is Next with its conditions and alternatives.
-	Hint string `json:"hint,omitempty"`
-	// NextIsCommand says that Next can be pasted into a shell or psql.
-	NextIsCommand bool `json:"-"`
+	Hint *problem.Remedy `json:"hint,omitempty"`
+
 	// Since is when it began; zero: not known.
 	Since  time.Time `json:"since,omitzero"`
 	Impact Impact    `json:"-"`

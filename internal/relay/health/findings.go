@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
@@ -150,9 +152,9 @@ func CannotTakeOver(fault Finding, detail string) Finding {
 }
 
 // Stall rebuilds a finding that a relay has announced. Its texts are empty for a role that may not see them.
-func Stall(instance string, code Code, cause, text, hint string, impact Impact, since time.Time) *Finding {
+func Stall(instance string, code Code, cause, text string, hint *problem.Remedy, impact Impact, since time.Time) *Finding {
 	f := finding(code, cmp.Or(text, "instance "+instance+" reports "+code.name),
-		cmp.Or(hint, `run "walpost status" beside instance `+instance+", or read its log"))
+		cmp.Or(hint, problem.Do("run %q beside instance %s, or read its log", walpost.Status, instance)))
 	f.Cause, f.Since = cmp.Or(cause, f.Cause), since
 	f.rate(impact)
 	return &f
@@ -194,7 +196,7 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 	l.add(DeletedTopics(f.DeletedTopics)...)
 	if f.KafkaOnly.Events > 0 {
 		found := finding(KafkaOnly, f.Source.kafkaOnlyText(f), KafkaOnlyHint)
-		found.run("walpost kafka-only")
+		found.run(walpost.KafkaOnly)
 		l.add(found)
 	}
 	l.addErr(IDsReused, f.Reused)
@@ -209,7 +211,8 @@ func routingChanged(changes []checkpoint.RoutingChange) Finding {
 		texts = append(texts, c.Text+" at "+Stamp(c.At))
 	}
 	found := finding(RoutingChanged, "the routing has changed, so consumers may have missed events or read them out of order: "+FirstNames(texts),
-		`revert the change if it is unintended, check the consumers, and run "walpost maintenance acknowledge --reason WHY". "walpost verify" lists events in the wrong topic`)
+		problem.Do("revert the change if it is unintended, check the consumers, and run %q", walpost.Acknowledge).
+			Then("%q lists events in the wrong topic", walpost.Verify))
 	found.Cause, found.Since = found.Cause+" ("+changes[len(changes)-1].Text+")", changes[0].At
 	return found
 }
@@ -246,22 +249,23 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 			g.Detail = stored.GapDetail(g.Detail).WithCause("see above")
 		}
 	}
-	found := finding(gapCode(g), g.String(), g.Hint())
+	found := finding(gapCode(g), g.String(), g.Remedy())
 	found.Since, found.Subject = g.NotedAt, gapSubject(g.ID)
 	if recoverable(g) {
-		if found.run("walpost recover"); g.Apart {
-			found.run(fmt.Sprintf("walpost recover --gap %d", g.ID))
+		found.run(walpost.Recover)
+		if g.Apart {
+			found.run(walpost.Recover.ForGap(g.ID))
 		}
 	}
 	waits := g.Requested && g.Read == 0 && f.Slot != nil && (f.Slot.Active || len(f.Instances) > 0) // a relay backfills before it streams
 	switch {
 	case said.has(KafkaDiffers):
-		found.advise(`first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`)
+		found.advise(problem.Do("first stop the relay that publishes to another Kafka cluster: %q would make it publish these events there", walpost.Recover))
 	case waits && f.Slot.RestartPinner != nil:
-		found.advise(OlderText(f.Slot.RestartPinner))
+		found.advise(problem.Plain(OlderText(f.Slot.RestartPinner)))
 		found.endTransaction(f.Slot.RestartPinner)
 	case waits && f.Slot.Unaged != nil:
-		found.Hint += ". " + UnagedText(f.Slot.Unaged)
+		found.Hint = found.Hint.Then("%s", UnagedText(f.Slot.Unaged))
 	}
 	return found
 }
@@ -282,9 +286,10 @@ func (f *Facts) flowFindings(l *list, reported []Finding) {
 }
 
 func (f *Facts) noRelay() Finding {
-	code, hint := NoRelay, ""
+	code := NoRelay
+	var hint *problem.Remedy
 	if r := f.Relay; r != nil {
-		hint = "check the responding instance's other findings, or its log, for why it is not streaming"
+		hint = problem.Do("check the responding instance's other findings, or its log, for why it is not streaming")
 		if _, known := kinds[Code{r.State}]; known {
 			code = Code{r.State}
 		}
@@ -300,11 +305,11 @@ func (f *Facts) noRelay() Finding {
 		found.run(f.Source.runCommand())
 	case f.backfills():
 		found.Cause = "the relay is backfilling a gap"
-		found.advise("wait for the backfill to finish; if it does not, read the relay's log")
+		found.advise(problem.Do("wait for the backfill to finish").Or("if it does not, read the relay's log"))
 	case code == NoRelay:
 		found.Cause = "a relay is running, but not streaming"
 		if f.Relay == nil {
-			found.advise("read the relay's log")
+			found.advise(problem.Do("read the relay's log"))
 		}
 	}
 	return found
@@ -312,7 +317,7 @@ func (f *Facts) noRelay() Finding {
 
 // adviseGrant makes access to walpost's tables the next step of a finding whose remedy depends on their contents.
 func (f *Facts) adviseGrant(found *Finding) {
-	found.advise(Hint(f.GapsDenied))
+	found.advise(RemedyOf(f.GapsDenied))
 	found.NeedOwner()
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -31,13 +32,13 @@ func TestSameFault(t *testing.T) {
 func TestCheckShowsSQLOnItsOwn(t *testing.T) {
 	t.Parallel()
 	const sql = `alter table "a; b" set logged`
-	for hint, want := range map[string][2]string{
-		sql + "; rows are missing": {"start: unlogged (about the fix: rows are missing)", sql},
-		"first add a key. " + sql:  {"start: unlogged", "first add a key. " + sql},
+	for hint, want := range map[*problem.Remedy][2]string{
+		problem.SQL(sql).Warn("rows are missing"):    {"start: unlogged (about the fix: rows are missing)", sql},
+		problem.SQL(sql).Prefix("first add a key. "): {"start: unlogged", "first add a key. " + sql},
 	} {
 		var report checkWriter
-		checkItem{to: &report}.problem(Fail, fmt.Errorf("start: %w", &slot.Error{Text: "unlogged", HintText: hint, HintSQL: sql}))
-		if line := report.Lines[0]; line.Text != want[0] || line.Next != want[1] {
+		checkItem{to: &report}.problem(Fail, fmt.Errorf("start: %w", &slot.Error{Text: "unlogged", Fix: hint}))
+		if line := report.Lines[0]; line.Text != want[0] || line.Next.String() != want[1] {
 			t.Errorf("got %q and %q, want %q", line.Text, line.Next, want)
 		}
 	}

@@ -7,26 +7,27 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/sink"
 )
 
 // Instance is what only a running relay knows. Its JSON is the field "relay" of "walpost status".
 type Instance struct {
-	Instance      string       `json:"instance"`
-	State         string       `json:"state"`
-	Since         time.Time    `json:"since"`
-	Reason        *string      `json:"reason"`
-	Detail        *string      `json:"detail"`
-	Hint          *string      `json:"hint"`
-	LagSeconds    *float64     `json:"lag_seconds"`
-	InFlight      int64        `json:"in_flight_events"`
-	Partitions    int          `json:"in_flight_partitions"`
-	Published     uint64       `json:"published_events"`
-	PublishedSec  float64      `json:"published_per_second"`
-	Poison        *PoisonEvent `json:"poison"`
-	Protection    Protection   `json:"protection"`
-	SnapshotRows  *uint64      `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
-	SnapshotTotal uint64       `json:"snapshot_total_rows,omitempty"`
+	Instance      string          `json:"instance"`
+	State         string          `json:"state"`
+	Since         time.Time       `json:"since"`
+	Reason        *string         `json:"reason"`
+	Detail        *string         `json:"detail"`
+	Hint          *problem.Remedy `json:"hint"`
+	LagSeconds    *float64        `json:"lag_seconds"`
+	InFlight      int64           `json:"in_flight_events"`
+	Partitions    int             `json:"in_flight_partitions"`
+	Published     uint64          `json:"published_events"`
+	PublishedSec  float64         `json:"published_per_second"`
+	Poison        *PoisonEvent    `json:"poison"`
+	Protection    Protection      `json:"protection"`
+	SnapshotRows  *uint64         `json:"snapshot_rows,omitempty"` // read so far; only during the initial snapshot
+	SnapshotTotal uint64          `json:"snapshot_total_rows,omitempty"`
 
 	At           time.Time `json:"-"`
 	Streaming    bool      `json:"-"` // it has the slot
@@ -75,9 +76,10 @@ type PoisonEvent struct {
 
 // Hold is a partition, topic or, without Topic, cluster that takes no events.
 type Hold struct {
-	Topic, Reason, Detail, Hint string
-	Transient                   bool
-	Since                       time.Time
+	Topic, Reason, Detail string
+	Hint                  *problem.Remedy
+	Transient             bool
+	Since                 time.Time
 }
 
 // InstanceID is the last part of a relay's application_name.
@@ -133,24 +135,24 @@ func (l *Instance) Unready() *Finding {
 	var f Finding
 	switch p := l.Poison; {
 	case p != nil:
-		f = finding(Poison, fmt.Sprintf("event %s of table %s at %s cannot be published: %s", p.EventID, p.Table, p.CommitLSN, p.Reason), cmp.Or(hold.Hint, deref(l.Hint)))
+		f = finding(Poison, fmt.Sprintf("event %s of table %s at %s cannot be published: %s", p.EventID, p.Table, p.CommitLSN, p.Reason), cmp.Or(hold.Hint, l.Hint))
 		if cause := quarantineCause(hold.Reason, hold.Topic); cause != "" {
 			f.Cause, f.Role = "an event is refused: "+cause, byKafka
 		}
 	case l.Reason == nil, l.State == string(WaitingForSlot), reason == GapUnproven, reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
 		return nil
 	case reason == Gap && l.State != string(Stopped):
-		f = finding(reason, detail, deref(l.Hint))
+		f = finding(reason, detail, l.Hint)
 		f.Subject = l.worstGap
 	case reason == KafkaMoved, reason == CheckpointDenied, reason == RoutingDiffers:
-		f = finding(reason, detail, deref(l.Hint))
+		f = finding(reason, detail, l.Hint)
 	case reason == TwoPrimaries && l.Streaming:
-		f = finding(reason, detail, deref(l.Hint))
+		f = finding(reason, detail, l.Hint)
 		f.rate(Loses)
 	case hold.Topic != "":
-		f = finding(reason, eventsWait(detail), deref(l.Hint))
+		f = finding(reason, eventsWait(detail), l.Hint)
 	default:
-		f = finding(reason, notPublishing(OrUnknown(detail)), deref(l.Hint))
+		f = finding(reason, notPublishing(OrUnknown(detail)), l.Hint)
 	}
 	switch {
 	case l.State == string(Stopped), f.Code == DSNChanged:

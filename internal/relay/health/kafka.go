@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
@@ -45,7 +47,7 @@ func (f *Facts) probeFinding() *Finding {
 	if e.Verdict.Class != client.Passing {
 		code = KafkaRefuses
 	}
-	found := finding(code, "Kafka cannot be used from here: "+e.Error(), e.Hint())
+	found := finding(code, "Kafka cannot be used from here: "+e.Error(), e.Remedy())
 	found.Cause = cmp.Or(kafkaCause(e.Verdict.Reason), found.Cause)
 	if l := f.Relay; l != nil {
 		hold := l.clusterHold()
@@ -85,7 +87,8 @@ func OtherKafka(info *slot.Info, theirs, ours string) *Finding {
 	return new(finding(KafkaDiffers,
 		fmt.Sprintf("the relay using slot %q publishes to another Kafka cluster: %s instead of the configured %s (application %s on %s, PostgreSQL PID %d)",
 			info.Name, theirs, ours, info.HolderApplication, cmp.Or(info.HolderAddress, "the database host"), *info.ActivePID),
-		`stop that relay and start one with this configuration, which records a gap that "walpost recover" backfills. If the other cluster is the intended one, correct kafka.brokers here`))
+		problem.Do("stop that relay and start one with this configuration, which records a gap that %q backfills", walpost.Recover).
+			Else("If the other cluster is the intended one, correct kafka.brokers here")))
 }
 
 func (f *Facts) otherKafka() *Finding {

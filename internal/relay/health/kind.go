@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -62,11 +63,11 @@ type Kind struct {
 	Part    Part
 	Impact  Impact
 	Alert   Alert
-	Planned bool   // announced maintenance can explain it
-	Role    string // who takes the next step
-	Cause   string // a few words for the verdict
-	Meaning string // Markdown, for the reference page
-	Next    string // the next step, unless a finding has a more specific one
+	Planned bool            // announced maintenance can explain it
+	Role    string          // who takes the next step
+	Cause   string          // a few words for the verdict
+	Meaning string          // Markdown, for the reference page
+	Next    *problem.Remedy // applies unless a finding has a more specific one
 }
 
 var kinds = map[Code]Kind{}
@@ -98,11 +99,12 @@ func (c Code) Recurs() bool {
 }
 
 // finding fills in what the code implies.
-func finding(code Code, text, hint string) Finding {
+func finding[A problem.Advice](code Code, text string, hint A) Finding {
 	k := code.Kind()
 	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
-	if f.advise(hint); hint == "" || code == MappingMismatch { // its hint ends with a last resort that can lose events
-		f.Next = FirstStep(strings.ReplaceAll(k.Next, "`", `"`))
+	f.advise(problem.AsRemedy(hint))
+	if f.Hint == nil || code == MappingMismatch { // its hint ends with a last resort that can lose events
+		f.Next = k.Next.Next()
 	}
 	if code == PostgresRefuses {
 		f.Cause = cmp.Or(refusalCause(text), f.Cause)
@@ -112,7 +114,9 @@ func finding(code Code, text, hint string) Finding {
 }
 
 // FindingOf returns the finding with an error's text and hint.
-func FindingOf(code Code, err error) Finding { return finding(code, err.Error(), problem.Hint(err)) }
+func FindingOf(code Code, err error) Finding {
+	return finding(code, err.Error(), problem.RemedyOf(err))
+}
 
 // Alert returns the severity of the finding's alert. A fault that stops only a check, and no events, does not page.
 func (f *Finding) Alert() Alert {
@@ -133,12 +137,26 @@ func (f *Finding) rate(impact Impact) {
 }
 
 // advise sets the hint, and makes its first step the next step.
-func (f *Finding) advise(hint string) { f.Hint, f.Next, f.NextIsCommand = hint, FirstStep(hint), false }
+func (f *Finding) advise(hint *problem.Remedy) {
+	f.Hint = hint
+	f.Next = hint.Next()
+}
 
 // run makes a command the next step.
-func (f *Finding) run(command string) { f.Next, f.NextIsCommand = command, true }
+func (f *Finding) run(c walpost.Command) { f.Next = problem.Run(c) }
+
+// WithFlags returns the finding with the relay's flags in its commands.
+func (f Finding) WithFlags(flags problem.Flags) Finding {
+	f.Next = f.Next.With(flags)
+	f.Hint = f.Hint.With(flags)
+	return f
+}
 
 // endTransaction makes ending a transaction the next step. A prepared one has no single command.
 func (f *Finding) endTransaction(p *slot.Pinner) {
-	f.Next, f.NextIsCommand, f.Role = p.End(), p.Prepared == "", byDBA
+	f.Role = byDBA
+	f.Next = problem.SQL(p.End())
+	if p.Prepared != "" {
+		f.Next = problem.Plain(p.End())
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -68,7 +69,7 @@ func (f *Facts) decoding() *Finding {
 		"wait for decoding to catch up; if the lag keeps growing, slow down bulk writes on this server")
 	if found.Cause = "PostgreSQL is decoding " + size + " of WAL"; s.Spills {
 		found.Cause += ", with a large transaction that spills to disk"
-		found.advise("wait for decoding to catch up; smaller transactions or a higher logical_decoding_work_mem avoid the spill")
+		found.advise(problem.Do("wait for decoding to catch up; smaller transactions or a higher logical_decoding_work_mem avoid the spill"))
 	} else if s.Streams {
 		found.Cause += ", with a large transaction that is streamed"
 	}

@@ -1,9 +1,8 @@
 package health
 
 import (
-	"fmt"
-
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // UndecidedRows describes outbox rows that predate the slot or cursor and await the operator's decision. unstarted is
@@ -11,7 +10,8 @@ import (
 func UndecidedRows(source Source, unstarted bool) error {
 	noun, hint := source.olderRows()
 	if unstarted {
-		hint = fmt.Sprintf(`start "%[1]s --snapshot initial" to publish the older rows first, or "%[1]s --snapshot none" to skip them`, source.runCommand())
+		hint = problem.Do("start %q to publish the older rows first, or %q to skip them",
+			source.runCommand().And(walpost.RunSnapshot), source.runCommand().And(walpost.RunNoSnapshot))
 	}
 	return problem.New("the outbox has rows that are older than the "+noun+": they may be missing in Kafka, and no decision to publish or skip them is recorded", hint)
 }

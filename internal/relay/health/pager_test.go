@@ -60,7 +60,7 @@ func TestIncidentAlerts(t *testing.T) {
 		"compaction":         {TopicCompacted, Page, "--entity-name t ", "", topic("compact", time.Minute, true)},
 		"short retention":    {TopicRetention, Page, "--entity-name t ", "", topic("delete", time.Minute, true)},
 		"always compacted":   {TopicLossy, Ticket, "--entity-name t ", "", topic("compact,delete", time.Hour, false)},
-		"expiring certificate": {CertificateExpiring, Ticket, FirstStep(RenewBroker), "", func(f *Facts) {
+		"expiring certificate": {CertificateExpiring, Ticket, RenewBroker, "", func(f *Facts) {
 			f.NoteExpiry(Postgres, RenewServer, &x509.Certificate{NotAfter: noon.AddDate(0, 1, 0)})
 			f.NoteExpiry(Kafka, RenewBroker, &x509.Certificate{NotAfter: noon.AddDate(0, 0, 3)})
 		}},
@@ -85,7 +85,7 @@ func TestIncidentAlerts(t *testing.T) {
 		all := slices.Concat(r.Findings, r.Notes)
 		if len(all) != 1 || all[0].Code != c.code || all[0].Alert() != c.alert {
 			t.Errorf("%s: want only %s as a %s, got %+v", name, c.code, c.alert, all)
-		} else if shown := all[0].Cause + all[0].Next; !strings.Contains(shown, c.want) || c.wrong != "" && strings.Contains(shown, c.wrong) {
+		} else if shown := all[0].Cause + all[0].Next.String(); !strings.Contains(shown, c.want) || c.wrong != "" && strings.Contains(shown, c.wrong) {
 			t.Errorf("%s: want %q and not %q in %q", name, c.want, c.wrong, shown)
 		}
 	}
@@ -114,7 +114,7 @@ func TestTopicCreationReachesNoBroker(t *testing.T) {
 func TestSurveyKeepsTopicFindingsWithoutKafka(t *testing.T) {
 	t.Parallel()
 	f := healthyFacts()
-	f.Relay.Reported = []Finding{Received(TopicCompacted, Surveyed, "", "")}
+	f.Relay.Reported = []Finding{Received(TopicCompacted, Surveyed, "", nil)}
 	f.Topics = map[string]client.TopicSettings{"orders": {}}
 	if f.RecallFindings(); len(Survey(f, nil)) > 0 {
 		t.Error("the finding outlived its cause")

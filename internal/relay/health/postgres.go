@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -81,7 +83,7 @@ func (f *Facts) explainFullLimit(l *list) {
 	}
 	if i := slices.IndexFunc(*l, func(found Finding) bool { return found.Code == TooManyConnections }); i >= 0 {
 		(*l)[i].Text += "; " + f.FullLimit
-		(*l)[i].advise(hint)
+		(*l)[i].advise(problem.Plain(hint))
 	} else if !f.active() {
 		*l = slices.Insert(*l, 0, finding(TooManyConnections, f.FullLimit, hint)) // the cause of "no relay"
 	}
@@ -94,8 +96,8 @@ func (f *Facts) addFailedQueries(l *list) {
 		if found.Code == TableLocked && l.has(TableLocked) {
 			continue
 		}
-		if found.Text = "cannot check " + q.Subject + ": " + found.Text; found.Hint == "" {
-			found.advise("check the PostgreSQL log")
+		if found.Text = "cannot check " + q.Subject + ": " + found.Text; found.Hint == nil {
+			found.advise(problem.Do("check the PostgreSQL log"))
 		}
 		found.rate(Attention)
 		l.add(found)
@@ -110,7 +112,8 @@ func UnseenStandbys(slot string, followers []string, listed int) *Finding {
 	unseen := Plural(len(followers)-listed, "standby")
 	found := finding(StandbyUnseen,
 		fmt.Sprintf("cannot check slot %q on %s that the DSN does not list, so a failover may lose the slot; the primary replicates to %s", slot, unseen, FirstNames(followers)),
-		`run "walpost status" with every server's own address in --dsn, or check on each standby that pg_replication_slots has the slot and that it is not temporary`)
+		problem.Do("run %q with every server's own address in --dsn, or check on each standby that pg_replication_slots has the slot and "+
+			"that it is not temporary", walpost.Status))
 	found.Cause = "the slot cannot be checked on " + unseen
 	return &found
 }

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
@@ -72,23 +74,23 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 		if fits {
 			cause = "topic " + r.Topic + " was too small for them, and awaits a retry"
 			why = "they were larger than the topic allowed (" + r.Reason + ")"
-			hint = `the topic's limit has been raised: run "` + retryCommand(r) + `"`
+			hint = problem.Describe("the topic's limit has been raised: run %q", retryCommand(r))
 		}
 		if group.Topics != nil {
 			where = fmt.Sprintf(" for %d topics (%s)", len(group.Topics), FirstNames(group.Topics))
 			cause = fmt.Sprintf("%d topics refuse them (%s)", len(group.Topics), r.Reason)
-			hint = "for topic " + r.Topic + ": " + hint
+			hint = hint.Prefix("for topic %s: ", r.Topic)
 			if r.Reason == sink.TopicMissing {
 				cause = fmt.Sprintf("%d topics are missing", len(group.Topics))
-				hint = unintendedTopics + ". Otherwise the events are published once their topics exist"
+				hint = unintendedTopics.Else("Otherwise the events are published once their topics exist")
 			}
-			hint = `"walpost quarantine list --code ` + shell.Quote(r.Reason) + `" shows them; ` + hint
+			hint = problem.Do("%q shows them", walpost.QuarantineListCode.With(r.Reason)).Append(hint)
 		}
 		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
-			hint = GapFirst + ". Then: " + hint
+			hint = problem.Do(GapFirst).Then("Then: %s", hint)
 		}
 		f := finding(Quarantined, fmt.Sprintf("%s%s quarantined since %s: %s", Plural(r.Events, "event"), where, r.Oldest.UTC().Format(time.RFC3339), why),
-			hint+". Next retry: "+NextTry(r.Reason, r.RetryAt, r.WholeTopic))
+			hint.Then("Next retry: %s", NextTry(r.Reason, r.RetryAt, r.WholeTopic)))
 		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
 		f.Cause = Plural(r.Events, "event") + " quarantined: " + cause
 		if fits && len(gaps) == 0 && group.Topics == nil {
@@ -100,13 +102,13 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 	}
 	if q.Unlisted && more > 0 {
 		list = append(list, finding(Quarantined, fmt.Sprintf("%d more events are quarantined for other reasons or topics", more),
-			`"walpost quarantine list" shows them; `+unintendedTopics))
+			problem.Do("%q shows them", walpost.QuarantineList).Append(unintendedTopics)))
 	}
 	return list
 }
 
-const unintendedTopics = `if the topic names are unintended, correct the application, set topics.allow ` +
-	`and see "Replacing and discarding" in docs/quarantine.md`
+var unintendedTopics = problem.If("the topic names are unintended",
+	`correct the application, set topics.allow and see "Replacing and discarding" in docs/quarantine.md`)
 
 // fitsNow reports whether a topic's limit has reached the value that Remedy would advise.
 func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {
@@ -115,39 +117,38 @@ func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {
 }
 
 // retryCommand publishes the events of one reason and topic.
-func retryCommand(r checkpoint.QuarantineReason) string {
-	retry := "walpost quarantine retry --code " + shell.Quote(r.Reason)
+func retryCommand(r checkpoint.QuarantineReason) walpost.Command {
 	if r.Topic == "" {
-		return retry + " --without-topic"
+		return walpost.RetryWithoutTopic.With(r.Reason)
 	}
-	return retry + " --in-topic " + shell.Quote(r.Topic)
+	return walpost.RetryInTopic.With(r.Reason, r.Topic)
 }
 
 // ExplainReason says why events are in quarantine now, and what to do.
-func ExplainReason(r checkpoint.QuarantineReason) (why, hint string) {
+func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Remedy) {
 	why, hint = Meaning(&r), Remedy(r)
 	detail := stored.QuarantineDetail(r.Detail)
 	if now := detail.NotTried(); now != "" && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed()) { // the first reason may be mended
-		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Hint()+"; these events are then published automatically"
+		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Remedy().Then("these events are then published automatically")
 	}
 	return why, hint
 }
 
 // NextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.
-func NextTry(reason string, at time.Time, wholeTopic bool) string {
+func NextTry(reason string, at time.Time, wholeTopic bool) *problem.Remedy {
 	switch {
 	case at.Year() > 1:
-		return at.UTC().Format(time.RFC3339)
+		return problem.Plain(at.UTC().Format(time.RFC3339))
 	case reason == sink.Unavailable:
-		return "within a minute"
+		return problem.Do("within a minute")
 	case reason == sink.RecordsLost:
-		return `after "walpost recover"`
+		return problem.Do("after %q", walpost.Recover)
 	case wholeTopic && reason == sink.TopicMissing:
-		return "when the topic exists"
+		return problem.Do("when the topic exists")
 	case wholeTopic:
-		return "within 5 minutes"
+		return problem.Do("within 5 minutes")
 	}
-	return "only on request"
+	return problem.Do("only on request")
 }
 
 // meanings are the reasons in words.
@@ -182,77 +183,79 @@ func Meaning(r *checkpoint.QuarantineReason) string {
 	return r.Reason
 }
 
-// replaceKey gives one event a key, which also gives its partition.
-const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
-
 // Remedy says what to do about a reason. docs/quarantine.md has the same.
-func Remedy(r checkpoint.QuarantineReason) string {
-	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
-	then := `, then run "` + retryCommand(r) + `"`
-	const compress = "; or, if kafka.compression is none, set it and restart before the retry, since the limit counts compressed bytes"
-	const other = `; or change the event with "walpost quarantine replace"`
-	set := func(setting string) string {
-		return "set " + setting + " on topic " + topic + " unless it is higher" + then
+func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
+	topic, retry := shell.Quote(r.Topic), retryCommand(r)
+	replace := problem.Do("or change the event with %q", walpost.Replace)
+	shrink := problem.Do("or, if kafka.compression is none, set it and restart before the retry, since the limit counts compressed bytes").OrElse(replace)
+	raise := func(setting string, bytes int64) *problem.Remedy {
+		return problem.Do("set %s=%d on topic %s unless it is higher, then run %q", setting, bytes, topic, retry).OrElse(shrink)
 	}
 	detail := stored.QuarantineDetail(r.Detail)
 	switch r.Reason {
 	case sink.Unavailable:
-		hint := detail.Refusal().Hint() + "; these events are then published automatically"
+		hint := detail.Refusal().Remedy().Then("these events are then published automatically")
 		if detail.SuggestsMinISRWithoutRestart() { // the detail is that of one partition
-			hint += ". If some are still waiting a minute after you lower the setting, restart walpost: Kafka exposes the stored records only after a write"
+			return hint.Then("If some are still waiting a minute after you lower the setting, restart walpost: Kafka exposes the stored records only after a write")
 		}
 		return hint
 	case sink.TopicMissing:
 		if latest := detail.Latest(); detail.TopicCreationFailed() { // the relay has tried, and an operator may fail in the same way
-			return fmt.Sprintf(`%s; %s; the events are published automatically once the topic exists. Changing the template does not reroute them: `+
-				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(latest.Cause()), latest.Hint(), topic)
+			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause())).
+				Then("the events are published automatically once the topic exists").
+				Or("Changing the template does not reroute them: %q moves them; run it before newer events go to TOPIC", walpost.ReplaceTopic.With(r.Topic))
 		}
 		// Kafka deletes at once what is older than the topic keeps.
-		return fmt.Sprintf("create topic %s: its events are then published automatically; if columns.timestamp is set, the topic needs a retention.ms of at least %d, because the oldest event is from %s",
-			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
+		return problem.Do("create topic %s: its events are then published automatically", topic).
+			Warn("if columns.timestamp is set, the topic needs a retention.ms of at least %d, because the oldest event is from %s",
+				sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
 	case sink.RecordsLost:
-		return `"walpost recover" backfills the lost events, and a running relay then publishes these automatically. For alternatives, see "When Kafka has lost records" in docs/operator-commands.md`
+		return problem.Describe("%q backfills the lost events, and a running relay then publishes these automatically", walpost.Recover).
+			Or(`For alternatives, see "When Kafka has lost records" in docs/operator-commands.md`)
 	case sink.MessageTooLarge:
-		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + compress + other
+		return raise("max.message.bytes", roomFor(r.Largest))
 	case sink.RecordListTooLarge:
-		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + compress + other // Kafka's default
+		return raise("segment.bytes", max(roomFor(r.Largest), 1<<30)) // Kafka's default
 	case sink.RequestTooLarge:
-		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them (raise kafka.max_request_bytes, too, if it is set)", max(roomFor(r.Largest), 100<<20)) + then + compress + other // Kafka's default
+		return problem.Do("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them "+
+			"(raise kafka.max_request_bytes, too, if it is set), then run %q", max(roomFor(r.Largest), 100<<20), retry).OrElse(shrink) // Kafka's default
 	case sink.InvalidTimestamp:
 		side := "before"
 		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
 			side = "after"
 		}
-		return "set message.timestamp." + side + ".max.ms=9223372036854775807 on topic " + topic +
-			" (brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead)" + then
+		return problem.Do("set message.timestamp.%s.max.ms=9223372036854775807 on topic %s "+
+			"(brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead), then run %q", side, topic, retry)
 	case sink.InvalidRecord:
 		// Kafka would delete the last events of all keys if the topic were not compacted.
-		return fmt.Sprintf(`give each event a key with "%s"; or publish them to a topic that is not compacted: "walpost quarantine replace --code %s --in-topic %s --to-topic TOPIC --reason WHY"`,
-			replaceKey, code, topic)
+		return problem.Do("give each event a key with %q", walpost.ReplaceKey).
+			Or("or publish them to a topic that is not compacted: %q", walpost.ReplaceTopicOfCode.With(r.Reason, r.Topic))
 	case sink.TopicDenied:
-		return "grant WRITE and DESCRIBE on topic " + topic + " to walpost's principal" + then
+		return problem.Do("grant WRITE and DESCRIBE on topic %s to walpost's principal, then run %q", topic, retry)
 	case sink.NoSuchPartition:
-		return fmt.Sprintf(`partition each event by key with "%s"; or, if topic %s should have %d partitions, add them%s (partitions cannot be removed, and adding them moves other keys to different partitions)`,
-			replaceKey, topic, int64(r.Partition)+1, then)
+		return problem.Do("partition each event by key with %q", walpost.ReplaceKey).
+			Or("or, if topic %s should have %d partitions, add them, then run %q "+
+				"(partitions cannot be removed, and adding them moves other keys to different partitions)", topic, int64(r.Partition)+1, retry)
 	case checkpoint.RowMissing:
-		return checkpoint.ErrRowMissing.Hint()
+		return checkpoint.ErrRowMissing.Remedy()
 	case checkpoint.NewerInKafka:
-		return checkpoint.ErrNewerInKafka.Hint()
+		return checkpoint.ErrNewerInKafka.Remedy()
 	case sink.RowTooLarge:
-		return "raise relay.max_event_bytes, raise walpost's memory by five times the increase, and restart" + then + other
+		return problem.Do("raise relay.max_event_bytes, raise walpost's memory by five times the increase, and restart, then run %q", retry).OrElse(replace)
 	case stored.TableUnfit:
+		hint := problem.Do("give the table its mapped columns again, and fill an added column in the existing rows, then run %q", retry)
 		if r.Topic == "" {
-			then += "; these rows have no key, so pause the table's writers until then, or newer events will overtake them"
+			return hint.Warn("these rows have no key, so pause the table's writers until then, or newer events will overtake them")
 		}
-		return "give the table its mapped columns again, and fill an added column in the existing rows" + then
+		return hint
 	case NotMappable:
-		hint := `if the configuration is at fault, correct it and restart` + then
+		hint := problem.If("the configuration is at fault", "correct it and restart, then run %q", retry)
 		if r.Topic == "" {
-			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"; later events of their aggregates are not blocked`
+			hint = hint.Or("or name a topic with %q; later events of their aggregates are not blocked", walpost.ReplaceNoTopic)
 		}
-		return hint + `; if a row is at fault, correct its event with "walpost quarantine replace" (see "Replacing and discarding" in docs/quarantine.md)`
+		return hint.Or(`if a row is at fault, correct its event with %q (see "Replacing and discarding" in docs/quarantine.md)`, walpost.Replace)
 	}
-	return `"walpost quarantine list --code ` + code + `" shows them; fix the cause` + then
+	return problem.Do("%q shows them; fix the cause, then run %q", walpost.QuarantineListCode.With(r.Reason), retry)
 }
 
 // roomFor is a limit that an event of so many bytes passes, with what goes around it.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
@@ -43,7 +45,8 @@ type Readiness struct {
 	State               State
 	Since               time.Time
 	Reason              Code
-	Detail, Hint        string
+	Detail              string
+	Hint                *problem.Remedy
 	Ready, StandbyReady bool
 }
 
@@ -72,7 +75,7 @@ type Process struct {
 	PublicationBroken bool
 	Unpublished       error // a selected table is not published
 	Gaps              []checkpoint.Gap
-	CheckpointOff     string // why no checkpoint is written
+	CheckpointOff     *problem.Remedy // why no checkpoint is written
 
 	Poisoned     bool // an event blocks the pump
 	PoisonSince  time.Time
@@ -84,7 +87,7 @@ type Process struct {
 	OpenTransaction error // a snapshot waits for it
 	Locked          error // a lock ended the last session
 
-	HintOf func(error) string
+	HintOf func(error) *problem.Remedy
 }
 
 // Judge refines the state and decides readiness.
@@ -171,51 +174,54 @@ func (p *Process) findReason() {
 	now, k := p.Now, p.Sink
 	switch {
 	case k.LastContact.IsZero():
-		p.tell(KafkaConnecting, "no broker has responded yet", "check kafka.brokers, and that the brokers are running; the relay keeps retrying")
+		p.tell(KafkaConnecting, "no broker has responded yet", problem.Do("check kafka.brokers, and that the brokers are running; the relay keeps retrying"))
 	case p.Recovering && doubtsTopic(worst(k.Holds, now)):
 		p.tell(Recovering, "a previously written topic or partition is missing from Kafka's metadata: it was deleted, or a broker has just started",
-			"no action is needed: after a few seconds walpost logs its name and continues without it")
+			problem.Do("no action is needed: after a few seconds walpost logs its name and continues without it"))
 	case p.Recovering && p.Locked != nil: // this session is likely to wait for the same lock
 		p.explain(TableLocked, p.Locked)
 	case p.Recovering && p.OpensSnapshot:
 		p.tell(Recovering, "the initial snapshot is counting its rows and checking which of them Kafka has",
-			"no action is needed: the time depends on the size of the tables and topics")
+			problem.Do("no action is needed: the time depends on the size of the tables and topics"))
 	case p.Recovering && p.FollowsSnapshot:
 		p.tell(Recovering, "the deduplication scan is reading the snapshot's events that the slot will send again",
-			"no action is needed: the time depends on the events committed between the slot's creation and the snapshot")
+			problem.Do("no action is needed: the time depends on the events committed between the slot's creation and the snapshot"))
 	case p.Recovering && now.Sub(p.Since) > Silence:
 		p.tell(Recovering, "startup is slow: Kafka is responding slowly, or the deduplication scan has many records to read",
-			"check the brokers' load and the network; "+client.SlowBrokersHint)
+			problem.Do("check the brokers' load and the network; %s", client.SlowBrokersHint))
 	case p.Recovering:
-		p.tell(Recovering, "the deduplication scan is reading what the previous instance delivered", "no action is needed: the log shows when the scan is complete")
+		p.tell(Recovering, "the deduplication scan is reading what the previous instance delivered",
+			problem.Do("no action is needed: the log shows when the scan is complete"))
 	case p.isServerSilent():
-		p.tell(PostgresSilent, fmt.Sprintf("no message from PostgreSQL for %s", Silence), "check the PostgreSQL server and the network; the relay reconnects automatically")
+		p.tell(PostgresSilent, fmt.Sprintf("no message from PostgreSQL for %s", Silence),
+			problem.Do("check the PostgreSQL server and the network; the relay reconnects automatically"))
 		if p.SlotErr == nil && now.Sub(p.SlotAt) < Silence && p.Slot != nil && p.Slot.ActivePID != nil {
-			p.Detail, p.Hint = p.Detail+" or more, though it responds to queries", slot.SilentSenderHint(*p.Slot.ActivePID)
+			p.Detail, p.Hint = p.Detail+" or more, though it responds to queries", problem.Plain(slot.SilentSenderHint(*p.Slot.ActivePID))
 		}
 	case p.Events > 0 && now.Sub(p.Moved) > Silence && now.Sub(p.Since) > Silence:
-		p.tell(KafkaSilent, fmt.Sprintf("events are pending and Kafka acknowledged none for %s", Silence), "check the brokers' logs")
+		p.tell(KafkaSilent, fmt.Sprintf("events are pending and Kafka acknowledged none for %s", Silence), problem.Do("check the brokers' logs"))
 		if k.Unsent != "" {
 			p.Detail += "; " + k.Unsent
 		}
 	case p.PublicationBroken:
-		p.tell(Publication, "the publication does not publish the outbox tables", `"walpost status" shows the cause and the fix`)
+		p.tell(Publication, "the publication does not publish the outbox tables", problem.Do("%q shows the cause and the fix", walpost.Status))
 	case p.Slot != nil && p.Slot.Standstill != nil && now.Sub(p.Slot.Standstill.Since) > standstill:
-		p.tell(StandbyBehind, p.Slot.Standstill.String(), p.Slot.Standstill.Hint())
+		p.tell(StandbyBehind, p.Slot.Standstill.String(), problem.Plain(p.Slot.Standstill.Hint()))
 	case k.Moved != nil: // before a gap: "walpost recover" would publish to the previous cluster
 		p.explain(KafkaMoved, k.Moved)
 	case p.Unpublished != nil:
 		p.explain(TableUnpublished, p.Unpublished)
 	case len(p.Gaps) > 0: // events flow, and earlier ones may be missing (I9)
 		worst := p.Gaps[max(0, slices.IndexFunc(p.Gaps, func(g checkpoint.Gap) bool { return !g.Unproven() }))]
-		p.tell(gapCode(worst), worst.String(), worst.Hint())
-		if worst.ID == 0 && p.CheckpointOff != "" {
-			p.Hint = `the gap is recorded only in this process's memory, and "walpost recover" needs the checkpoint, which is off: ` + p.CheckpointOff
+		p.tell(gapCode(worst), worst.String(), worst.Remedy())
+		if worst.ID == 0 && p.CheckpointOff != nil {
+			p.Hint = problem.Do("the gap is recorded only in this process's memory, and %q needs the checkpoint, which is off: %s",
+				walpost.Recover, p.CheckpointOff)
 		}
 	case p.Unread != nil:
 		p.explain(CheckpointDenied, p.Unread)
 	case p.Slot != nil && p.Slot.SyncStandby && p.Streaming:
-		p.tell(SynchronousStandby, slot.SyncStandbyText, slot.SyncStandbyHint)
+		p.tell(SynchronousStandby, slot.SyncStandbyText, problem.Plain(slot.SyncStandbyHint))
 	default:
 		p.Ready = true
 	}
@@ -230,7 +236,7 @@ func (p *Process) isServerSilent() bool {
 	return p.Now.Sub(cmp.Or(p.LastServerMessage, p.Since)) > Silence
 }
 
-func (r *Readiness) tell(reason Code, detail, hint string) {
+func (r *Readiness) tell(reason Code, detail string, hint *problem.Remedy) {
 	r.Reason, r.Detail, r.Hint = reason, detail, hint
 }
 
@@ -242,7 +248,7 @@ func (p *Process) explain(reason Code, err error) {
 
 // WithStandby names a standby that delays the stream or the relay's commits. It outranks a gap, which says
 // that events flow. While a commit waits, it also outranks the reasons that follow from that wait.
-func (r Readiness) WithStandby(stream, commit error, hintOf func(error) string) Readiness {
+func (r Readiness) WithStandby(stream, commit error, hintOf func(error) *problem.Remedy) Readiness {
 	why := stream
 	if commit != nil {
 		why = commit

@@ -30,7 +30,7 @@ func TestStandbyProbeWithGap(t *testing.T) {
 		now := time.Now()
 		p := Process{
 			Now: now, Readiness: Readiness{State: Streaming, Since: now}, Streaming: true,
-			Sink: &sink.Status{LastContact: now}, HintOf: Hint,
+			Sink: &sink.Status{LastContact: now}, HintOf: RemedyOf,
 			Gaps: []checkpoint.Gap{{ID: 1, Reason: checkpoint.SlotLost}, {ID: 2, Reason: checkpoint.SlotMoved}},
 		}
 		tt.change(&p)

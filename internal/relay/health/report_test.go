@@ -45,7 +45,7 @@ func healthyFacts() *Facts {
 
 func (f *Facts) stalls(reason Code, err error, holds ...Hold) {
 	r := f.Relay
-	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, new(reason.String()), new(err.Error()), new(problem.Hint(err)), holds
+	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, new(reason.String()), new(err.Error()), problem.RemedyOf(err), holds
 }
 
 func (f *Facts) standsBy() {
@@ -67,11 +67,11 @@ func (f *Facts) losesSlot() {
 
 // probeError is the same failure as a command's client reports it.
 func probeError(e *sink.DeliveryError) error {
-	return &client.Error{Partition: -1, Verdict: client.Verdict{Class: client.Class(e.Class), Reason: e.Reason, Hint: e.HintText}}
+	return &client.Error{Partition: -1, Verdict: client.Verdict{Class: client.Class(e.Class), Reason: e.Reason, Hint: problem.Plain(e.HintText)}}
 }
 
 func holdOf(err *sink.DeliveryError) Hold {
-	return Hold{Topic: err.Topic, Reason: err.Reason, Detail: err.Error(), Hint: err.Hint(), Transient: err.Class == sink.Passing, Since: earlier}
+	return Hold{Topic: err.Topic, Reason: err.Reason, Detail: err.Error(), Hint: problem.Plain(err.Hint()), Transient: err.Class == sink.Passing, Since: earlier}
 }
 
 func TestDiagnose(t *testing.T) {
@@ -145,7 +145,7 @@ func TestDiagnose(t *testing.T) {
 			f.GapsDenied = &pg.Error{Text: "permission denied", HintText: "grant usage on schema walpost to monitor"}
 		}},
 		{"a gap that is not written yet", "gap", func(f *Facts) {
-			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(Gap.String()), new("events may be missing"), new(`"walpost recover" publishes them`), true
+			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(Gap.String()), new("events may be missing"), problem.Plain(`"walpost recover" publishes them`), true
 		}},
 		{"a gap that was just closed", "", func(f *Facts) { f.Relay.Reason = new(Gap.String()) }},
 		{"a minute behind", "", func(f *Facts) { f.Relay.State, f.Relay.LagSeconds = "catching_up", new(60.0) }},
@@ -154,7 +154,7 @@ func TestDiagnose(t *testing.T) {
 		{"another program", "another_program", func(f *Facts) { f.Relay, f.Slot.HolderApplication = nil, "pg_recvlogical" }},
 		{"another Kafka", "other_kafka", func(f *Facts) { f.Kafka.Cluster = "other" }},
 		{"Kafka has moved", "kafka_moved", func(f *Facts) {
-			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(KafkaMoved.String()), new("kafka.brokers leads elsewhere"), new("restart the relay")
+			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(KafkaMoved.String()), new("kafka.brokers leads elsewhere"), problem.Plain("restart the relay")
 		}},
 		{"maintenance", "no_relay gap", func(f *Facts) {
 			f.exits()

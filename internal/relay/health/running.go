@@ -3,6 +3,8 @@ package health
 import (
 	"cmp"
 	"slices"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Running returns the findings of a running relay: the list that /status.json, /readyz and the gauge show. f has only
@@ -32,7 +34,7 @@ func (f *Facts) current() (l list) {
 	switch code := r.reason(); {
 	case r.IsStandby(), l.has(code), code == Gap && len(f.Gaps) > 0:
 	case r.Reason != nil:
-		l.add(finding(code, deref(r.Detail), deref(r.Hint)))
+		l.add(finding(code, deref(r.Detail), r.Hint))
 	case r.State == string(Starting), r.State == string(Draining), r.State == string(Stopped):
 		code = Code{r.State}
 		l.add(finding(code, code.Kind().Cause, ""))
@@ -53,7 +55,7 @@ func Survey(f *Facts, known []Code) (found []Finding) {
 }
 
 // Received rebuilds a finding that a relay has sent.
-func Received(code Code, origin Origin, text, hint string) Finding {
+func Received(code Code, origin Origin, text string, hint *problem.Remedy) Finding {
 	f := finding(code, text, hint)
 	f.Origin = origin
 	return f

@@ -1,5 +1,10 @@
 package health
 
+import (
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+)
+
 // Source has the findings and the wording that differ between a replication slot and a polling cursor. It is
 // SlotSource or CursorSource.
 type Source interface {
@@ -13,13 +18,13 @@ type Source interface {
 	relayExplainsQuarantine(f *Facts) bool
 
 	// inactive describes a source that no relay reads. A relayHint that is not empty replaces the usual hint.
-	inactive(f *Facts, relayHint string) (text, hint string)
+	inactive(f *Facts, relayHint *problem.Remedy) (text string, hint *problem.Remedy)
 	// runCommand starts a relay.
-	runCommand() string
+	runCommand() walpost.Command
 	// late describes events that wait for a relay on another machine.
-	late(f *Facts) (text, hint string)
+	late(f *Facts) (text string, hint *problem.Remedy)
 	// olderRows returns the source's noun, and the hint for rows that are older than the source.
-	olderRows() (noun, hint string)
+	olderRows() (noun string, hint *problem.Remedy)
 	// kafkaOnlyText describes the published events that the database lacks.
 	kafkaOnlyText(f *Facts) string
 	// walLimit says how long the retained WAL can grow.
@@ -32,4 +37,4 @@ type Source interface {
 }
 
 // askThere ends the hint for a relay on another machine.
-const askThere = `run "walpost status" on its host, or read its log`
+var askThere = problem.Do("run %q on its host, or read its log", walpost.Status)

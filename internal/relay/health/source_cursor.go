@@ -3,6 +3,8 @@ package health
 import (
 	"cmp"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
@@ -24,7 +26,7 @@ func (CursorSource) addFaults(f *Facts, l *list, _ []Finding) bool {
 		if code.Kind().Impact == Attention {
 			state = "needs attention"
 		}
-		l.add(finding(code, f.Owner.Name()+" has the lease but "+state+": "+t.Detail, t.Hint))
+		l.add(finding(code, f.Owner.Name()+" has the lease but "+state+": "+t.Detail, t.HintLayout.Restore(t.Hint)))
 	}
 	return false
 }
@@ -35,18 +37,20 @@ func (CursorSource) addWALFindings(*Facts, *list) {}
 
 func (CursorSource) relayExplainsQuarantine(*Facts) bool { return false }
 
-func (CursorSource) inactive(_ *Facts, relayHint string) (text, hint string) {
+func (CursorSource) inactive(_ *Facts, relayHint *problem.Remedy) (text string, hint *problem.Remedy) {
 	return "no relay has the cursor's lease, so no events are published",
-		cmp.Or(relayHint, `start "walpost run --source poll"; if a relay is already running, its log shows why it is not polling`)
+		cmp.Or(relayHint, problem.Describe("start %q", walpost.RunPoll).Or("if a relay is already running, its log shows why it is not polling"))
 }
 
-func (CursorSource) runCommand() string { return "walpost run --source poll" }
+func (CursorSource) runCommand() walpost.Command { return walpost.RunPoll }
 
-func (CursorSource) late(f *Facts) (text, hint string) {
-	return "events are waiting, the oldest since " + Stamp(f.WaitingSince), "check the relay that has the lease, " + f.Owner.Name() + ": " + askThere
+func (CursorSource) late(f *Facts) (text string, hint *problem.Remedy) {
+	return "events are waiting, the oldest since " + Stamp(f.WaitingSince), problem.Do("check the relay that has the lease, %s: %s", f.Owner.Name(), askThere)
 }
 
-func (CursorSource) olderRows() (noun, hint string) { return "cursor", retention.OlderThanCursorHint }
+func (CursorSource) olderRows() (noun string, hint *problem.Remedy) {
+	return "cursor", retention.OlderThanCursorHint
+}
 
 func (CursorSource) kafkaOnlyText(f *Facts) string {
 	return f.KafkaOnly.String() + "; or their rows are in a former outbox table that was swapped out"

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
@@ -69,24 +71,24 @@ func (f *Facts) slotFault() Finding {
 	case w.recovers():
 		return w.finding()
 	case f.Dropped != nil && len(f.Gaps) == 0:
-		found.advise(`no action is needed unless you want to publish again: "walpost init" creates a new slot`)
+		found.advise(problem.Do("no action is needed unless you want to publish again: %q creates a new slot", walpost.Init))
 		found.Role = byOwner
 	case f.Serving != nil:
 		found.advise(f.Serving.Hint)
 	case f.GapsDenied != nil && !f.HadSlot:
 		f.adviseGrant(&found)
 	case found.Code == SlotMissing && !f.HadSlot:
-		found.run("walpost init")
+		found.run(walpost.Init)
 		found.Role = byOwner
 	case found.Code == SlotMissing, found.Code == SlotLost:
-		found.advise(HintAfter("walpost init", found.Hint)) // this is not a first setup
+		found.advise(found.Hint.After(problem.Run(walpost.Init))) // this is not a first setup
 		if !f.Messages {
-			found.run("walpost recover")
+			found.run(walpost.Recover)
 		}
 		if f.Relay == nil && w == nil {
-			found.Hint += `. A relay exits without its slot: restart it while recover is waiting, or use --offline, which needs no relay`
+			found.Hint = found.Hint.Then("A relay exits without its slot: restart it while recover is waiting, or use --offline, which needs no relay")
 			if !f.Messages {
-				found.run("walpost recover --offline")
+				found.run(walpost.RecoverOffline)
 			}
 		}
 	}
@@ -120,7 +122,7 @@ func (SlotSource) addWALFindings(f *Facts, l *list) {
 		if f.WAL.Fault == guard.Transaction && i.RestartPinner != nil {
 			near.endTransaction(i.RestartPinner)
 		} else if f.WAL.Fault == guard.Ours && i.Active {
-			near.Next = f.WAL.RaiseLimit() // a fault of the relay is a finding of its own
+			near.Next = problem.Plain(f.WAL.RaiseLimit()) // a fault of the relay is a finding of its own
 		}
 		l.add(near)
 	}
@@ -143,25 +145,27 @@ func (SlotSource) relayExplainsQuarantine(f *Facts) bool {
 	return reason == Misnamed || reason == QuarantineFails && f.backfills()
 }
 
-func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {
-	hint = cmp.Or(relayHint, `start "walpost run"; if a relay is already running, its log shows why it is not streaming`)
+func (SlotSource) inactive(f *Facts, relayHint *problem.Remedy) (text string, hint *problem.Remedy) {
+	hint = cmp.Or(relayHint, problem.Describe("start %q", walpost.Run).Or("if a relay is already running, its log shows why it is not streaming"))
 	if f.Snapshot == SnapshotOwed && !f.Slot.Exists {
 		return fmt.Sprintf("the initial snapshot is owed, and no relay has created slot %q yet", f.Name), hint
 	}
 	return fmt.Sprintf("slot %q is not active: no events are streamed, and its retained WAL is growing", f.Name), hint
 }
 
-func (SlotSource) runCommand() string { return "walpost run" }
+func (SlotSource) runCommand() walpost.Command { return walpost.Run }
 
-func (SlotSource) late(f *Facts) (text, hint string) {
-	hint = "check the active relay, " + Holder(f.Slot) + ": " + askThere
+func (SlotSource) late(f *Facts) (text string, hint *problem.Remedy) {
+	hint = problem.Do("check the active relay, %s: %s", Holder(f.Slot), askThere)
 	if pid := f.Slot.ActivePID; pid != nil {
-		hint += ". If that relay has exited, " + slot.SilentSenderHint(*pid)
+		hint = hint.Or("If that relay has exited, %s", slot.SilentSenderHint(*pid))
 	}
 	return fmt.Sprintf("events of slot %q are waiting: only those committed before %s are known to be published", f.Name, Stamp(f.WaitingSince)), hint
 }
 
-func (SlotSource) olderRows() (noun, hint string) { return "slot", retention.OlderThanSlotHint }
+func (SlotSource) olderRows() (noun string, hint *problem.Remedy) {
+	return "slot", retention.OlderThanSlotHint
+}
 
 func (SlotSource) kafkaOnlyText(f *Facts) string { return f.KafkaOnly.String() }
 

@@ -33,8 +33,8 @@ func (f *Facts) adviseNarrowing(lag *Finding) {
 	}
 	lag.Text += "; " + WidePublication(f.Published).Error()
 	if f.Sender.Spills {
-		lag.advise("wait for decoding to catch up, then " + narrowHint)
+		lag.advise(problem.Do("wait for decoding to catch up, then %s", narrowHint))
 	} else {
-		lag.advise(lag.Hint + ". If bulk writes cause the lag, " + narrowHint)
+		lag.advise(lag.Hint.Or("If bulk writes cause the lag, %s", narrowHint))
 	}
 }

@@ -32,7 +32,7 @@ func TestSecondReplicaShowsObstacleOfRecovery(t *testing.T) {
 	f.Relay.Instance = "a"
 	f.Relay.State = string(Holding)
 	f.Relay.Reason = new(SlotMissing.String())
-	if found := f.reported(); len(found) != 1 || found[0].Hint != obstacle.Hint {
+	if found := f.reported(); len(found) != 1 || found[0].Hint.String() != obstacle.Hint.String() {
 		t.Errorf("got %v, want only %v", found, obstacle)
 	}
 }

@@ -51,7 +51,7 @@ func (r *Runner) recordFailure(j *Job, f *failures, err error) time.Duration {
 			level = zap.WarnLevel
 		}
 	}
-	r.Log.Log(level, "a background job failed", zap.String("job", j.Name), zap.Error(err), zap.String("hint", health.Hint(err)))
+	r.Log.Log(level, "a background job failed", zap.String("job", j.Name), zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 	f.count++
 	f.last = err
 	return retry.Doubled(time.Second, limit, f.count-1)
@@ -68,7 +68,7 @@ func (f *failures) findings(j *Job) []health.Finding {
 		return nil
 	}
 	text := fmt.Sprintf("the background job %q has been failing since %s: %v", j.Name, health.Stamp(f.since), f.last)
-	found := health.FindingOf(health.JobFailed, problem.New(text, health.Hint(f.last)))
+	found := health.FindingOf(health.JobFailed, problem.New(text, health.RemedyOf(f.last)))
 	found.Subject = j.Name
 	return []health.Finding{found}
 }

@@ -140,6 +140,7 @@ func (r *Runner) takeTurn(ctx context.Context, j *Job, s *state) {
 		s.due = time.Now().Add(pause)
 	}
 	for _, f := range r.board.post(j.Name, slices.Concat(s.found, s.failures.findings(j))) {
-		r.Log.Warn("a periodic check has a finding", zap.Stringer("code", f.Code), zap.String("cause", f.Cause), zap.String("detail", f.Text), zap.String("hint", cmp.Or(f.Hint, f.Next)))
+		r.Log.Warn("a periodic check has a finding", zap.Stringer("code", f.Code), zap.String("cause", f.Cause), zap.String("detail", f.Text),
+			zap.Stringer("hint", cmp.Or(f.Hint, f.Next)))
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -113,7 +115,8 @@ func needsPrimary(err error) error {
 func otherMarks(name, madeWith, marks string) error {
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --mark-column %q, not %q", name, madeWith, marks),
-		HintText: "use the original --mark-column, or recreate the cursor: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(name) + `; then run "walpost init --source poll", which records what may be missing`,
+		Fix: problem.Do("use the original --mark-column, or recreate the cursor: delete from walpost.poll_cursor where source = %s; "+
+			"then run %q, which records what may be missing", pg.QuoteLiteral(name), walpost.InitPoll),
 	}
 }
 

@@ -11,7 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -113,9 +115,9 @@ func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 		}
 	}
 	return &slot.Error{
-		Kind:     slot.ErrTable,
-		Text:     fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
-		HintText: `run "walpost init --source poll" to create it`,
+		Kind: slot.ErrTable,
+		Text: fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
+		Fix:  problem.Do("run %q to create it", walpost.InitPoll),
 	}
 }
 
@@ -176,8 +178,9 @@ func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slo
 	}
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
-		HintText: fmt.Sprintf(`use --table %s; if that table was renamed to %s: %s; for another table, create a separate cursor with "walpost init --source poll --slot NAME"`,
-			shell.Quote(outbox), table, RenameSQL(name, table)),
+		Fix: problem.Do("use --table %s", shell.Quote(outbox)).
+			Or("if that table was renamed to %s: %s; for another table, create a separate cursor with %q",
+				table, RenameSQL(name, table), walpost.InitPoll.And(walpost.InitSlot)),
 	}
 }
 
@@ -306,7 +309,8 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 		if err := slot.Moved(ctx, conn, table); err != nil {
 			return nil, nil, err
 		}
-		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " does not exist", HintText: `name it with --table, or run "walpost init --source poll --create-table"`}
+		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " does not exist",
+			Fix: problem.Do("name it with --table, or run %q", walpost.InitPoll.And(walpost.InitCreateTable))}
 	}
 	if err := def.Check(fits); err != nil {
 		return nil, nil, err
@@ -315,14 +319,15 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 	if err != nil {
 		return nil, nil, err
 	}
-	problem := o.lacks()
+	fault := o.lacks()
 	if marks != "" {
-		if problem, err = Marked(ctx, conn, def, o, marks); err != nil {
+		if fault, err = Marked(ctx, conn, def, o, marks); err != nil {
 			return nil, nil, err
 		}
 	}
-	if problem != "" {
-		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + problem, HintText: `run "walpost init --source poll" to add the missing column or index if possible`}
+	if fault != "" {
+		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + fault,
+			Fix: problem.Do("run %q to add the missing column or index if possible", walpost.InitPoll)}
 	}
 	if marks != "" {
 		o.txAt = 0
@@ -336,8 +341,9 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 func withoutTx(table slot.Table) error {
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: its column tx may be null, and such rows are never published",
-		HintText: "to publish them: alter table " + pg.QuoteQualified(table.Schema, table.Name) + " alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null; " +
-			`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`,
+		Fix: problem.Do("to publish them: alter table %s alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null",
+			pg.QuoteQualified(table.Schema, table.Name)).
+			Or(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
 	}
 }
 

@@ -169,7 +169,7 @@ func (s *Stream) write(ctx context.Context, last bool) error {
 	s.mu.Unlock()
 	switch {
 	case now != nil && before == nil:
-		s.log.Warn("cannot mark published rows", zap.Error(now), zap.String("hint", now.Hint()))
+		s.log.Warn("cannot mark published rows", zap.Error(now), zap.Stringer("hint", now.Remedy()))
 	case now == nil && before != nil:
 		s.log.Info("marking of published rows resumed")
 	}

@@ -31,7 +31,7 @@ func TestMarkIndexWarnings(t *testing.T) {
 				t.Fatalf("%s, with %d indexes missing: got %v", name, missing, warnings)
 			}
 			for _, warning := range warnings {
-				statement, _, _ := strings.Cut(warning.HintText, ";")
+				statement, _, _ := strings.Cut(warning.Hint(), ";")
 				if !strings.HasPrefix(statement, "create index concurrently") {
 					t.Errorf("%s: %q blocks writes", name, statement)
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -347,9 +348,10 @@ func markedAtBirth(table slot.Table, column string) error {
 	name, mark := pg.QuoteQualified(table.Schema, table.Name), pg.QuoteIdent(column)
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its column %s has a default, so new rows are marked on insert and never published", table, column),
-		HintText: fmt.Sprintf("drop the default and clear the marks that it set, in one transaction: begin; alter table %s alter %s drop default, "+
-			"alter %[2]s drop not null; update %[1]s set %[2]s = null where %[2]s >= 'TIME'; commit. "+
-			"TIME is any time before the default was added; an earlier time only causes duplicates", name, mark),
+		Fix: problem.Do("drop the default and clear the marks that it set, in one transaction: begin; "+
+			"alter table %s alter %s drop default, alter %s drop not null; update %s set %s = null where %s >= 'TIME'; commit",
+			name, mark, mark, name, mark, mark).
+			Warn("TIME is any time before the default was added; an earlier time only causes duplicates"),
 	}
 }
 

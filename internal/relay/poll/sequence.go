@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -126,9 +127,12 @@ func (o *outbox) inOrder(ctx context.Context, conn *pgx.Conn, read snapshot, kno
 	return highest, &slot.Error{
 		Kind: slot.ErrTable,
 		Text: fmt.Sprintf("sequence %s went back: the row of %s with the number %d is newer than that with %d, and would be published before it", o.sequence.name, o.table, first[0], highest),
-		HintText: fmt.Sprintf("give the new rows higher numbers: do $$ declare walpost_row bigint; walpost_last bigint; begin lock table %s; walpost_last := pg_sequence_last_value(%s); perform %s; "+
-			"for walpost_row in select %s from %[1]s where %[4]s <= walpost_last and %[5]s order by 1 loop update %[1]s set %[4]s = default where %[4]s = walpost_row; end loop; end $$; "+
-			"disable the trigger walpost_append_only for that time, if the table has it. Or, to publish the rows out of order: select %[3]s", table, name, onward, number, early),
+		Fix: problem.Do("give the new rows higher numbers: do $$ declare walpost_row bigint; walpost_last bigint; begin lock table %s; "+
+			"walpost_last := pg_sequence_last_value(%s); perform %s; for walpost_row in select %s from %s where %s <= walpost_last "+
+			"and %s order by 1 loop update %s set %s = default where %s = walpost_row; end loop; end $$; "+
+			"disable the trigger walpost_append_only for that time, if the table has it",
+			table, name, onward, number, table, number, early, table, number, number).
+			Or("Or, to publish the rows out of order: select %s", onward),
 	}
 }
 

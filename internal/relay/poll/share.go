@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -49,8 +51,10 @@ func otherNumber(name, other string) error {
 	_, _, was := checkpoint.ShareOf(other)
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", cursor, was, of),
-		HintText: fmt.Sprintf("use --shares %d. To change the number: empty the quarantine, close all gaps, and stop all instances; "+
-			`then delete from walpost.poll_cursor where source = %s or starts_with(source, %s); then "walpost init --shares %d"`, was, pg.QuoteLiteral(cursor), pg.QuoteLiteral(cursor+"."), of),
+		Fix: problem.Do("use --shares %d", was).
+			Or("To change the number: empty the quarantine, close all gaps, and stop all instances; "+
+				"then delete from walpost.poll_cursor where source = %s or starts_with(source, %s); then %q",
+				pg.QuoteLiteral(cursor), pg.QuoteLiteral(cursor+"."), walpost.InitShares.With(of)),
 	}
 }
 
@@ -67,7 +71,7 @@ func checkFinished(ctx context.Context, conn *pgx.Conn, name string) error {
 	_, _, was := checkpoint.ShareOf(other)
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("the number of shares cannot change: cursor %q has events in quarantine, or an open gap", other),
-		HintText: fmt.Sprintf(`keep the old number with "walpost init --shares %d" and "walpost run --shares %[1]d"; `+
-			`change it once "walpost status --shares %[1]d" reports no problem`, was),
+		Fix: problem.Do("keep the old number with %q and %q; change it once %q reports no problem",
+			walpost.InitShares.With(was), walpost.RunShares.With(was), walpost.StatusShares.With(was)),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -15,7 +16,7 @@ func noSequenceError(def *slot.Definition) error {
 		name = "poll_" + name
 	}
 	column := "bigint generated always as identity unique"
-	remark := "; this locks and rewrites the table, and numbers its rows in no particular order, so let the old relay publish the waiting rows first"
+	remark := "this locks and rewrites the table, and numbers its rows in no particular order, so let the old relay publish the waiting rows first"
 	if def.Partitioned { // it can have no such unique index, and before PostgreSQL 17 no new identity column
 		column = "bigserial"
 		remark += ". Then index the column, and grant the writers USAGE on its sequence"
@@ -23,7 +24,7 @@ func noSequenceError(def *slot.Definition) error {
 	sql := fmt.Sprintf("alter table %s add column %s %s", def.Table, name, column)
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: it has no column filled by a sequence with cache 1 and increment 1", def.Table),
-		HintText: sql + remark, HintSQL: sql,
+		Fix: problem.SQL(sql).Warn("%s", remark),
 	}
 }
 

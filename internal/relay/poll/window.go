@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -181,8 +182,8 @@ func fromAhead(table slot.Table) error {
 	return &slot.Error{
 		Kind: slot.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: cannot determine whether they were published",
-		HintText: "to publish them: " + change + "least(tx, pg_current_xact_id()); " +
-			`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`,
+		Fix: problem.Do("to publish them: %sleast(tx, pg_current_xact_id())", change).
+			Or(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
 	}
 }
 

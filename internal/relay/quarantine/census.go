@@ -9,6 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 )
 
 // Census counts what is in quarantine. It outlives the terms, so that status stays known between them.
@@ -47,7 +49,7 @@ func (c *Census) LogLeft(log *zap.Logger) {
 	c.mu.Unlock()
 	if left > 0 {
 		log.Warn("events remain in quarantine; another tool that takes over the slot will not publish them", zap.Int64("events", left),
-			zap.String("hint", `"walpost quarantine list" shows them; "walpost quarantine retry --all --offline" publishes them without a relay`))
+			zap.Stringer("hint", problem.Do("%q shows them; %q publishes them without a relay", walpost.QuarantineList, walpost.RetryAllOffline)))
 	}
 }
 
@@ -92,7 +94,7 @@ func (q *Keeper) count(ctx context.Context) (behind int64, err error) {
 	}
 	if n := rowsMissing(summary); n > rowsMissing(&q.summary) { // the store finds that out during a release, and tells no caller
 		q.log.Warn("events in quarantine have lost their payloads", zap.Int64("events", n), zap.String("reason", checkpoint.RowMissing),
-			zap.Error(checkpoint.ErrRowMissing), zap.String("hint", checkpoint.ErrRowMissing.Hint()))
+			zap.Error(checkpoint.ErrRowMissing), zap.Stringer("hint", checkpoint.ErrRowMissing.Remedy()))
 	}
 	q.summary, q.readAt = *summary, q.now()
 	q.nextRead = q.readAt.Add(readAgainIn(q.readAt.Sub(began)))

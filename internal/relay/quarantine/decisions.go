@@ -11,6 +11,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
@@ -211,7 +213,8 @@ func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	}
 	return false, &event.Reject{
 		EventID: was.EventID, Table: was.Table, LSN: c.LSN,
-		Text:     "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
-		HintText: `check the row in the outbox, then publish it with "walpost quarantine retry"; if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`,
+		Text: "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
+		Fix: problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
+			Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`),
 	}
 }

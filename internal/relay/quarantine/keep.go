@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -26,9 +27,10 @@ var ErrFull = errors.New("the quarantine is full")
 // is released, because those rows are older than the quarantined events.
 func fullError(events, bytes int64, publishingTable bool) error {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
-	hint := `fix the causes that "walpost quarantine list" shows and run "walpost quarantine retry"; or ` + raise
+	hint := problem.Do("fix the causes that %q shows and run %q", walpost.QuarantineList, walpost.Retry).Or("or %s", raise)
 	if publishingTable {
-		hint = raise + ". Fixing the causes does not free space yet, because the relay is still publishing the table's older rows"
+		hint = problem.Plain(raise).
+			Then("Fixing the causes does not free space yet, because the relay is still publishing the table's older rows")
 	}
 	return problem.WithHint(fmt.Errorf("%w: %d events with %d bytes", ErrFull, events, bytes), hint)
 }
@@ -222,5 +224,5 @@ func explained(err error) string {
 	if errors.Is(err, checkpoint.ErrRowMissing) {
 		return stored.RowMissingDetail
 	}
-	return string(stored.Explain(err.Error(), health.Hint(err)))
+	return string(stored.Explain(err.Error(), health.RemedyOf(err).String()))
 }

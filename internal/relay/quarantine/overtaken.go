@@ -36,7 +36,7 @@ func (q *Keeper) askAboutOvertaken(ctx context.Context, in *checkpoint.InQuarant
 		return err
 	}); events > 0 {
 		q.log.Warn("quarantined events need an operator's decision", zap.Int64("events", events), zap.String("reason", checkpoint.NewerInKafka),
-			zap.Error(checkpoint.ErrNewerInKafka), zap.String("hint", checkpoint.ErrNewerInKafka.Hint()))
+			zap.Error(checkpoint.ErrNewerInKafka), zap.Stringer("hint", checkpoint.ErrNewerInKafka.Remedy()))
 	}
 	return events > 0, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/silence"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -49,7 +50,7 @@ func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSin
 			return nil, failed
 		}
 		q.log.Warn("running without a quarantine: an event that Kafka refuses blocks the events after it", zap.Error(err),
-			zap.String("hint", `run "walpost init" to create the table, or "walpost init --grant-relay ROLE" to grant the privileges`))
+			zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
 		return nil, nil
 	}
 	if err != nil {
@@ -78,9 +79,9 @@ var ErrNotEmpty = errors.New("the quarantine is disabled and not empty")
 
 func notEmptyError(events int64) error {
 	return &problem.Error{
-		Err:      ErrNotEmpty,
-		Text:     fmt.Sprintf("quarantine.enabled is false, and %d events are in quarantine: later events of their aggregates would be published before them", events),
-		HintText: `set quarantine.enabled to true until these events are published; "walpost quarantine list" shows why they are quarantined`,
+		Err:  ErrNotEmpty,
+		Text: fmt.Sprintf("quarantine.enabled is false, and %d events are in quarantine: later events of their aggregates would be published before them", events),
+		Fix:  problem.Do("set quarantine.enabled to true until these events are published; %q shows why they are quarantined", walpost.QuarantineList),
 	}
 }
 

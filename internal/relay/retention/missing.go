@@ -3,12 +3,13 @@ package retention
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -28,18 +29,18 @@ type Live struct {
 }
 
 // blocks says why no row may be deleted, apart from missing topics; empty: rows may be.
-func (l *Live) blocks() (why, hint string) {
+func (l *Live) blocks() (why string, hint *problem.Remedy) {
 	switch {
 	case l.Lost != "":
 		return "topic " + l.Lost + " has lost records, and no relay has recorded the gap yet: the rows may be the last copy of its events",
-			`start or restart "walpost run" to record the gap; "walpost recover" then backfills the events from the table`
+			problem.Do("start or restart %q to record the gap; %q then backfills the events from the table", walpost.Run, walpost.Recover)
 	case l.Unknown != "":
 		return "no relay responds at admin.listen, and walpost cannot determine whether the topics still have their records: " + l.Unknown,
-			"retry when Kafka is reachable, or pass the relay's --admin-listen or Kafka settings"
+			problem.Do("retry when Kafka is reachable, or pass the relay's --admin-listen or Kafka settings")
 	case l.Waits != "":
-		return l.Waits, `cleanup resumes once the relay has done so; if this persists, check "walpost status"`
+		return l.Waits, problem.Do("cleanup resumes once the relay has done so").Or("if this persists, check %q", walpost.Status)
 	}
-	return "", ""
+	return "", nil
 }
 
 // missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.
@@ -75,19 +76,21 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 	}
 	if !waits {
 		r.Blocked = "topic " + topic + " was recently missing, and the relay is checking whether it has lost records"
-		r.HintText = fmt.Sprintf(`cleanup resumes within two minutes; if "walpost status%s" shows a gap, "walpost recover%[1]s" backfills it`, of)
+		r.Fix = problem.Do("cleanup resumes within two minutes").
+			Or("if %q shows a gap, %q backfills it", walpost.Status.For(of), walpost.Recover.For(of))
 		return true, nil
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
-	r.HintText = DeletedTopicHint(of)
+	r.Fix = DeletedTopicHint(of)
 	return true, nil
 }
 
 // DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.
-func DeletedTopicHint(flags string) string {
-	return fmt.Sprintf(`create the topic again, wait up to a minute for "walpost status%s" to show the gap, and run "walpost recover%[1]s" (with source poll: `+
-		`"walpost replay"); if the topic exists, grant WRITE and READ on it to walpost's principal, which a new client certificate may have changed. `+
-		`If it was deleted on purpose, see --forget-topic in docs/retention.md`, flags)
+func DeletedTopicHint(flags string) *problem.Remedy {
+	return problem.Do("create the topic again, wait up to a minute for %q to show the gap, and run %q (with source poll: %q)",
+		walpost.Status.For(flags), walpost.Recover.For(flags), walpost.Replay).
+		Or("if the topic exists, grant WRITE and READ on it to walpost's principal, which a new client certificate may have changed").
+		Or("If it was deleted on purpose, see --forget-topic in docs/retention.md")
 }
 
 // hadRecordsSQL counts the partitions of a topic that a relay has found missing. The offsets of another topic keep

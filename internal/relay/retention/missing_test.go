@@ -28,7 +28,7 @@ func TestI9MissingTopic(t *testing.T) {
 	} {
 		p.exec("update walpost.quarantine set " + step.set)
 		r := p.sweep(!step.kept)
-		if kept := r.Deleted.Rows == 0; kept != step.kept || kept != strings.Contains(r.Blocked, "topic order") || kept != strings.Contains(r.HintText, "walpost recover") {
+		if kept := r.Deleted.Rows == 0; kept != step.kept || kept != strings.Contains(r.Blocked, "topic order") || kept != strings.Contains(r.Fix.String(), "walpost recover") {
 			t.Fatalf("%s: %+v", step.set, r)
 		}
 	}
@@ -49,7 +49,7 @@ func TestI9RelayCannotTellYet(t *testing.T) {
 			return live
 		}
 		results, err := s.Sweep(t.Context(), p.tables())
-		if err != nil || results[0].Deleted.Rows != 0 || results[0].Blocked != "it looks at Kafka" || results[0].HintText == "" {
+		if err != nil || results[0].Deleted.Rows != 0 || results[0].Blocked != "it looks at Kafka" || results[0].Fix.String() == "" {
 			t.Fatalf("from answer %d on: %+v, %v", from, results[0], err)
 		}
 	}

@@ -114,7 +114,7 @@ func TestRelaysThatHaveLeft(t *testing.T) {
 			if diff := cmp.Diff(test.want, counts(r)); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
 			}
-			if hint := r.HintText + r.Idle; r.Deleted.Rows == 0 && !strings.Contains(hint, "delete from walpost.checkpoint where slot = 'second'") {
+			if hint := r.Fix.String() + r.Idle.String(); r.Deleted.Rows == 0 && !strings.Contains(hint, "delete from walpost.checkpoint where slot = 'second'") {
 				t.Errorf("%s: %s", r.Blocked, hint)
 			}
 		})
@@ -129,15 +129,15 @@ func TestGapsOfRelaysThatHaveLeft(t *testing.T) {
 	p.published()
 	must.OK(t, checkpoint.NoteGap(t.Context(), p.conn, "second", checkpoint.Gap{From: 1, Reason: checkpoint.SlotMissing, PublishedBefore: "3"}))
 	const hint = `"walpost status --slot second"`
-	if r := p.sweep(false); r.Kept[InGap] == nil || !strings.Contains(r.Gap, hint) {
+	if r := p.sweep(false); r.Kept[InGap] == nil || !strings.Contains(r.Gap.String(), hint) {
 		t.Errorf("%+v", r)
 	}
 	p.exec("update walpost.gap set slot = 'second.poll'") // a cursor
-	if r := p.sweep(false); !strings.Contains(r.Gap, `"walpost status --source poll --slot second"`) {
+	if r := p.sweep(false); !strings.Contains(r.Gap.String(), `"walpost status --source poll --slot second"`) {
 		t.Errorf("%+v", r)
 	}
 	p.exec("update walpost.gap set slot = 'second', requested_at = now()") // its relay was to begin
-	if r := p.sweep(false); !strings.Contains(r.Blocked, "slot second") || !strings.Contains(r.HintText, hint) {
+	if r := p.sweep(false); !strings.Contains(r.Blocked, "slot second") || !strings.Contains(r.Fix.String(), hint) {
 		t.Errorf("%+v", r)
 	}
 }

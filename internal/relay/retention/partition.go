@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/slot"
@@ -208,7 +209,8 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil // partitioned by something else
 	}
-	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), HintText: "create the partitions as a table owner that is not an administrator, or omit retention.partitions_ahead"}
+	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name),
+		Fix: problem.Do("create the partitions as a table owner that is not an administrator, or omit retention.partitions_ahead")}
 	for n := 1; err == nil; n++ {
 		var first, last, label string
 		var enough bool
@@ -251,8 +253,9 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	case pgerrcode.InsufficientPrivilege:
 		return made, &slot.Error{
 			Kind: slot.ErrDenied, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
-			HintText: "the role must own the table and have CREATE on its schema: alter table " + pg.QuoteQualified(def.Schema, def.Name) + " owner to " + pg.QuoteIdent(s.Conn.Config().User) +
-				"; grant create on schema " + pg.QuoteIdent(def.Schema) + " to " + pg.QuoteIdent(s.Conn.Config().User) + "; or omit retention.partitions_ahead",
+			Fix: problem.Do("the role must own the table and have CREATE on its schema: alter table %s owner to %s; grant create on schema %s to %s",
+				pg.QuoteQualified(def.Schema, def.Name), pg.QuoteIdent(s.Conn.Config().User), pg.QuoteIdent(def.Schema), pg.QuoteIdent(s.Conn.Config().User)).
+				Or("or omit retention.partitions_ahead"),
 		}
 	}
 	return made, err

@@ -12,7 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -49,12 +50,13 @@ type rule struct {
 	published, gaps, last []string
 	// blocked says why nothing is known to be published; empty: something is.
 	blocked string
-	hint    string
+	hint    *problem.Remedy
 	// slow is the slot that has published or confirmed the least; empty: it is the relay's own. before is its
 	// transaction id, and idle what to do if that slot is not needed any more.
-	slow, idle string
-	before     uint64
-	gap        string
+	slow   string
+	idle   *problem.Remedy
+	before uint64
+	gap    *problem.Remedy
 	// without are relays for which no row is kept.
 	without []without
 }
@@ -72,7 +74,7 @@ func (r *rule) unpublished() string {
 }
 
 // waits adds what a reader of the table has published or confirmed.
-func (r *rule) waits(name, before, idle string) {
+func (r *rule) waits(name, before string, idle *problem.Remedy) {
 	r.published = append(r.published, full(before))
 	if n, err := strconv.ParseUint(before, 10, 64); err == nil && (len(r.published) == 1 || n < r.before) {
 		r.slow, r.before, r.idle = name, n, idle
@@ -95,9 +97,9 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		return r, err
 	}
 	for _, p := range pollers {
-		gone := "if cursor " + p.Source + " is no longer used: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(p.Source)
+		gone := problem.Do("if cursor %s is no longer used: delete from walpost.poll_cursor where source = %s", p.Source, pg.QuoteLiteral(p.Source))
 		if p.MarkColumn == "" {
-			gone = "if cursor " + p.Source + ` is no longer used: "walpost slot drop ` + checkpoint.RelayFlags(p.Source) + ` --reason WHY"`
+			gone = problem.Do("if cursor %s is no longer used: %q", p.Source, walpost.SlotDropWhy.For(checkpoint.RelayFlags(p.Source)))
 		}
 		undecided, err := checkpoint.Undecided(ctx, s.Conn, p.Source)
 		if err != nil {
@@ -105,7 +107,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		}
 		if r.blocked, r.hint = unpolled(&p, undecided); r.blocked != "" {
 			if p.Source != s.Slot {
-				r.hint += "; " + gone
+				r.hint = r.hint.OrElse(gone)
 			}
 			return r, nil
 		}
@@ -125,7 +127,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		}
 		why, hint := s.unproven(p)
 		if why == "" && checkpoint.IsCursor(p.Slot) {
-			why, hint = "cursor "+p.Slot+" does not exist", `"walpost init `+checkpoint.RelayFlags(p.Slot)+`" recreates it`
+			why, hint = "cursor "+p.Slot+" does not exist", problem.Do("%q recreates it", walpost.Init.For(checkpoint.RelayFlags(p.Slot)))
 		}
 		left := false
 		if why == "" {
@@ -133,12 +135,13 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 				if _, definite := errors.AsType[*slot.Error](err); !definite {
 					return r, err
 				}
-				why, hint = err.Error(), "the relay of slot "+p.Slot+` checks this automatically; if it persists, run "walpost status" for that slot`
+				why, hint = err.Error(), problem.Do("the relay of slot %s checks this automatically", p.Slot).
+					Or("if it persists, run %q for that slot", walpost.Status)
 			}
 		}
 		if why != "" {
 			if r.blocked, r.hint = why, hint; p.Slot != s.Slot {
-				r.hint += "; " + idle(p)
+				r.hint = r.hint.OrElse(idle(p))
 			}
 			return r, nil
 		}
@@ -148,9 +151,9 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		}
 	}
 	for _, g := range gaps {
-		r.gap = fmt.Sprintf(`gap %d of slot %s: "walpost status %s" shows how to close it`, g.ID, g.Slot, checkpoint.RelayFlags(g.Slot))
+		r.gap = problem.Do("gap %d of slot %s: %q shows how to close it", g.ID, g.Slot, walpost.Status.For(checkpoint.RelayFlags(g.Slot)))
 		if g.Slot != s.Slot {
-			r.gap += ifRetired
+			r.gap = r.gap.Or(ifRetired)
 		}
 		if g.PublishedBefore == "" {
 			r.blocked, r.hint = "all rows may be missing in Kafka", r.gap
@@ -173,51 +176,51 @@ func (s *Sweeper) other(name string) string {
 }
 
 // idle says what to do if another relay is not needed any more.
-func idle(p *checkpoint.Publisher) string {
+func idle(p *checkpoint.Publisher) *problem.Remedy {
 	if p.NoSlot {
-		return "if slot " + p.Slot + " is no longer used: delete from walpost.checkpoint where slot = " + pg.QuoteLiteral(p.Slot)
+		return problem.Do("if slot %s is no longer used: delete from walpost.checkpoint where slot = %s", p.Slot, pg.QuoteLiteral(p.Slot))
 	}
-	return "if slot " + p.Slot + ` is no longer used: "walpost slot drop --slot ` + shell.Quote(p.Slot) + ` --reason WHY"`
+	return problem.Do("if slot %s is no longer used: %q", p.Slot, walpost.SlotDropNamed.With(p.Slot))
 }
 
 // ifRetired extends the hint for another slot's gap.
-const ifRetired = "; if that slot is no longer used, see docs/operator-commands.md#when-a-gap-closes"
+const ifRetired = "if that slot is no longer used, see docs/operator-commands.md#when-a-gap-closes"
 
 // The hints for rows that predate the slot or the cursor. Cleanup keeps all rows until an operator has decided on them.
-const (
-	OlderThanSlotHint = "start the relay once with --snapshot initial to publish them, after the newer events that Kafka already has; " +
-		"for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init"
-	OlderThanCursorHint = `if no relay has polled yet, start it with --snapshot initial to publish them. Otherwise publish them with "walpost replay --to TIME", ` +
-		"and then start the relay once with --snapshot none"
+var (
+	OlderThanSlotHint = problem.Do("start the relay once with --snapshot initial to publish them, after the newer events that Kafka already has").
+				Or("for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init")
+	OlderThanCursorHint = problem.If("no relay has polled yet", "start it with --snapshot initial to publish them").
+				Else("Otherwise publish them with %q, and then start the relay once with --snapshot none", walpost.ReplayTo)
 )
 
 // nobodyDecided keeps all rows: nothing tells the older ones from those that are published.
 const nobodyDecided = "an operator must decide whether to publish the rows that are older than "
 
 // unpolled says why a cursor does not tell what is published.
-func unpolled(p *checkpoint.Polled, undecided bool) (why, hint string) {
+func unpolled(p *checkpoint.Polled, undecided bool) (why string, hint *problem.Remedy) {
 	switch {
 	case p.PublishedBefore == "":
-		return "cursor " + p.Source + " was created in another database", `see "Another database" in docs/polling.md`
+		return "cursor " + p.Source + " was created in another database", problem.Do(`see "Another database" in docs/polling.md`)
 	case !p.Used: // the first relay decides whether the rows from before the cursor are events
 		return "no relay has polled with cursor " + p.Source + " yet, and the first one may publish older rows, too",
-			`start "walpost run ` + checkpoint.RelayFlags(p.Source) + `"`
+			problem.Do("start %q", walpost.Run.For(checkpoint.RelayFlags(p.Source)))
 	case undecided:
 		return nobodyDecided + "cursor " + p.Source, OlderThanCursorHint
 	}
-	return "", ""
+	return "", nil
 }
 
 // unproven says why a relay's checkpoint does not tell what is published.
-func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, hint string) {
+func (s *Sweeper) unproven(p *checkpoint.Publisher) (why string, hint *problem.Remedy) {
 	of := ""
 	if p.Slot != s.Slot {
 		of = " " + checkpoint.RelayFlags(p.Slot)
 	}
-	runs := `start "walpost run` + of + `"; if it is already running, check "walpost status` + of + `"`
+	runs := problem.Do("start %q", walpost.Run.For(of)).Or("if it is already running, check %q", walpost.Status.For(of))
 	switch {
 	case p.InDoubt != "":
-		return "cannot determine whether this database is a clone: " + p.InDoubt, `run "walpost init` + of + ` --original", or use "--copy" if it is a clone`
+		return "cannot determine whether this database is a clone: " + p.InDoubt, problem.Do(`run %q, or use "--copy" if it is a clone`, walpost.InitOriginal.For(of))
 	case p.Snapshot == checkpoint.SnapshotBegun, s.Initial && p.Slot == s.Slot && (p.Snapshot == checkpoint.SnapshotNone || p.Snapshot == checkpoint.SnapshotUndecided):
 		return "the rows from before slot " + p.Slot + " are still to be published", runs
 	case p.Snapshot == checkpoint.SnapshotUndecided:
@@ -225,9 +228,9 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, hint string) {
 	case !p.Knows || !p.Began:
 		return "no relay has published events of this table from slot " + p.Slot, runs
 	case p.PublishedBefore == "":
-		return "slot " + p.Slot + " has no record yet of which rows were published", "no action is needed: cleanup starts after more events are published"
+		return "slot " + p.Slot + " has no record yet of which rows were published", problem.Do("no action is needed: cleanup starts after more events are published")
 	}
-	return "", ""
+	return "", nil
 }
 
 // publishes says whether the publication is as that relay has seen it last. left says that the table is not one of
@@ -266,11 +269,11 @@ func (s *Sweeper) otherReaders(ctx context.Context, r *rule) error {
 	}
 	const hint = "let the slot's consumer catch up; if it is retired, see docs/operator-commands.md#drain-and-drop"
 	if before == "" {
-		r.slow, r.idle = slow, hint
-		r.blocked, r.hint = "slot "+slow+", which may read this table too, has not confirmed it", hint
+		r.slow, r.idle = slow, problem.Plain(hint)
+		r.blocked, r.hint = "slot "+slow+", which may read this table too, has not confirmed it", problem.Plain(hint)
 		return nil
 	}
-	r.waits(slow, before, hint)
+	r.waits(slow, before, problem.Plain(hint))
 	return nil
 }
 

@@ -13,8 +13,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/slot"
@@ -80,8 +81,8 @@ func (t *Table) work(deletes bool) pg.Work {
 	name, only := strings.CutPrefix(t.from(), "only ")
 	return pg.Work{
 		Table: name, Partitions: !only, Deletes: deletes,
-		HintText: "run cleanup as a role with only SELECT and DELETE on the table, " +
-			`or as a table owner that is not an administrator; "walpost init --grant-relay ROLE" grants the privileges`,
+		Fix: problem.Do("run cleanup as a role with only SELECT and DELETE on the table, or as a table owner that is not an administrator; "+
+			"%q grants the privileges", walpost.InitGrantRelay),
 	}
 }
 
@@ -114,9 +115,11 @@ type Result struct {
 	Deleted Count
 	Kept    map[Kept]*Count
 	// Blocked says why no row can be deleted; HintText what to do about it.
-	Blocked, HintText string
+	Blocked string
+	Fix     *problem.Remedy
 	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
-	Gap, Slow, Idle string
+	Gap, Idle *problem.Remedy
+	Slow      string
 	// Dropped are partitions that went as a whole, Made those that are ahead of time.
 	Dropped, Made []string
 	Locked        int // pieces that were left out because another session had a lock on them
@@ -282,7 +285,7 @@ func unblockEmpty(results []*Result) {
 	works := slices.ContainsFunc(results, func(r *Result) bool { return r.Blocked == "" })
 	for _, r := range results {
 		if works && r.empty {
-			r.Blocked, r.HintText = "", ""
+			r.Blocked, r.Fix = "", nil
 		}
 	}
 }
@@ -290,7 +293,7 @@ func unblockEmpty(results []*Result) {
 func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at moment) (*Result, error) {
 	r := &Result{Table: t.Def.String(), Kept: make(map[Kept]*Count)}
 	if t.Refused != nil {
-		r.Blocked, r.HintText = t.Refused.Text, t.Refused.HintText
+		r.Blocked, r.Fix = t.Refused.Text, t.Refused.Remedy()
 		return r, nil
 	}
 	w := &walk{Sweeper: s, table: *t, state: state, at: at, result: r, step: smallStep}
@@ -301,7 +304,9 @@ func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at mom
 	}
 	switch {
 	case pg.IsLocked(err):
-		r.Blocked, r.HintText = "another session has a lock on the table", "the next cleanup retries. Unlike the relay's role, an administrator role also has to wait for a vacuum of a table that another role owns"
+		r.Blocked = "another session has a lock on the table"
+		r.Fix = problem.Do("the next cleanup retries").
+			Then("Unlike the relay's role, an administrator role also has to wait for a vacuum of a table that another role owns")
 	case err != nil && !errors.Is(err, errInUse):
 		state.previous = nil
 		return r, s.refused(ctx, t, err)
@@ -342,20 +347,23 @@ func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads
 	err = s.Conn.QueryRow(ctx, readingSQL, gaps).Scan(&run, &refills.Slot, &refills.ID, &begun, &waits)
 	switch {
 	case run != "":
-		r.Blocked, r.HintText = `"walpost replay" is publishing events from the table: run `+run, "wait for the replay to finish, or stop it and resume it later"
+		r.Blocked = fmt.Sprintf("%q is publishing events from the table: run %s", walpost.Replay, run)
+		r.Fix = problem.Do("wait for the replay to finish, or stop it and resume it later")
 	case refills.Slot != "":
 		r.Blocked = "the relay of slot " + refills.Slot + " is backfilling a gap from the table"
-		r.HintText = `wait until the gap is closed: "walpost status --slot ` + shell.Quote(refills.Slot) + `" shows it` + ifRetired
+		r.Fix = problem.Do("wait until the gap is closed: %q shows it", walpost.StatusSlot.With(refills.Slot)).Or(ifRetired)
 	case begun != "":
-		r.Blocked, r.HintText = begun+" started during the cleanup", "the next cleanup keeps only the rows that it needs"
+		r.Blocked = begun + " started during the cleanup"
+		r.Fix = problem.Do("the next cleanup keeps only the rows that it needs")
 	case waits != 0:
-		r.Blocked, r.HintText = fmt.Sprintf("another process is reading the rows: PID %d", waits), "cleanup resumes when that process has finished"
+		r.Blocked = fmt.Sprintf("another process is reading the rows: PID %d", waits)
+		r.Fix = problem.Do("cleanup resumes when that process has finished")
 	case err == nil:
 		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks {
 			return lacks, err
 		}
 		if why, hint := live.blocks(); why != "" { // else r keeps what the rule has said
-			r.Blocked, r.HintText = why, hint
+			r.Blocked, r.Fix = why, hint
 			return true, nil
 		}
 	}
@@ -393,9 +401,10 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 		if len(ways) == 0 || strings.Contains(err.Error(), "schema walpost") {
 			ways = append(ways, checkpoint.Grants(role)...) // its own tables are read in the same statement
 		}
-		e.HintText = strings.Join(ways, "; ")
+		e.Fix = problem.SQL(strings.Join(ways, "; "))
 	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:
-		e.Kind, e.HintText = slot.ErrPublication, "a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')"
+		e.Kind, e.Fix = slot.ErrPublication,
+			problem.Do("a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')")
 	default:
 		return err
 	}

@@ -291,8 +291,8 @@ func TestRule(t *testing.T) {
 				t.Errorf("%d rows deleted, want %d", n, test.want[deletable])
 			}
 			waits := name == "a long transaction" || name == "another relay is behind"
-			if blocked := test.want[deletable] == 0 && test.want[Held] == 0 && !waits; blocked != (done.Blocked != "" && done.HintText != "") {
-				t.Errorf("blocked %q, %q", done.Blocked, done.HintText)
+			if blocked := test.want[deletable] == 0 && test.want[Held] == 0 && !waits; blocked != (done.Blocked != "" && done.Fix.String() != "") {
+				t.Errorf("blocked %q, %q", done.Blocked, done.Fix.String())
 			}
 			var ledger int64
 			if err := p.conn.QueryRow(t.Context(), "select coalesce(sum(events), 0)::bigint from walpost.cleaned").Scan(&ledger); err != nil || ledger != test.want[deletable] {
@@ -490,7 +490,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 			}
 			results, err := s.Sweep(t.Context(), p.tables())
 			must.OK(t, err)
-			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > checkedStep.rows || r.Blocked == "" || r.HintText == "" {
+			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > checkedStep.rows || r.Blocked == "" || r.Fix.String() == "" {
 				t.Errorf("%+v", r)
 			}
 		})
@@ -580,12 +580,12 @@ func TestRefusedRights(t *testing.T) {
 			testkit.ExecOn(t, s.Conn, "set role "+role)
 			_, err := s.Sweep(t.Context(), p.tables())
 			denied, ok := errors.AsType[*slot.Error](err)
-			if !ok || denied.HintText == "" {
+			if !ok || denied.Hint() == "" {
 				t.Fatalf("%v: nothing says what to do", err)
 			}
-			p.exec(denied.HintText)
+			p.exec(denied.Hint())
 			if results, err := s.Sweep(t.Context(), p.tables()); err != nil || results[0].Deleted.Rows != 5 {
-				t.Errorf("after %s: %v, %v", denied.HintText, err, counts(results[0]))
+				t.Errorf("after %s: %v, %v", denied.Hint(), err, counts(results[0]))
 			}
 		})
 	}

@@ -219,7 +219,7 @@ func TestTriggerKeepsRows(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := p.sweeper(false).Sweep(ctx, p.tables())
-	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.HintText == "" {
+	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Hint() == "" {
 		t.Errorf("%v", err)
 	}
 }

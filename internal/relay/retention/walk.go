@@ -33,7 +33,7 @@ var errInUse = errors.New("the rows are in use")
 // skipIfIdle counts the table's new rows, and completes the result from the schedule if nothing is due.
 func (w *walk) skipIfIdle(ctx context.Context) (skipped bool, err error) {
 	previous, r := w.state.previous, w.result
-	if previous == nil || previous.Blocked != "" || previous.Gap != "" {
+	if previous == nil || previous.Blocked != "" || previous.Gap != nil {
 		return false, nil
 	}
 	if err := w.listHeaps(ctx); err != nil {
@@ -82,11 +82,11 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 		return err
 	}
 	w.rule = &rule
-	r.Blocked, r.HintText, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
+	r.Blocked, r.Fix, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
 	if err := w.listHeaps(ctx); err != nil {
 		return err
 	}
-	w.state.recordObstacle(w.at, rule.blocked+rule.gap)
+	w.state.recordObstacle(w.at, rule.blocked+rule.gap.String())
 	if err := w.keepLast(ctx); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
@@ -158,7 +159,8 @@ func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
 	if len(emptied) == 0 {
 		return nil
 	}
-	all := &problem.Error{HintText: emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	all := &problem.Error{Fix: problem.Do("%s, then %q", emptied[0].Remedy(), walpost.Recover).
+		Or("or, if Kafka has them or nobody needs them, %q", walpost.GiveUp)}
 	for _, e := range emptied {
 		all.Text += e.Text + "; "
 	}
@@ -170,7 +172,7 @@ func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
 func (m *missing) Refused(selected backfill.Selection) *problem.Error {
 	for _, t := range m.refused {
 		if selected.HasTable(&slot.Definition{Table: t.Name}) {
-			return &problem.Error{Text: t.Name.String() + " was not read: " + t.Problem.Error(), HintText: problem.Hint(t.Problem) + `; then "walpost recover"`}
+			return &problem.Error{Text: t.Name.String() + " was not read: " + t.Problem.Error(), Fix: problem.RemedyOf(t.Problem).Then("then %q", walpost.Recover)}
 		}
 	}
 	return nil

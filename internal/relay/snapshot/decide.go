@@ -10,7 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -106,8 +108,8 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 			return &slot.Error{
 				Kind: slot.ErrUnfit,
 				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which is now inactive", name, other.Slot),
-				HintText: fmt.Sprintf("use --slot %s to continue with the existing slot. To create a new slot, pass --snapshot initial, "+
-					"which publishes all rows that Kafka lacks", shell.Quote(other.Slot)),
+				Fix: problem.Do("use --slot %s to continue with the existing slot", shell.Quote(other.Slot)).
+					Or("To create a new slot, pass --snapshot initial, which publishes all rows that Kafka lacks"),
 			}
 		}
 	}
@@ -155,7 +157,8 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 			}
 		}
 		r.Log.Warn("no snapshot: the slot exists, and no checkpoint records whether the rows older than it were published", zap.String("slot", name),
-			zap.String("hint", `to publish them, create the checkpoint tables with "walpost init --grant-relay ROLE", then stop walpost, `+forgetSnapshot(name)+", and start again"))
+			zap.Stringer("hint", problem.Do("to publish them, create the checkpoint tables with %q, then stop walpost, %s, and start again",
+				walpost.InitGrantRelay, forgetSnapshot(name))))
 		return planNothing, nil
 	case mode == modeAsked:
 		return planSnapshot, nil
@@ -193,12 +196,13 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 			return planNothing, nil
 		}
 	}
-	hint := "pass --snapshot initial to publish all rows that Kafka lacks before streaming; " +
-		"for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init"
+	hint := problem.Do("pass --snapshot initial to publish all rows that Kafka lacks before streaming").
+		Or("for the alternative (--snapshot none), see docs/configuration.md#rows-that-exist-before-init")
 	if left.forbidden {
-		hint = `walpost's tables may have the answer, but this role cannot read them: as their owner, run "walpost init --grant-relay ROLE". Or ` + hint
+		hint = problem.Do("walpost's tables may have the answer, but this role cannot read them: as their owner, run %q", walpost.InitGrantRelay).
+			Or("Or %s", hint)
 	}
-	return 0, &slot.Error{Kind: slot.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), HintText: hint}
+	return 0, &slot.Error{Kind: slot.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), Fix: hint}
 }
 
 // forgetSnapshot is the statement after which a snapshot is taken again.
@@ -209,9 +213,9 @@ func forgetSnapshot(name string) string {
 // missed is the error for a slot that is gone after walpost has published from it.
 func missed(name string, left *checkpoint.Checkpoint) error {
 	return &slot.Error{
-		Kind:     slot.ErrNotFound,
-		Text:     fmt.Sprintf("slot %q does not exist, but walpost has published from it up to %s: events committed since then are not in Kafka", name, max(left.LSN, left.Began)),
-		HintText: `"walpost recover" recreates it and backfills the missing events from the table; add --plan for a preview`,
+		Kind: slot.ErrNotFound,
+		Text: fmt.Sprintf("slot %q does not exist, but walpost has published from it up to %s: events committed since then are not in Kafka", name, max(left.LSN, left.Began)),
+		Fix:  problem.Do("%q recreates it and backfills the missing events from the table; add --plan for a preview", walpost.Recover),
 	}
 }
 

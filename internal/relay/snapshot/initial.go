@@ -10,6 +10,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -83,7 +85,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		if err == nil {
 			r.Log.Warn("creating the slot, which did not exist; events committed earlier are not published",
 				zap.String("slot", cfg.Postgres.Slot), zap.Stringer("lsn", at),
-				zap.String("hint", `if you meant to take over a slot with another name, stop walpost, drop the new slot, and run "walpost debezium takeover"`))
+				zap.Stringer("hint", problem.If("you meant to take over a slot with another name", "stop walpost, drop the new slot, and run %q", walpost.Takeover)))
 		}
 		return nil, err
 	}
@@ -213,7 +215,7 @@ func (i *initial) openWithSlot(ctx context.Context, opt slot.SnapshotOptions, sy
 	})
 	if i.laterSlot {
 		i.r.Log.Warn("the slot is only temporary until the snapshot is delivered: a restart before then loses the events whose rows were deleted",
-			zap.Error(err), zap.String("hint", `"walpost init" creates walpost's tables and a permanent slot; add --grant-relay ROLE if another role owns them`))
+			zap.Error(err), zap.Stringer("hint", problem.Do("%q creates walpost's tables and a permanent slot; add --grant-relay ROLE if another role owns them", walpost.Init)))
 		return nil
 	}
 	if err != nil && i.Snapshot != nil {
@@ -268,7 +270,7 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 		i.r.delivered = nil
 	default:
 		i.r.Log.Warn("cannot record that the snapshot was delivered; the next start with --snapshot initial may repeat it",
-			zap.String("hint", `run "walpost init" to create the checkpoint tables`))
+			zap.Stringer("hint", problem.Do("run %q to create the checkpoint tables", walpost.Init)))
 	}
 	return nil
 }
@@ -312,12 +314,12 @@ func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
 
 // WarnOfOlderRows warns once if the rows from before the slot or cursor still await a decision.
 func (r *Reader) WarnOfOlderRows(ctx context.Context) {
-	if r.olderHint == "" {
+	if r.olderHint == nil {
 		return
 	}
 	r.olderTold.Do(func() {
 		if note, err := r.Store.Snapshot(ctx); err != nil || isOpen(note) {
-			r.Log.Warn("the outbox had rows before the first start, and the relay does not publish them", zap.String("hint", r.olderHint))
+			r.Log.Warn("the outbox had rows before the first start, and the relay does not publish them", zap.Stringer("hint", r.olderHint))
 		}
 	})
 }

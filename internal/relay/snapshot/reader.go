@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
@@ -34,7 +35,7 @@ type Reader struct {
 
 	delivered *sink.Since // see Predecessor
 	spare     pg.Spare
-	olderHint string // how to decide on the rows from before the slot or cursor; empty: no decision is due
+	olderHint *problem.Remedy // how to decide on the rows from before the slot or cursor; empty: no decision is due
 	olderTold sync.Once
 }
 

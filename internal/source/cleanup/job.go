@@ -170,7 +170,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 	}
 	for _, t := range tables {
 		if t.Refused != nil { // no later sweep resolves this, so the status reports it at once
-			j.stays.Store(&problem.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
+			j.stays.Store(&problem.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, Fix: t.Refused.Remedy()})
 		}
 	}
 	if session := j.Session(); session != j.session {
@@ -178,7 +178,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 	}
 	s.Hurry, s.Ahead, s.Schedule = hurry, 0, &j.schedule
 	s.Ask = func() retention.Live {
-		return LiveOf(new(admin.StatusFrom(j.Snapshot(), func(hint string) string { return hint })))
+		return LiveOf(new(admin.StatusFrom(j.Snapshot(), nil)))
 	}
 	results, err := s.Sweep(ctx, tables)
 	left := metrics.Cleanup{At: time.Now(), Kept: make(map[string]int64)}
@@ -198,7 +198,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 				zap.Strings("dropped", r.Dropped))
 		}
 		if r.Blocked != "" && err == nil {
-			err = &slot.Error{Text: r.Table + ": " + r.Blocked, HintText: r.HintText}
+			err = &slot.Error{Text: r.Table + ": " + r.Blocked, Fix: r.Fix}
 		}
 	}
 	if err == nil {

@@ -42,7 +42,8 @@ func (j *Job) overdue() error {
 		k    *kept
 	}{{"future partitions have not been created", j.partitionsBlocked.Load()}, {"published rows have not been deleted", j.cleanupBlocked.Load()}} {
 		if of.k != nil && !j.bearable(of.k.since, of.k.err) {
-			return &problem.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: problem.HintOr(of.k.err, "walpost retries automatically")}
+			return &problem.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(),
+				Fix: problem.RemedyOr(of.k.err, "walpost retries automatically")}
 		}
 	}
 	if stays := j.stays.Load(); stays != nil {
@@ -59,10 +60,10 @@ func staying(results []*retention.Result, since time.Time) *problem.Error {
 			return &problem.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
 		}
 		if c := r.Kept[retention.InGap]; c != nil && c.Oldest.Before(since) {
-			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), HintText: r.Gap}
+			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), Fix: r.Gap}
 		}
 		if c := r.Kept[retention.Unpublished]; c != nil && r.Slow != "" && c.Oldest.Before(since) {
-			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
+			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), Fix: r.Idle}
 		}
 		if warning := r.ConditionWarning(); warning != nil {
 			return warning
@@ -84,6 +85,6 @@ func (j *Job) keeps(blocked *atomic.Pointer[kept], warning string, began time.Ti
 	usual := errors.Is(err, retention.ErrBusy) && j.bearable(began, err)
 	blocked.Store(&kept{began, err, usual})
 	if !usual && (before == nil || before.usual || before.err.Error() != err.Error()) {
-		j.Log.Warn(warning, zap.Error(err), zap.String("hint", problem.HintOr(err, "walpost retries automatically")))
+		j.Log.Warn(warning, zap.Error(err), zap.Stringer("hint", problem.RemedyOr(err, "walpost retries automatically")))
 	}
 }

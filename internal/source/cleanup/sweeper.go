@@ -70,7 +70,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		tables[i].Refused = cmp.Or(noCondition, noTime)
 	}
 	for _, t := range refused {
-		tables = append(tables, retention.Table{Def: t.Definition, Refused: &pg.Error{Text: t.Problem.Error(), HintText: problem.Hint(t.Problem)}})
+		tables = append(tables, retention.Table{Def: t.Definition, Refused: &pg.Error{Text: t.Problem.Error(), Fix: problem.RemedyOf(t.Problem)}})
 	}
 	assignTenants(cfg, tables)
 	return tables, nil

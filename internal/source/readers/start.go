@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -111,9 +113,9 @@ func (g *Group) CheckDrained(ctx context.Context, conn *pgx.Conn) error {
 			continue
 		}
 		return &slot.Error{
-			Kind:     slot.ErrUnfit,
-			Text:     fmt.Sprintf("%s has unpublished events from before %s was created, and newer events would overtake them", r, &g.Own),
-			HintText: `run "walpost drain ` + g.Flags(r) + `", and start this relay again`,
+			Kind: slot.ErrUnfit,
+			Text: fmt.Sprintf("%s has unpublished events from before %s was created, and newer events would overtake them", r, &g.Own),
+			Fix:  problem.Do("run %q, and start this relay again", walpost.Drain.For(g.Flags(r))),
 		}
 	}
 	return nil

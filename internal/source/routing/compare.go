@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
 
-const announceHint = `if the change is intended, announce it with "walpost maintenance start --reason WHY"`
+var announceHint = problem.If("the change is intended", "announce it with %q", walpost.MaintenanceStart)
 
 // CompareJob returns the job that compares a standby's routing with the recorded one, at intervals that double from a
 // second while the same relay stays active. The standby stays ready unless Admit refuses the difference.
@@ -54,7 +55,7 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 	}
 	w.gate.passed.Store(false)
 	return []health.Finding{health.FindingOf(health.RoutingDiffers, &problem.Error{
-		Text:     "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(found.changes),
-		HintText: "correct that instance's configuration; " + announceHint,
+		Text: "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(found.changes),
+		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	})}, nil
 }

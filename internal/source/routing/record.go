@@ -9,6 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -77,7 +79,7 @@ func (w *Watcher) logRouting(ctx context.Context, recorded, current routing, cha
 		return err
 	}
 	if len(changes) > 0 {
-		w.Log.Info("the routing has changed", zap.Strings("changes", changes), zap.String("hint", `"walpost status" shows whether the change needs attention`))
+		w.Log.Info("the routing has changed", zap.Strings("changes", changes), zap.Stringer("hint", problem.Do("%q shows whether the change needs attention", walpost.Status)))
 	}
 	w.Changed() // the routing has changed, or there is a new topic
 	maps.Copy(recorded, current)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -55,7 +56,7 @@ func (w *Watcher) admit(ctx context.Context, record bool) error {
 	limited, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
 	if err := w.updateGate(limited, record); err != nil && ctx.Err() == nil {
-		w.Log.Warn("cannot compare or record the routing, so topics.on_change may miss a change", zap.Error(err), zap.String("hint", health.Hint(err)))
+		w.Log.Warn("cannot compare or record the routing, so topics.on_change may miss a change", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 	}
 	w.gate.passed.Store(w.gate.refusal == nil)
 	return w.gate.refusal
@@ -116,12 +117,12 @@ func (w *Watcher) updateGate(ctx context.Context, record bool) error {
 // refusalOf returns the error for unannounced changes.
 func (w *Watcher) refusalOf(changes []string) error {
 	err := &pg.Error{
-		Err:      relay.ErrRoutingRefused,
-		Text:     "instance " + health.InstanceID(w.Application) + " refuses to publish (topics.on_change), because it would change " + health.FirstNames(changes),
-		HintText: "correct that instance's configuration; " + announceHint,
+		Err:  relay.ErrRoutingRefused,
+		Text: "instance " + health.InstanceID(w.Application) + " refuses to publish (topics.on_change), because it would change " + health.FirstNames(changes),
+		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	}
 	if w.InCommand {
-		err.Err, err.HintText = slot.ErrUnfit, "run this command with the relay's configuration; "+announceHint
+		err.Err, err.Fix = slot.ErrUnfit, problem.Do("run this command with the relay's configuration").OrElse(announceHint)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -33,7 +34,7 @@ func connectorStep(opt Options, exists bool) step {
 func (s *step) explain(err error) error {
 	err = rolledBack("create "+s.Name+" "+s.Object, err)
 	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrDenied && s.denied != "" {
-		e.HintText = s.denied
+		e.Fix = problem.Plain(s.denied)
 	}
 	return err
 }

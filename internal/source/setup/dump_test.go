@@ -32,7 +32,7 @@ func TestDumpWarning(t *testing.T) {
 		if _, err := conn.Exec(t.Context(), dump); err == nil || len(warnings) != 1 {
 			t.Fatalf("the owner of %s: error %v, warnings %v", object, err, warnings)
 		}
-		_, grant, _ := strings.Cut(warnings[0].HintText, ": ")
+		_, grant, _ := strings.Cut(warnings[0].Hint(), ": ")
 		testkit.ExecOn(t, conn, grant+"; "+dump)
 		if _, warnings := review(t, conn, opt, Unchanged); warnings != nil {
 			t.Errorf("after %s: %v", grant, warnings)

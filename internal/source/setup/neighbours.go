@@ -10,7 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -69,13 +70,13 @@ func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, ex
 		case other.Events == 0:
 		case there && other.Polls():
 			e := left(opt.Slot, other)
-			notes = append(notes, e.Text+"; "+e.HintText)
+			notes = append(notes, e.Text+"; "+e.Remedy().With(opt.RelayFlags).String())
 		case there:
 			e := superseded(opt.Slot, true, other)
-			notes = append(notes, e.Text+"; "+e.HintText)
+			notes = append(notes, e.Text+"; "+e.Remedy().With(opt.RelayFlags).String())
 		default:
 			e := stranded(opt.Slot, other)
-			notes = append(notes, e.Text+"; "+e.HintText)
+			notes = append(notes, e.Text+"; "+e.Remedy().With(opt.RelayFlags).String())
 		}
 	}
 	return notes, nil
@@ -130,7 +131,8 @@ func checkNothingToTake(ctx context.Context, conn *pgx.Conn, opt Options) error 
 	for _, other := range list {
 		if err == nil && other.Dropped && other.Events > 0 && !slices.Contains(there, other.Slot) {
 			e := stranded(opt.Slot, other)
-			e.HintText = `shares cannot take over quarantined events: run "walpost init --shares 1" and "walpost run --shares 1", and empty the quarantine before you change the number of shares`
+			e.Fix = problem.Do("shares cannot take over quarantined events: run %q and %q, and empty the quarantine before you change the number of shares",
+				walpost.InitShares.With("1"), walpost.RunShares.With("1"))
 			return e
 		}
 	}
@@ -156,8 +158,8 @@ func left(name string, other checkpoint.Neighbour) *slot.Error {
 	return &slot.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("%s in the quarantine of cursor %q, which also published these tables: only a relay that polls with that cursor can publish them", staying(other.Events), other.Slot),
-		HintText: fmt.Sprintf(`if %s %q replaces that cursor, stop both relays, delete from walpost.poll_cursor where source = %s, run "walpost init", and start the relay of the new %[1]s`,
-			kind(name), name, pg.QuoteLiteral(other.Slot)),
+		Fix: problem.Do("if %s %q replaces that cursor, stop both relays, delete from walpost.poll_cursor where source = %s, run %q, "+
+			"and start the relay of the new %s", kind(name), name, pg.QuoteLiteral(other.Slot), walpost.Init, kind(name)),
 	}
 }
 
@@ -166,16 +168,17 @@ func left(name string, other checkpoint.Neighbour) *slot.Error {
 func stranded(name string, other checkpoint.Neighbour) *slot.Error {
 	if other.Dropped {
 		return &slot.Error{
-			Kind:     slot.ErrNotFound,
-			Text:     fmt.Sprintf("%s in the quarantine of %s %q, which was dropped: no relay publishes from that quarantine", staying(other.Events), kind(other.Slot), other.Slot),
-			HintText: fmt.Sprintf(`stop the relay of %s %q, run "walpost init", and start it again`, kind(name), name),
+			Kind: slot.ErrNotFound,
+			Text: fmt.Sprintf("%s in the quarantine of %s %q, which was dropped: no relay publishes from that quarantine", staying(other.Events), kind(other.Slot), other.Slot),
+			Fix:  problem.Do("stop the relay of %s %q, run %q, and start it again", kind(name), name, walpost.Init),
 		}
 	}
 	return &slot.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("%s in the quarantine of slot %q, which no longer exists: no relay publishes from that quarantine", staying(other.Events), other.Slot),
-		HintText: fmt.Sprintf(`if %s %q has replaced that slot, stop the relay, run "walpost slot drop --slot %s --reason WHY" and "walpost init", `+
-			`and start it again; if that slot was lost, "walpost recover --slot %[3]s" recreates it`, kind(name), name, shell.Quote(other.Slot)),
+		Fix: problem.Do("if %s %q has replaced that slot, stop the relay, run %q and %q, and start it again",
+			kind(name), name, walpost.SlotDropNamed.With(other.Slot), walpost.Init).
+			Or("if that slot was lost, %q recreates it", walpost.RecoverSlot.With(other.Slot)),
 	}
 }
 
@@ -245,6 +248,7 @@ func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.
 	}
 	return &slot.Error{
 		Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q never existed; walpost has published these tables from slot %s", name, strings.Join(others, ", ")),
-		HintText: fmt.Sprintf(`select the existing one with %s, or run "walpost init" to create a slot with the new name`, checkpoint.RelayFlags(list[0].Slot)),
+		Fix: problem.Do("select the existing one with %s, or run %q to create a slot with the new name",
+			checkpoint.RelayFlags(list[0].Slot), walpost.Init),
 	}
 }

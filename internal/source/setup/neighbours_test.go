@@ -39,7 +39,7 @@ func TestQuarantineOfACursor(t *testing.T) {
 		} {
 			s.exec(t, "app", step.before)
 			list, err := Stranded(t.Context(), conn, opt.Slot, opt.Tables)
-			if err != nil || len(list) > 0 != (step.stranded != "") || len(list) > 0 && !strings.Contains(list[0].HintText, step.stranded) {
+			if err != nil || len(list) > 0 != (step.stranded != "") || len(list) > 0 && !strings.Contains(list[0].Hint(), step.stranded) {
 				t.Errorf("without a relay: %v, %v; want %q", list, err, step.stranded)
 			}
 			r, err := Run(t.Context(), cfg, opt)
@@ -82,7 +82,7 @@ func TestCursorTakesQuarantine(t *testing.T) {
 		must.OK(t, err)
 		defer func() { _ = conn.Close(t.Context()) }()
 		opt := options("next.poll")
-		if list, err := Stranded(t.Context(), conn, opt.Slot, opt.Tables); err != nil || len(list) != 2 || !strings.Contains(list[0].HintText, `cursor "next.poll", run "walpost init"`) {
+		if list, err := Stranded(t.Context(), conn, opt.Slot, opt.Tables); err != nil || len(list) != 2 || !strings.Contains(list[0].Hint(), `cursor "next.poll", run "walpost init"`) {
 			t.Errorf("without a relay: %v, %v", list, err)
 		}
 		r, err := Poll(t.Context(), cfg, opt)

@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
@@ -111,15 +112,15 @@ func refusal(e *slot.Error) *slot.Error {
 // superseded describes the quarantine of another slot that exists. begun says that this slot has a position of its
 // own, and so needs nothing that the other one has not sent.
 func superseded(name string, begun bool, other checkpoint.Neighbour) *slot.Error {
-	old := shell.Quote(other.Slot)
-	move := `stop the relays, and run "walpost slot drop --slot ` + old + ` --leave-gap" and "walpost init", which moves the quarantine`
+	move := problem.Do("stop the relays, and run %q and %q, which moves the quarantine", walpost.SlotDropNamedLeaveGap.With(other.Slot), walpost.Init)
 	if begun {
-		move = "move the quarantine as described in docs/operator-commands.md#renaming-a-slot"
+		move = problem.Do("move the quarantine as described in docs/operator-commands.md#renaming-a-slot")
 	}
 	return &slot.Error{
-		Kind:     slot.ErrNotFound,
-		Text:     fmt.Sprintf("%s in the quarantine of slot %q, which also published these tables: only a relay of that slot can publish them", staying(other.Events), other.Slot),
-		HintText: fmt.Sprintf(`if %s %q replaces that slot, %s; otherwise empty it: "walpost quarantine list --slot %s"`, kind(name), name, move, old),
+		Kind: slot.ErrNotFound,
+		Text: fmt.Sprintf("%s in the quarantine of slot %q, which also published these tables: only a relay of that slot can publish them", staying(other.Events), other.Slot),
+		Fix: problem.Do("if %s %q replaces that slot, %s", kind(name), name, move).
+			Else("otherwise empty it: %q", walpost.QuarantineListSlot.With(other.Slot)),
 	}
 }
 

@@ -139,7 +139,7 @@ func TestDefaultPrivileges(t *testing.T) {
 		if note != `default privileges give access to "Shop"` || len(warnings) != 1 || !strings.Contains(warnings[0].Text, want) {
 			t.Fatalf("an existing table: note %q, warnings %v", note, warnings)
 		}
-		_, cure, _ := strings.Cut(warnings[0].HintText, ": ")
+		_, cure, _ := strings.Cut(warnings[0].Hint(), ": ")
 		s.exec(t, "postgres", cure, "grant insert on own to authenticated")
 		opt.Writers = []string{"Shop", "authenticated"}
 		if note, warnings := review(t, conn, opt, Unchanged); note != "" || warnings != nil {

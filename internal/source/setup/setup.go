@@ -15,7 +15,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -25,6 +27,8 @@ type Options struct {
 	Slot        string
 	Publication string
 	Tables      []slot.Table
+	// RelayFlags completes the commands in the notes of the steps. It may be nil.
+	RelayFlags problem.Flags
 	// Topic is the relay's topic template; empty: not known, as with a connector.
 	Topic string
 	// Messages says that events are logical messages, and that there are no Tables.
@@ -277,7 +281,7 @@ func mayReplicate(ctx context.Context, cfg *pgx.ConnConfig, application string) 
 	d := pg.Describe(err)
 	return &slot.Error{
 		Kind: slot.ErrDenied, Text: d.Text, SQLState: d.SQLState, Err: d,
-		HintText: d.HintText + `; or have an administrator run the output of "walpost init --print"`,
+		Fix: d.Remedy().Or("or have an administrator run the output of %q", walpost.InitPrint),
 	}
 }
 
@@ -356,7 +360,8 @@ func addTables(ctx context.Context, conn *pgx.Conn, opt Options, known bool) (st
 		HintText: "choose another name with --publication",
 	}
 	if len(others) > 0 {
-		e.HintText = "if " + others[0].String() + ", which it publishes, is the outbox: --table " + shell.Quote(others[0].String()) + "; if not, " + e.HintText
+		e.Fix = problem.Do("if %s, which it publishes, is the outbox: --table %s", others[0].String(), shell.Quote(others[0].String())).
+			Else("if not, %s", e.Remedy())
 	}
 	return nil, e
 }
@@ -395,9 +400,9 @@ func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step,
 			}
 		case !opt.CreateTables:
 			return nil, nil, &slot.Error{
-				Kind:     slot.ErrTable,
-				Text:     "table " + t.String() + " does not exist",
-				HintText: `create it with "walpost init --create-table", or name the outbox table with --table; names are case sensitive`,
+				Kind: slot.ErrTable,
+				Text: "table " + t.String() + " does not exist",
+				Fix:  problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable),
 			}
 		default:
 			if err := checkCreated(opt, t); err != nil {
@@ -457,8 +462,8 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return err
 	}
-	misfit := func(text, sql, remark string) error {
-		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, HintText: sql + remark, HintSQL: sql}
+	misfit := func(text string, fix *problem.Remedy) error {
+		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, Fix: fix}
 	}
 	if (opt.Wider || len(opt.Tables) == 0) && !opt.Messages {
 		return nil
@@ -470,11 +475,11 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	quoted := pg.QuoteIdent(opt.Publication)
 	switch {
 	case published.AllTables:
-		return misfit("is for all tables: it publishes more than the outbox", "",
-			"choose another name with --publication: the outbox tables can be in several publications")
+		return misfit("is for all tables: it publishes more than the outbox",
+			problem.Do("choose another name with --publication: the outbox tables can be in several publications"))
 	case published.Update || published.Delete || published.Truncate:
 		return misfit("publishes "+published.Operations()+": only an insert is an event",
-			"alter publication "+quoted+" set (publish = 'insert')", ", or choose another name with --publication")
+			problem.SQL("alter publication "+quoted+" set (publish = 'insert')").Warn(", or choose another name with --publication"))
 	}
 	others, err := slot.OtherTables(ctx, conn, published)
 	if err != nil {
@@ -486,8 +491,8 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 			names[i] = t.String()
 		}
 		return misfit("publishes tables that are not configured as outboxes: "+strings.Join(names, ", "),
-			"alter publication "+quoted+" drop table "+pg.QuoteQualified(others[0].Schema, others[0].Name),
-			", name them with --table, or choose another name with --publication")
+			problem.SQL("alter publication "+quoted+" drop table "+pg.QuoteQualified(others[0].Schema, others[0].Name)).
+				Warn(", name them with --table, or choose another name with --publication"))
 	}
 	return nil
 }
@@ -678,16 +683,16 @@ func failed(doing string, err error) error {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		d := pg.Describe(err)
-		return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
+		return &pg.Error{Text: doing + ": " + d.Text, Fix: d.Remedy(), Err: err}
 	}
 	e := &slot.Error{Kind: slot.ErrServer, Text: doing, SQLState: pe.Code, Err: err, HintText: pe.Hint}
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = slot.ErrDenied
-		e.HintText = `run the output of "walpost init --print" as the owner of the tables, with the CREATE privilege on the database`
+		e.Fix = problem.Do("run the output of %q as the owner of the tables, with the CREATE privilege on the database", walpost.InitPrint)
 	case pgerrcode.LockNotAvailable:
 		// The server's hint names that session.
-		e.HintText = cmp.Or(pe.Hint, "another session holds a lock on the table: run the command again once the lock is released")
+		e.Fix = problem.Plain(cmp.Or(pe.Hint, "another session holds a lock on the table: run the command again once the lock is released"))
 	}
 	return e
 }
@@ -697,7 +702,7 @@ func failed(doing string, err error) error {
 func rolledBack(doing string, err error) error {
 	err = failed(doing, err)
 	if e, ok := errors.AsType[*slot.Error](err); ok && (e.Kind == slot.ErrDenied || e.SQLState == pgerrcode.LockNotAvailable) {
-		e.HintText = "nothing was changed; " + e.HintText
+		e.Fix = problem.Do("nothing was changed; %s", e.Remedy())
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -318,14 +319,7 @@ func twoLines(err error) string {
 	if err == nil {
 		return "no error"
 	}
-	hint := ""
-	if h, ok := errors.AsType[interface {
-		error
-		Hint() string
-	}](err); ok {
-		hint = h.Hint()
-	}
-	return fmt.Sprintf("error: %s\nhint: %s", err, hint)
+	return fmt.Sprintf("error: %s\nhint: %s", err, problem.Hint(err))
 }
 
 // TestCreatedTableMatchesTheConfiguration: what is made must do for the relay.

@@ -8,7 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -39,33 +40,35 @@ func checkSchemaAccess(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return failed("check the privileges on schema walpost", err)
 	}
-	hint := fmt.Sprintf(`as role %s, with this service's configuration, run "%s"`, pg.QuoteIfNeeded(owner), initOnBehalf(role, opt))
+	hint := problem.Do("as role %s, with this service's configuration, run %q", pg.QuoteIfNeeded(owner), initOnBehalf(role, opt))
 	if needsMembership {
-		hint = fmt.Sprintf("if you trust that role, as an administrator: grant %[1]s to %[2]s; then %[3]s; then as an administrator: revoke %[1]s from %[2]s",
-			pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner), hint)
+		hint = problem.Do("if you trust that role, as an administrator: grant %s to %s; then %s; then as an administrator: revoke %s from %s",
+			pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner), hint, pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner))
 	}
 	return &slot.Error{
-		Kind: slot.ErrDenied, HintText: hint,
+		Kind: slot.ErrDenied, Fix: hint,
 		Text: fmt.Sprintf("role %s may not use schema walpost, which all relays of this database share; its tables belong to role %s", pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner)),
 	}
 }
 
 // initOnBehalf returns the init command with which another role sets up what role has asked for.
-func initOnBehalf(role string, opt Options) string {
-	command, writers := "walpost init", opt.Writers
+func initOnBehalf(role string, opt Options) walpost.Command {
+	command, writers := walpost.Init, opt.Writers
 	if opt.CreateTables {
-		command += " --create-table"
+		command = walpost.InitCreateTable
 		if opt.Payload != Payloads[0] {
-			command += " --payload " + shell.Quote(opt.Payload)
+			command = command.And(walpost.InitPayload.With(opt.Payload))
 		}
 		if opt.CheckByTrigger {
-			command += " --checks trigger"
+			command = command.And(walpost.InitCheckByTrigger)
 		}
 		writers = including(writers, role) // role would have owned the new tables
 	}
-	command += " " + shell.Flags("--grant-relay", including(opt.Relays, role))
-	if len(writers) > 0 {
-		command += " " + shell.Flags("--grant-writer", writers)
+	for _, relay := range including(opt.Relays, role) {
+		command = command.And(walpost.InitGrantRelay.With(relay))
+	}
+	for _, writer := range writers {
+		command = command.And(walpost.InitGrantWriter.With(writer))
 	}
 	return command
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -26,7 +28,7 @@ func noteOwed(ctx context.Context, conn, server *pgx.Conn, opt Options, info *sl
 		return "", err
 	}
 	if left.Known() {
-		return `an earlier slot of this name is gone; the relay creates a new one, or asks for "walpost recover" if events may be missing`, nil
+		return problem.Do("an earlier slot of this name is gone; the relay creates a new one, or asks for %q if events may be missing", walpost.Recover).With(opt.RelayFlags).String(), nil
 	}
 	if opt.Wider && left == nil { // a connector may have been taken over under another slot name
 		others, err := neighbours(ctx, conn, opt.Slot, opt.Tables)

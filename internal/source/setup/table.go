@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
@@ -89,7 +90,8 @@ func created(t slot.Table, payload string) *slot.Definition {
 func checkCreated(opt Options, t slot.Table) error {
 	err := created(t, opt.Payload).Check(opt.CheckTable)
 	if e, ok := errors.AsType[*slot.Error](err); ok {
-		e.HintText = "--create-table creates walpost's default columns: remove the table's columns and headers from the configuration, or create the table yourself"
+		e.Fix = problem.Do("--create-table creates walpost's default columns: remove the table's columns and headers from the configuration, " +
+			"or create the table yourself")
 	}
 	return err
 }

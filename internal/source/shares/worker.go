@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -174,16 +176,16 @@ func (w *Worker) attend(ctx context.Context) {
 			s.wanted, s.free = true, time.Time{}
 		}
 		if !w.warned {
-			hint := "no action is needed for this warning: the relay of each share reports its own errors"
+			hint := problem.Do("no action is needed for this warning: the relay of each share reports its own errors")
 			switch pg.SQLState(err) {
 			case pgerrcode.InsufficientPrivilege:
-				hint = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
+				hint = problem.SQL(checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User)))
 			case pgerrcode.UndefinedTable, pgerrcode.InvalidSchemaName:
-				hint = `run "walpost init" to create walpost.poll_worker`
+				hint = problem.Do("run %q to create walpost.poll_worker", walpost.Init)
 			case pgerrcode.UndefinedColumn:
-				hint = `columns are missing: drop table walpost.poll_worker, run "walpost init", and grant the privileges on it again`
+				hint = problem.Do("columns are missing: drop table walpost.poll_worker, run %q, and grant the privileges on it again", walpost.Init)
 			}
-			w.opt.Log.Warn("cannot list the other instances; this instance takes every free share", zap.Error(pg.Describe(err)), zap.String("hint", hint))
+			w.opt.Log.Warn("cannot list the other instances; this instance takes every free share", zap.Error(pg.Describe(err)), zap.Stringer("hint", hint))
 		}
 		w.warned = true
 	}
@@ -221,11 +223,11 @@ func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 		switch found := is.Facts().Findings(); {
 		case is.Ready && len(found) > 0:
 			s.fine = now
-			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint}
+			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint.String(), HintLayout: found[0].Hint.Layout()}
 		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == health.Gap.String():
 			s.fine = now
 		case now.Sub(s.fine) >= troubleAfter:
-			all[s.name] = checkpoint.Trouble{Reason: is.Reason, Detail: cmp.Or(is.Detail, is.Reason), Hint: is.Hint}
+			all[s.name] = checkpoint.Trouble{Reason: is.Reason, Detail: cmp.Or(is.Detail, is.Reason), Hint: is.Hint.String(), HintLayout: is.Hint.Layout()}
 		}
 	}
 	return all
@@ -281,10 +283,10 @@ func (w *Worker) snapshotOf(s *share) relay.Snapshot {
 	}
 	idle := relay.Snapshot{At: time.Now(), StartedAt: w.started, Since: w.started, Instance: w.instance, SlotName: s.name, State: relay.Starting}
 	if why := w.excluded.Load(); why != nil {
-		idle.State, idle.Reason, idle.Detail, idle.Hint = relay.Holding, why.Reason, why.Detail, why.Hint
+		idle.State, idle.Reason, idle.Detail, idle.Hint = relay.Holding, why.Reason, why.Detail, problem.Plain(why.Hint)
 	} else if w.begun.Load() {
 		idle.State, idle.Reason, idle.StandbyReady = relay.WaitingForSlot, string(relay.WaitingForSlot), true
-		idle.Detail, idle.Hint = "the share is assigned to another instance", "no action is needed: this instance takes over when the other one stops"
+		idle.Detail, idle.Hint = "the share is assigned to another instance", problem.Do("no action is needed: this instance takes over when the other one stops")
 	}
 	return idle
 }

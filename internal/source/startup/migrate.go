@@ -37,11 +37,11 @@ func (c *Checks) migrate(ctx context.Context, state int32) (touched bool) {
 	outdated := after.Check()
 	switch {
 	case outdated != nil && err != nil:
-		c.Log.Warn("cannot upgrade walpost's tables; retrying", zap.Error(err), zap.String("hint", problem.Hint(outdated)))
+		c.Log.Warn("cannot upgrade walpost's tables; retrying", zap.Error(err), zap.Stringer("hint", problem.RemedyOf(outdated)))
 		c.migration.Store(migrationFailed)
 		return true
 	case outdated != nil:
-		c.Log.Warn("walpost's tables are not up to date", zap.Error(outdated), zap.String("hint", problem.Hint(outdated)))
+		c.Log.Warn("walpost's tables are not up to date", zap.Error(outdated), zap.Stringer("hint", problem.RemedyOf(outdated)))
 	case after.Version > before.Version:
 		c.Log.Info("upgraded walpost's tables", zap.Int("from", before.Version), zap.Int("to", after.Version))
 	}

@@ -9,6 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -22,6 +24,6 @@ func (c *Checks) LogRecovery(ctx context.Context) {
 		Command: "walpost run", Reason: stored.AutomaticBackfill,
 	}
 	if err := c.Store.LogOperation(ctx, entry, "the relay backfills the gap"); err != nil {
-		c.Log.Warn("cannot record the recovery of a lost slot", zap.Error(err), zap.String("hint", `run "walpost verify" after the backfill`))
+		c.Log.Warn("cannot record the recovery of a lost slot", zap.Error(err), zap.Stringer("hint", problem.Do("run %q after the backfill", walpost.Verify)))
 	}
 }

@@ -3,21 +3,21 @@ package startup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
 )
 
 // TopicHint is what to do when the topics were changed by mistake.
-const TopicHint = `if the change was unintended, "walpost verify" lists the misrouted events and the "walpost replay" command that republishes them`
+var TopicHint = problem.If("the change was unintended", "%q lists the misrouted events and the %q command that republishes them", walpost.Verify, walpost.Replay)
 
 // NoteTopic tells when the last relay of this slot has published to other topics. That may be meant,
 // so nothing waits for it; where it cannot be noted, the next session tries again.
@@ -48,7 +48,7 @@ func (c *Checks) NoteTopic(ctx context.Context) error {
 	change, err := c.Store.NoteTopic(ctx, c.Config.Routing())
 	c.topicNoted = err == nil
 	if from, to := Templates(change); from != to {
-		c.Log.Warn("the topic template has changed", zap.String("from", from), zap.String("to", to), zap.String("hint", TopicHint))
+		c.Log.Warn("the topic template has changed", zap.String("from", from), zap.String("to", to), zap.Stringer("hint", TopicHint))
 	}
 	return nil
 }
@@ -63,14 +63,15 @@ func Templates(change *checkpoint.TopicChange) (from, to string) {
 }
 
 func misnamed(topics []string) error {
-	names, first := strings.Join(topics[:min(len(topics), 5)], ", "), shell.Quote(topics[0])
+	names := strings.Join(topics[:min(len(topics), 5)], ", ")
 	if len(topics) > 5 {
 		names += " and more"
 	}
 	return &pg.Error{
 		Err: relay.ErrMisnamed, Text: relay.ErrMisnamed.Error() + ". Their topics: " + names,
-		HintText: fmt.Sprintf(`move the events of each topic with "walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY", `+
-			"adding --aggregate-type if they belong in several topics. The relay is stalled until all are moved, "+
-			"so pass --wait 0s to every replace but the last: it then stores the change without publishing and exits with 1", first),
+		Fix: problem.Do("move the events of each topic with %q, adding --aggregate-type if they belong in several topics",
+			walpost.ReplaceTopic.With(topics[0])).
+			Warn("The relay is stalled until all are moved, so pass --wait 0s to every replace but the last: " +
+				"it then stores the change without publishing and exits with 1"),
 	}
 }

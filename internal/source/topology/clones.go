@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -249,10 +250,11 @@ func isElsewhere(name string, here *pg.Server, slot string) bool {
 
 // tell records whether this protection works, and warns once if it does not.
 func (h *copyDetector) tell(ctx context.Context, id string, err error) {
-	var why, reason, hint string
+	var why, reason string
+	var hint *problem.Remedy
 	if err != nil {
 		reason, hint = client.Of(h.kafka()).ExplainGroupError(ctx, id, err)
-		why = reason + "; " + hint
+		why = reason + "; " + hint.String()
 	}
 	h.mu.Lock()
 	if h.off == "" {
@@ -264,7 +266,7 @@ func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 	h.said = h.said || first
 	h.mu.Unlock()
 	if first {
-		h.Log.Warn("clone detection is unavailable: a relay on a clone of this database would go unnoticed", zap.String("reason", reason), zap.String("hint", hint))
+		h.Log.Warn("clone detection is unavailable: a relay on a clone of this database would go unnoticed", zap.String("reason", reason), zap.Stringer("hint", hint))
 	}
 }
 

@@ -32,7 +32,7 @@ func (f *Follower) checkServers(ctx context.Context) {
 		f.compareOldPrimaries(ctx)
 	}
 	if two, ok := errors.AsType[*pg.Error](f.CommitsElsewhere()); ok && !known {
-		f.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.HintText))
+		f.Log.Error("events of another primary are not published", zap.Error(two), zap.Stringer("hint", two.Remedy()))
 	}
 	if err == nil {
 		err = f.diverged(ctx)

@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -120,8 +122,8 @@ func (f *Follower) diverged(ctx context.Context) error {
 		Text: fmt.Sprintf("the standby at %s, which has the slot, has WAL after %s that the primary lacks: "+
 			"the primary was restored, or promoted without that WAL. The primary's events do not reach the relay",
 			f.Hosts.Here().Address, from),
-		HintText: "if this persists, rebuild the standby from the primary, point primary_conninfo at it, " +
-			`and run "walpost recover" to backfill. If another server was promoted only for a test, stop that server instead`,
+		Fix: problem.If("this persists", "rebuild the standby from the primary, point primary_conninfo at it, and run %q to backfill", walpost.Recover).
+			Else("If another server was promoted only for a test, stop that server instead"),
 	}
 }
 

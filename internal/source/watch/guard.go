@@ -7,6 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
@@ -52,9 +54,9 @@ func (g *Guard) Job(latest func() slot.Observation) job.Job {
 		case v.Stage > before, v.Stage > guard.Calm && v.Fault != blamed && v.ByOther():
 			blamed = v.Fault
 			g.Log.Warn("retained WAL is growing", zap.Stringer("stage", v.Stage), zap.String("detail", v.String()),
-				zap.String("held_by", string(v.Fault)), zap.String("hint", v.Hint(&own)))
+				zap.String("held_by", string(v.Fault)), zap.Stringer("hint", v.Hint(&own)))
 		case v.Stage < before && v.Lost:
-			g.Log.Error("PostgreSQL has invalidated the slot", zap.String("hint", `run "walpost recover" to recreate the slot`))
+			g.Log.Error("PostgreSQL has invalidated the slot", zap.Stringer("hint", problem.Do("run %q to recreate the slot", walpost.Recover)))
 		case v.Stage < before && v.Stage == guard.Calm:
 			g.Log.Info("retained WAL is back at a safe level")
 		}

@@ -29,7 +29,7 @@ func Updates(cfg *config.Config, tables func() []slot.Table, monitor *slot.Monit
 		maps.DeleteFunc(counts, func(table string, _ int64) bool { return reported[table] > 0 })
 		maps.Copy(reported, counts)
 		if warning := tablecheck.UpdateWarning(ctx, conn, counts); warning != nil {
-			log.Warn(warning.Text, zap.String("hint", warning.HintText))
+			log.Warn(warning.Text, zap.Stringer("hint", warning.Remedy()))
 		}
 		return err
 	}

@@ -1,0 +1,115 @@
+package walpost
+
+// Setting up and running a relay.
+var (
+	Init               = declare("init", "")
+	InitCheckByTrigger = declare("init", "--checks trigger")
+	InitCopy           = declare("init", "--copy")
+	InitCreateTable    = declare("init", "--create-table")
+	InitGrantRelay     = declare("init", "--grant-relay ROLE")
+	InitGrantWriter    = declare("init", "--grant-writer ROLE")
+	InitNewSlot        = declare("init", "--slot NEW")
+	InitOriginal       = declare("init", "--original")
+	InitPayload        = declare("init", "--payload TYPE")
+	InitPoll           = declare("init", "--source poll")
+	InitPrint          = declare("init", "--print")
+	InitShares         = declare("init", "--shares N")
+	InitSlot           = declare("init", "--slot NAME")
+	RequireEvent       = declare("require-event", "TABLE")
+	Run                = declare("run", "")
+	RunBrokers         = declare("run", "--brokers HOST:9092")
+	RunDebezium        = declare("run", "--debezium FILE")
+	RunNoSnapshot      = declare("run", "--snapshot none")
+	RunPoll            = declare("run", "--source poll")
+	RunShares          = declare("run", "--shares N")
+	RunSnapshot        = declare("run", "--snapshot initial")
+	RunStdout          = declare("run", "--sink stdout")
+)
+
+// Examining it.
+var (
+	Check             = declare("check", "")
+	Status            = declare("status", "")
+	StatusShares      = declare("status", "--shares N")
+	StatusSlot        = declare("status", "--slot NAME")
+	Verify            = declare("verify", "")
+	VerifyFrom        = declare("verify", "--from TIME")
+	VerifyNow         = declare("verify", "--settle 0s")
+	VerifyTrustReplay = declare("verify", "--trust-replay RUN")
+)
+
+// Gaps and missing events.
+var (
+	Confirm         = declare("recover", "--confirm REASON")
+	GiveUp          = declare("recover", "--give-up REASON")
+	GiveUpPolled    = declare("recover", "--source poll --give-up REASON")
+	KafkaOnly       = declare("kafka-only", "")
+	KafkaOnlyClose  = declare("kafka-only", "--close REASON")
+	Recover         = declare("recover", "")
+	RecoverAll      = declare("recover", "--from all")
+	RecoverFrom     = declare("recover", "--from TIME")
+	recoverGap      = declare("recover", "--gap ID")
+	RecoverOffline  = declare("recover", "--offline")
+	RecoverPlan     = declare("recover", "--plan")
+	RecoverSlot     = declare("recover", "--slot NAME")
+	Replay          = declare("replay", "")
+	ReplayEvent     = declare("replay", "--event ID")
+	ReplayFrom      = declare("replay", "--from TIME")
+	ReplayOverwrite = declare("replay", "--overwrite")
+	ReplayResume    = declare("replay", "--resume RUN")
+	ReplayTo        = declare("replay", "--to TIME")
+	ReplayTopics    = declare("replay", "--in-topic TOPIC")
+)
+
+// The quarantine.
+var (
+	QuarantineList     = declare("quarantine list", "")
+	QuarantineListCode = declare("quarantine list", "--code CODE")
+	QuarantineListSlot = declare("quarantine list", "--slot NAME")
+	QuarantineShow     = declare("quarantine show", "ID")
+	Replace            = declare("quarantine replace", "")
+	ReplaceKey         = declare("quarantine replace", "ID --key KEY --reason WHY")
+	ReplaceNoTopic     = declare("quarantine replace", "--without-topic --to-topic TOPIC --reason WHY")
+	ReplacePayload     = declare("quarantine replace", "ID --payload FILE --reason WHY")
+	ReplaceTopic       = declare("quarantine replace", "--in-topic TOPIC --to-topic TOPIC --reason WHY")
+	ReplaceTopicOfCode = declare("quarantine replace", "--code CODE --in-topic TOPIC --to-topic TOPIC --reason WHY")
+	Retry              = declare("quarantine retry", "")
+	RetryAllOffline    = declare("quarantine retry", "--all --offline")
+	RetryCode          = declare("quarantine retry", "--code CODE")
+	RetryEvent         = declare("quarantine retry", "ID")
+	RetryInTopic       = declare("quarantine retry", "--code CODE --in-topic TOPIC")
+	RetryWithoutTopic  = declare("quarantine retry", "--code CODE --without-topic")
+)
+
+// Slots and cursors.
+var (
+	Drain                 = declare("drain", "")
+	SlotAdvance           = declare("slot advance", "")
+	SlotDrop              = declare("slot drop", "")
+	SlotDropLeaveGap      = declare("slot drop", "--leave-gap --reason WHY")
+	SlotDropNamed         = declare("slot drop", "--slot NAME --reason WHY")
+	SlotDropNamedLeaveGap = declare("slot drop", "--slot NAME --leave-gap")
+	SlotDropWhy           = declare("slot drop", "--reason WHY")
+	SlotSkip              = declare("slot advance", "--leave-gap")
+	SlotSkipTo            = declare("slot advance", "--to LSN --leave-gap")
+)
+
+// Cleanup and maintenance.
+var (
+	Acknowledge      = declare("maintenance acknowledge", "--reason WHY")
+	CleanupPlan      = declare("cleanup", "--plan")
+	ForgetTopic      = declare("cleanup", "--forget-topic TOPIC")
+	HoldList         = declare("hold list", "")
+	HoldRemove       = declare("hold remove", "ID --reason WHY")
+	MaintenanceStart = declare("maintenance start", "--reason WHY")
+)
+
+// Commands that select no relay.
+var (
+	ConfigReference = declare("config reference", "")
+	DrillClean      = declare("drill clean", "")
+	DrillHelp       = declare("drill", "--help")
+	DrillList       = declare("drill list", "")
+	Takeover        = declare("debezium takeover", "FILE")
+	TakeoverPlan    = declare("debezium takeover", "--plan FILE")
+)
