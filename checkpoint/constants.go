@@ -43,13 +43,13 @@ const AnewSQL = `anew as (
   entry like '0 %' as replaced, entry like '00 %' as dumped from unnest(checkpoint.tables) entry) t
                 where from_dump or exists (select from pg_class c where c.oid = t.oid) or coalesce(nullif(publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', (t.oid)::bigint)), false)) as tables,
          case when not from_dump then published_before end as published_before, from_dump,
-         coalesce('; a relay was at work last at ' || to_char(saved_at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'), '') as last
+         coalesce('; a relay last ran at ' || to_char(saved_at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'), '') as last
     from made join walpost.checkpoint on slot = made.source and checkpoint.system_identifier in ('', made.system_identifier),
          lateral (select coalesce(written_by::xid <> checkpoint.xmin, false) as from_dump) origin
    where lsn > '0/0' or published_before is not null),
 noted as (
   insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables, published_before)
-  select slot, lsn, begins, 'slot_moved', 'the cursor was made anew, and does not bring what waited for the old one' || last, tables, published_before
+  select slot, lsn, begins, 'slot_moved', 'the cursor was recreated, and skips the events that were pending for the old one' || last, tables, published_before
     from anew where mark_column = '')
 update walpost.checkpoint set lsn = anew.begins, publication = case when anew.from_dump and anew.mark_column = '' then '' else publication end,
        written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end

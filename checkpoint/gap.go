@@ -212,14 +212,14 @@ func (g Gap) OfAnyAge() bool {
 // HoldsTopics reports whether new events of the gap's topics wait in quarantine, if kafka.on_lost_records asks for that:
 // Kafka has lost records, and no backfill has published for the gap. One that ended in a doubt counts as published.
 func (g Gap) HoldsTopics() bool {
-	return stored.KindOf(g.Reason).WasPublished && !stored.GapProblem(g.Problem).Published()
+	return stored.KindOf(g.Reason).WasPublished && !stored.ParseGapProblem(g.Problem).Backfilled
 }
 
 // NoRows precedes, in Problem, the names of lost topics to which no row is routed any more.
 const NoRows = stored.NoRows
 
 // NeedsReplay reports whether another backfill would publish nothing, because the rows are routed to other topics.
-func (g Gap) NeedsReplay() bool { return stored.GapProblem(g.Problem).HasTopicsWithoutRows() }
+func (g Gap) NeedsReplay() bool { return stored.ParseGapProblem(g.Problem).NeedsReplay }
 
 // needSeparateDecisions reports whether an operator may want to fill only some of the gaps. A topic or cluster can be
 // new on purpose, and its backfill would publish years of rows.

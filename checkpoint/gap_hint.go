@@ -23,12 +23,12 @@ func (g Gap) HasRange() bool {
 // String describes what may be missing, and why the last backfill left the gap open.
 func (g Gap) String() string {
 	if g.Unproven() {
-		text, _ := g.explainUnproven()
-		return text
+		return g.describeUnproven()
 	}
-	g.Detail = stored.Reword(g.Detail)
+	detail := stored.ParseGapDetail(g.Detail)
+	g.Detail = detail.String()
 	if g.Reason == SlotMissing && g.To > 0 { // the slot has been recreated
-		g.Detail = strings.Replace(g.Detail, `" does not exist`, `" did not exist`, 1)
+		g.Detail = detail.AfterNewSlot()
 	}
 	if unseen := g.Unseen(); unseen != "" {
 		g.Detail += "; " + unseen
@@ -61,8 +61,7 @@ func (g Gap) Remedy() *problem.Remedy {
 	}
 	switch {
 	case g.Unproven():
-		_, hint := g.explainUnproven()
-		return hint
+		return g.storedRemedy()
 	case g.Reason == OldPrimary:
 		return problem.Do("after a failover, keep applications off the old primary, and save the business rows and events that exist only there before you rewind it").
 			Else("But if the old primary is still the correct one, as after a test promotion, just remove the newer server from --dsn and restart the relay").
@@ -85,8 +84,7 @@ func (g Gap) Remedy() *problem.Remedy {
 	case g.Polled:
 		return g.polledHint()
 	case g.Problem != "":
-		_, hint := g.explainProblem()
-		return cmp.Or(hint, problem.Do("fix the cause, then run %q", fill).Append(g.waitHint()))
+		return cmp.Or(g.storedRemedy(), problem.Do("fix the cause, then run %q", fill).Append(g.waitHint()))
 	case g.Reason == AnotherKafka:
 		return wrongCluster.Else("Otherwise %q backfills the events that this cluster lacks (preview it with --plan)", fill).
 			Or("to continue without them, see docs/high-availability.md#another-kafka-cluster").Append(g.waitHint())
@@ -106,31 +104,24 @@ var wrongCluster = problem.If("this is the wrong cluster", "correct kafka.broker
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
 // name the gap.
 func (g Gap) ProblemParts() (cause, hint string) {
-	cause, remedy := g.explainProblem()
-	return cause, remedy.String()
-}
-
-func (g Gap) explainProblem() (cause string, hint *problem.Remedy) {
-	shown := stored.Explanation(stored.Reword(string(g.failure())))
-	switch {
+	switch p := stored.ParseGapProblem(g.Problem); {
 	case g.Unproven():
-		cause, hint = g.explainUnproven()
-		return shown.Cause() + ", so " + cause, hint
-	case stored.GapProblem(g.Problem).Published() && shown.Hint() != "":
-		doubt := stored.Explanation(shown.Hint())
-		return shown.Cause() + ", but " + doubt.Cause(), doubt.Remedy()
-	case shown.Hint() == "":
-		return shown.Cause(), nil
+		cause = p.Summary.String() + ", so " + g.describeUnproven()
+	case p.Backfilled:
+		cause = p.Summary.String() + ", but " + p.Cause
+	default:
+		cause = p.Cause
 	}
-	return shown.Cause(), shown.Remedy().Append(g.waitHint())
+	return cause, g.storedRemedy().String()
 }
 
-// failure returns Problem with commands that name the gap.
-func (g Gap) failure() stored.Explanation {
-	if g.ID == 0 {
-		return stored.Explanation(g.Problem)
+// storedRemedy returns the remedy in Problem, or nil.
+func (g Gap) storedRemedy() *problem.Remedy {
+	remedy := stored.ParseGapProblem(g.Problem).RemedyFor(g.ID, g.Apart)
+	if remedy == nil {
+		return nil
 	}
-	return stored.GapProblem(g.Problem).ForGap(g.ID, g.Apart)
+	return remedy.Append(g.waitHint())
 }
 
 // gapFlag returns the flag that limits a command to this gap, or "" if the gap is not stored yet.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -65,7 +64,7 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) (err error) {
 
 // CloseGap closes a gap with a reason. It returns false if no open gap has that id.
 func CloseGap(ctx context.Context, db Executor, slot string, id int64, because string) (closed bool, err error) {
-	n, err := bind("closeGap", args{"slot": slot, "id": id, "because": because, "void": stored.VoidDeclaration}).affected(ctx, db)
+	n, err := bind("closeGap", args{"slot": slot, "id": id, "because": because}).affected(ctx, db)
 	return n > 0, err
 }
 
@@ -85,7 +84,7 @@ func (r *gapRow) decode() (Gap, error) {
 	if g.Reason == KafkaLost {
 		g.Losses = len(r.OffsetList)
 	}
-	if _, _, was := stored.GapProblem(g.Problem).Unproven(); was && !g.Unproven() {
+	if stored.ParseGapProblem(g.Problem).Unproven && !g.Unproven() {
 		g.Problem = "" // the gap has grown, and needs another backfill
 	}
 	return g, err
@@ -230,7 +229,7 @@ func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error 
 				return err
 			}
 		}
-		if _, _, complete := stored.GapProblem(why).Unproven(); complete {
+		if stored.ParseGapProblem(why).Unproven {
 			if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
 				return err
 			}
@@ -249,7 +248,7 @@ func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error 
 		if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
 			return err
 		}
-		if strings.HasSuffix(because, stored.OnDeclaration) {
+		if stored.ParseGapClosing(because).OnDeclaration {
 			return s.closeOnDeclaration(ctx, conn, gaps, because)
 		}
 		_, err := closeBackfilled(ctx, conn, s.slot, gaps, because)

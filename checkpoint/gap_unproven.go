@@ -9,24 +9,22 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Unproven reports whether all rows of the gap are backfilled, and only the proof that none was deleted before is missing.
 func (g Gap) Unproven() bool {
-	u, _, ok := stored.GapProblem(g.Problem).Unproven()
+	p := stored.ParseGapProblem(g.Problem)
 	// The end of these gaps also moves when nothing more is missing. NoteGap clears their problem when something is.
-	covered := g.Reason == PublicationChanged || stored.KindOf(g.Reason).WasPublished || uint64(g.To) <= u.UpTo
-	return ok && !g.Requested && g.To > 0 && covered && len(g.Replaced) == 0
+	covered := g.Reason == PublicationChanged || stored.KindOf(g.Reason).WasPublished || uint64(g.To) <= p.UpTo
+	return p.Unproven && !g.Requested && g.To > 0 && covered && len(g.Replaced) == 0
 }
 
-// explainUnproven returns what is known about an unproven gap and what is not, and the operator's next step.
-func (g Gap) explainUnproven() (text string, hint *problem.Remedy) {
-	u, hint, _ := stored.GapProblem(g.failure()).Unproven()
+// describeUnproven returns what is known about an unproven gap and what is not.
+func (g Gap) describeUnproven() string {
 	return fmt.Sprintf("no event of gap %d is missing unless its row was deleted before the backfill. "+
-		"walpost cannot rule that out, because %s", g.ID, u.Because), hint
+		"walpost cannot rule that out, because %s", g.ID, stored.ParseGapProblem(g.Problem).Cause)
 }
 
 // ConfirmGap closes an unproven gap on an operator's word that none of its rows was deleted. It returns false for any
@@ -35,7 +33,7 @@ func ConfirmGap(ctx context.Context, db Executor, g Gap, reason string) (closed 
 	if !g.Unproven() {
 		return false, nil
 	}
-	ids, err := closeBackfilled(ctx, db, g.Slot, []Gap{g}, stored.Explanation(g.Problem).Cause()+"; confirmed: "+reason)
+	ids, err := closeBackfilled(ctx, db, g.Slot, []Gap{g}, stored.ParseGapProblem(g.Problem).Summary.With("confirmed: "+reason))
 	return len(ids) > 0, err
 }
 

@@ -1,11 +1,13 @@
 package checkpoint_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -33,8 +35,8 @@ func TestI9ConfirmAbandonsNothing(t *testing.T) {
 			t.Fatalf("%s: closed %t, %v", when, closed, err)
 		}
 	}
-	summary := stored.BackfillSummary(5, 5)
-	unproven := stored.Unproven{Summary: summary, UpTo: 0x300, Because: "of a crash"}.Problem("confirm it")
+	summary := "5 events are published from the table, of 5 that it has"
+	unproven := stored.Summary{Events: 5, Rows: 5}.Unproven(0x300, problem.New("of a crash", "confirm it"))
 
 	confirm("before the backfill", endAt(0x200), false)
 	confirm("after a deletion", backfill(summary+"; 1 rows were deleted; give it up"), false)
@@ -57,7 +59,7 @@ func TestI9UnprovenGapOfAPublication(t *testing.T) {
 	gap := checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, PublishedBefore: "700"}
 	must.OK(t, s.NoteGap(t.Context(), gap))
 	must.OK(t, s.RequestAutoRefill(t.Context()))
-	must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), stored.Unproven{Summary: stored.BackfillSummary(1, 1), UpTo: 0x200}.Problem("")))
+	must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), stored.Summary{Events: 1, Rows: 1}.Unproven(0x200, errors.New("of a crash"))))
 	for _, gap.Lengthened = range []bool{true, false} {
 		gap.To += 0x100
 		must.OK(t, s.NoteGap(t.Context(), gap))

@@ -75,7 +75,7 @@ func TestPinnedGaps(t *testing.T) {
 		p.wantPair([]string{}, pglogrepl.LSN(0x400))(checkpoint.AsideSince(p.ctx, p.db, p.slot, 0x200))
 		p.ok(p.store.RequestAutoRefill(p.ctx))
 		p.wantGaps("t; f", "requested_at is not null")
-		summary := stored.BackfillSummary(1, 2)
+		summary := "1 events are published from the table, of 2 that it has"
 		p.ok(p.store.Refilled(p.ctx, []checkpoint.Gap{first, second}, summary))
 		p.want(summary)(checkpoint.ClosedBecause(p.ctx, p.db, p.slot))
 		p.want(true)(checkpoint.CloseGap(p.ctx, p.db, p.slot, second.ID, stored.GivenUp+"skipped"))

@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 func TestPinnedOtherSlots(t *testing.T) {
@@ -33,7 +32,7 @@ func TestPinnedOtherSlots(t *testing.T) {
 		p = p.claimAs(p.dsn, p.slot)
 		gaps := resultOf(p.store.Gaps(p.ctx))(p)
 		p.want(int64(1))(checkpoint.RequestRefill(p.ctx, p.db, p.slot, gaps, checkpoint.Wanted{All: true}))
-		p.ok(p.store.Refilled(p.ctx, gaps, stored.BackfillSummary(1, 2)))
+		p.ok(p.store.Refilled(p.ctx, gaps, "1 events are published from the table, of 2 that it has"))
 		old.wantGaps("filled by slot successor", "closed_because")
 		p.save(checkpoint.Checkpoint{LSN: 0x300, Offsets: offsetMap{usersPartition: 20}})
 		p.want(checkpoint.Successor{Slot: p.slot, LSN: 0x300, Tables: []string{entry}})(checkpoint.SuccessorOf(p.ctx, p.db, old.slot, 0x100))

@@ -210,7 +210,7 @@ func (s *Store) NoteOvertaken(ctx context.Context, list []Overtaken) (events int
 		events, err = one[int64](ctx, conn, s.bind("markOvertaken", args{
 			"ids":    column(list, func(o *Overtaken) int64 { return o.ID }),
 			"newer":  column(list, func(o *Overtaken) *time.Time { return nullIfZero(o.By) }),
-			"detail": stored.NewerInKafkaDetail,
+			"detail": stored.Explain(ErrNewerInKafka),
 		}))
 		return err
 	})

@@ -41,7 +41,7 @@ func (q *QuarantineSummary) String() string {
 	}
 	text := fmt.Sprintf("%d events wait in quarantine", q.Events)
 	for _, r := range q.Reasons[:min(len(q.Reasons), 3)] {
-		text += "; " + cmp.Or(stored.QuarantineDetail(r.Detail).Latest().Cause(), r.Reason)
+		text += "; " + cmp.Or(stored.ParseQuarantineDetail(r.Detail).Latest.Cause, r.Reason)
 	}
 	return text
 }
@@ -63,12 +63,17 @@ type QuarantineReason struct {
 
 // Words returns the cause and the hint that were stored with the refusal.
 func (r *QuarantineReason) Words() (why, hint string) {
-	refusal := stored.QuarantineDetail(r.Detail).Refusal()
-	return refusal.Cause(), refusal.Hint()
+	refusal := stored.ParseQuarantineDetail(r.Detail).Refusal
+	return refusal.Cause, refusal.Hint
 }
 
 // NotTriedReason returns why an event with a detail was not even sent in its last release, or "" if it was sent.
-func NotTriedReason(detail string) string { return string(stored.QuarantineDetail(detail).NotTried()) }
+func NotTriedReason(detail string) string {
+	if d := stored.ParseQuarantineDetail(detail); d.NotTried {
+		return d.Latest.Stored()
+	}
+	return ""
+}
 
 // TooNew reports whether a timestamp that Kafka refused was too far in the future, and not too old.
 func (q *Quarantined) TooNew() bool { return q.Time.After(q.Since.Add(-time.Minute)) }

@@ -63,6 +63,7 @@ var expressions = map[string]any{
 	"stored.Version":              stored.VersionSQL,
 	"stored.WithGapFlags":         stored.WithGapFlagsSQL,
 	"stored.WithNotTried":         stored.WithNotTriedSQL,
+	"stored.VoidsDeclaration":     stored.VoidsDeclarationSQL,
 }
 
 // feature is the condition of an {{if}} placeholder. A statement has all features unless it is told otherwise.

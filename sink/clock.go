@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // A record's time is the commit's, or that of sending: PostgreSQL's clock or this machine's. A
@@ -79,18 +80,11 @@ func (b *broker) retime(l *lane, refused *batch, detail string, limiter *logLimi
 
 var allowedTimes = regexp.MustCompile(`\[(-?\d+), (-?\d+)\]`)
 
-var refusedTime = regexp.MustCompile(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)
-
 // TooNew reads out of the text of an INVALID_TIMESTAMP whether the record was too new, and not too old. known is
 // false where the broker does not name the times.
 func TooNew(refusal string) (tooNew, known bool) {
-	found := refusedTime.FindStringSubmatch(refusal)
-	if found == nil {
-		return false, false
-	}
-	refused, _ := strconv.ParseInt(found[1], 10, 64)
-	earliest, _ := strconv.ParseInt(found[2], 10, 64)
-	return refused >= earliest, true // the latest may have overflowed
+	d := stored.ParseQuarantineDetail(refusal)
+	return d.TooNew, d.TooNew || d.TooOld
 }
 
 // readClock reads the broker's time, and the latest that it takes, out of its refusal. That names

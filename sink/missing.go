@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/isolation"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The writers of events choose the topics, and can invent any number of them. A missing topic takes some 3 kB here. What keeps
@@ -38,7 +39,7 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 func (m topicMap) creationFailure(name string) string {
 	if t := m[name]; t != nil && t.uncreatable && t.hold != nil {
 		if e, ok := errors.AsType[*DeliveryError](t.hold.Err); ok {
-			return explained(e)
+			return stored.Explain(e)
 		}
 	}
 	return ""

@@ -244,7 +244,7 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	}, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
 		if first {
-			set.Scope, set.Reason, set.Detail = Refused, v.Reason, explained(failure(l.topic.name, l.partition, v, detail))
+			set.Scope, set.Reason, set.Detail = Refused, v.Reason, stored.Explain(failure(l.topic.name, l.partition, v, detail))
 			first = false
 		}
 		k.quarantine.writer.add(set)
@@ -262,11 +262,6 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	k.limiter.log("quarantine", zapcore.WarnLevel, "event refused and quarantined", zap.String("topic", l.topic.name),
 		zap.Int32("partition", l.partition), zap.String("reason", v.Reason), zap.Stringer("hint", problem.Do("%q shows it", walpost.QuarantineList)))
 	return true
-}
-
-// explained is an error with its hint.
-func explained(e *DeliveryError) string {
-	return string(stored.Explain(e.Error(), e.HintText))
 }
 
 // RowTooLarge is the reason of a row that was not read for its size.
@@ -325,7 +320,7 @@ func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each f
 	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
 		if e != nil {
-			set.Detail = explained(e)
+			set.Detail = stored.Explain(e)
 		}
 		if _, behind := q.groups[q.name(topic, r.Key, false)]; behind {
 			set.Scope = Behind

@@ -70,11 +70,11 @@ func (p *Published) difference(now *Published) *Error {
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:
-		return changed(ErrPublication, "publication %q has another name now: %q", p.Name, now.Name)
+		return changed(ErrPublication, "publication %q was renamed to %q", p.Name, now.Name)
 	case now.Name != p.Name: // it may not have had the tables, or not have existed
-		return changed(ErrPublication, "publication %q has taken the place of %q in the configuration", now.Name, p.Name)
+		return changed(ErrPublication, "publication %q has replaced %q in the configuration", now.Name, p.Name)
 	case now.OID != p.OID:
-		return changed(ErrPublication, "publication %q was dropped and made anew", p.Name)
+		return changed(ErrPublication, "publication %q was dropped and recreated", p.Name)
 	}
 	if now.Insert != p.Insert {
 		return changed(ErrPublication, "publication %q now publishes %s", p.Name, now.Operations())
@@ -97,9 +97,9 @@ func (p *Published) difference(now *Published) *Error {
 		switch {
 		case is.OID != was.OID && is.Always:
 		case is.OID != was.OID:
-			return changed(ErrTable, "another table has taken the place of %s", was.Table)
+			return changed(ErrTable, "another table has replaced %s", was.Table)
 		case is.Membership != was.Membership || is.Version != was.Version && (is.Membership != 0 || was.Version != ""): // an older release kept none of a schema
-			return changed(ErrPublication, "table %s was taken out of publication %q and put back", was.Table, p.Name)
+			return changed(ErrPublication, "table %s was removed from publication %q and put back", was.Table, p.Name)
 		case was.hadAnotherName(is):
 			return changed(ErrTable, "table %s had another name for a while", was.Table)
 		case is.Named != was.Named && was.Named != "" && !is.Reowned && !now.AllTables:
@@ -107,19 +107,19 @@ func (p *Published) difference(now *Published) *Error {
 		case was.schemaSwapped(is) && !now.AllTables:
 			return changed(ErrTable, "another schema with a table %s may have had the name of schema %s for a while", was.Name, was.Schema)
 		case is.Tx != was.Tx && was.Tx != 0:
-			return changed(ErrTable, "column tx of %s was dropped and made anew: the rows that waited then are not published", was.Table)
+			return changed(ErrTable, "column tx of %s was dropped and recreated: the rows that were pending then are not published", was.Table)
 		case is.Toast != was.Toast && was.Named != "" && is.Membership == 0: // one that is named in a publication stays logged
-			return changed(ErrTable, "table %s was written anew, and may have been unlogged", was.Table)
+			return changed(ErrTable, "table %s was rewritten, and may have been unlogged", was.Table)
 		}
 		for _, entry := range is.Suspect {
 			if is.OID == was.OID && was.Rewritten != nil && !slices.Contains(was.Rewritten, entry) {
-				return changed(ErrTable, "partition %s of %s was written anew, and may have been unlogged", stored.RewrittenPartition(entry).Name(), was.Table)
+				return changed(ErrTable, "partition %s of %s was rewritten, and may have been unlogged", stored.RewrittenPartition(entry).Name(), was.Table)
 			}
 		}
 	}
 	for _, t := range now.Tables {
 		if slices.Contains(p.Dropped, t.Table) && !t.Always && !t.Unwritten {
-			return changed(ErrTable, "another table has taken the place of %s", t.Table)
+			return changed(ErrTable, "another table has replaced %s", t.Table)
 		}
 		if now.AllTables && slices.Contains(p.Unpublished, Unpublished{t.Table, t.OID}) { // EXCEPT leaves no trace in the catalog
 			return changed(ErrPublication, "publication %q excluded table %s for a while", p.Name, t.Table)

@@ -29,7 +29,7 @@ func TestI9ReplacedBehindAnotherChange(t *testing.T) {
 		want []Table
 	}{
 		"altered":    {published(1, "2", "101"), `publication "p" was altered, and may not have published all inserts in between`, []Table{a, b}},
-		"made anew":  {published(7, "1", "101"), `publication "p" was dropped and made anew`, []Table{a, b}},
+		"recreated":  {published(7, "1", "101"), `publication "p" was dropped and recreated`, []Table{a, b}},
 		"names only": {published(1, "1", "101"), "table public.a had another name for a while", []Table{a, b}},
 		"no names":   {published(1, "2", "100"), `publication "p" was altered, and may not have published all inserts in between`, nil},
 	} {
@@ -96,7 +96,7 @@ func TestChangesKeepTheirStoredSubject(t *testing.T) {
 	} {
 		now := published()
 		test.change(now)
-		if err := published().Changed(now); err == nil || stored.GapDetail(err.Error()).BlamesPublication() != test.blamesPublication {
+		if err := published().Changed(now); err == nil || stored.ParseGapDetail(err.Error()).BlamesPublication != test.blamesPublication {
 			t.Errorf("%s: got %v, want an error for which BlamesPublication is %v", name, err, test.blamesPublication)
 		}
 	}

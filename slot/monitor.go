@@ -374,7 +374,7 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) {
 			replaced = append(replaced, was.Table)
 			changed = withWay(&Error{
-				Kind: ErrTable, Text: fmt.Sprintf("table %s was taken out of publication %q, and then dropped or renamed", was.Table, published.Name),
+				Kind: ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
 				Fix: changedHint, Err: &ReplacedError{replaced},
 			})
 		}

@@ -104,7 +104,7 @@ func TestMonitor(t *testing.T) {
 		for change.Err == nil { // after a crash the server's statistics begin anew, and may tell less of a table
 			change = <-changed
 		}
-		if change.Err.Error() != `publication "p" was dropped and made anew` || change.Before == nil || change.After <= change.Before.CurrentLSN || change.Now == nil {
+		if change.Err.Error() != `publication "p" was dropped and recreated` || change.Before == nil || change.After <= change.Before.CurrentLSN || change.Now == nil {
 			t.Errorf("told %+v", change)
 		}
 		if again := <-changed; !again.Again || again.After < change.After || again.Err.Error() != change.Err.Error() {
@@ -112,7 +112,7 @@ func TestMonitor(t *testing.T) {
 		}
 		// What was changed and changed back between two looks is told as well.
 		exec(t, conn, "alter publication p drop table events", "alter publication p add table events")
-		if change := <-changed; change.Err.Error() != `table public.events was taken out of publication "p" and put back` {
+		if change := <-changed; change.Err.Error() != `table public.events was removed from publication "p" and put back` {
 			t.Errorf("told %v", change.Err)
 		}
 		if again := <-changed; !again.Again {

@@ -174,7 +174,7 @@ func TestPublishedChanged(t *testing.T) {
 			"upkeep":        {upkeep, nil, ""},
 			"partition that was unlogged": {
 				[]string{"create unlogged table parts_1 partition of parts for values from (0) to (10)", "alter table parts_1 set logged"},
-				ErrTable, "partition public.parts_1 of public.parts was written anew, and may have been unlogged",
+				ErrTable, "partition public.parts_1 of public.parts was rewritten, and may have been unlogged",
 			},
 			"partition with a column of another type": {
 				[]string{"create table parts_1 partition of parts for values from (0) to (10)", "alter table parts alter t type varchar(9)"}, nil, "",
@@ -208,19 +208,19 @@ func TestPublishedChanged(t *testing.T) {
 				[]string{
 					"begin", "drop table events", "create table events (id int)", "insert into events values (1)", "alter publication p add table events", "commit",
 				},
-				ErrTable, "another table has taken the place of public.events",
+				ErrTable, "another table has replaced public.events",
 			},
 			"publication made anew": {
 				[]string{"drop publication p", "create publication p for table events, parts with (publish = 'insert')"},
-				ErrPublication, `publication "p" was dropped and made anew`,
+				ErrPublication, `publication "p" was dropped and recreated`,
 			},
 			"taken out and put back": {
 				[]string{"alter publication p drop table events", "alter publication p add table events"},
-				ErrPublication, `table public.events was taken out of publication "p" and put back`,
+				ErrPublication, `table public.events was removed from publication "p" and put back`,
 			},
 			"table made anew": {
 				[]string{"drop table events", "create table events (id int)", "alter publication p add table events"},
-				ErrTable, "another table has taken the place of public.events",
+				ErrTable, "another table has replaced public.events",
 			},
 			"other partition mode": {
 				[]string{"alter publication p set (publish_via_partition_root = true)"},
@@ -318,14 +318,14 @@ func TestI9AlteredForAWhile(t *testing.T) {
 				text   string
 			}{
 				"upkeep":   {upkeep, ""},
-				"unlogged": {[]string{"alter table events set unlogged", "alter table events set logged"}, "table public.events was written anew, and may have been unlogged"},
+				"unlogged": {[]string{"alter table events set unlogged", "alter table events set logged"}, "table public.events was rewritten, and may have been unlogged"},
 				"schema": {
 					[]string{"alter table events set schema elsewhere", "alter table elsewhere.events set schema public"},
 					map[bool]string{false: "table public.events had another name, or was in another schema, for a while"}[publication == "all tables"],
 				},
 				"without the schema": {
 					[]string{"alter publication p drop tables in schema public", "alter publication p add tables in schema public"},
-					`table public.events was taken out of publication "p" and put back`,
+					`table public.events was removed from publication "p" and put back`,
 				},
 			} {
 				if name == "without the schema" && publication == "all tables" {

@@ -229,7 +229,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/pg/stored",
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg",
 		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/poll", "internal/source/setup", "slot",
 	},
@@ -252,7 +252,7 @@ var mayImport = map[string][]string{
 		"internal/source/topology", "sink", "slot",
 	},
 	"internal/source/topology": {
-		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay",
+		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay",
 		"internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot",
 	},
 	"internal/source/watch": {

@@ -77,7 +77,7 @@ select @slot, @from::pg_lsn, @to::pg_lsn, @reason, @detail, published_before, co
 with renewed as (
   update walpost.checkpoint set recent = array_remove(recent, {{stored.ForeignDeletion()}}),
          written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
-   where slot = @slot and (select bool_and(id = @id and strpos(problem, @void) > 0) from walpost.gap where slot = @slot and closed_at is null))
+   where slot = @slot and (select bool_and(id = @id and {{stored.VoidsDeclaration(problem)}}) from walpost.gap where slot = @slot and closed_at is null))
 update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = @because where slot = @slot and id = @id and closed_at is null;
 
 -- name: requestBackfill

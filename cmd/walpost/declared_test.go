@@ -56,7 +56,7 @@ func TestCommandsAreDeclared(t *testing.T) {
 	command := `walpost (` + strings.Join(names, "|") + `)\b`
 	spelled := regexp.MustCompile(`("|: )` + command + `|^` + command + `[a-z ]* --`)
 	exempt := []string{
-		"checkpoint/deprecated.go", "sink/wait.go", "internal/pg/stored/quarantine.go", // constants that are exported or stored
+		"checkpoint/deprecated.go", "sink/wait.go", // exported constants
 		"internal/source/setup/print.go",                 // comments in SQL
 		"cmd/walpost/help.go", "cmd/walpost/takeover.go", // they repeat the user's own command line
 	}

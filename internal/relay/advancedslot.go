@@ -206,7 +206,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case err != nil || missing > 0:
 		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, it is newer than the data of a restored server, or Kafka has lost them", missing)
 		if err != nil {
-			gap.Detail = "the last relay was killed, or the server was started after it, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
+			gap.Detail = "the last relay was killed, or the server was started after it, and walpost could not determine whether the slot was advanced since: " + err.Error()
 			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 		}
 		r.gaps.Note(gap)

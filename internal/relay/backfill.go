@@ -202,9 +202,9 @@ func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result bac
 	for _, f := range job.Failures {
 		text := f.Why.Text
 		if job.WasPublished() && result.Rows > 0 { // ends the wait of the topics that lost records
-			text = stored.BackfillSummary(result.Published, result.Rows) + "; " + text
+			text = stored.Summary{Events: result.Published, Rows: result.Rows}.With(text)
 		}
-		t.log.Error("gap backfill failed", zap.String("error", stored.Reword(f.Why.Text)), zap.String("hint", stored.Reword(f.Why.Hint())))
+		t.log.Error("gap backfill failed", zap.String("error", f.Why.Text), zap.Stringer("hint", f.Why.Remedy()))
 		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.Remedy())); err != nil {
 			return err
 		}
@@ -324,12 +324,12 @@ func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err er
 // abandonBackfill logs the error and stores it with the gaps.
 func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err error, hint *problem.Remedy) error {
 	t.log.Error("gap backfill failed", zap.Error(err), zap.Stringer("hint", hint))
-	return t.leaveOpen(ctx, gaps, problem.New("what is missing cannot be published: "+err.Error(), hint))
+	return t.leaveOpen(ctx, gaps, problem.New("the backfill failed: "+err.Error(), hint))
 }
 
 // leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.
 func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
-	why := string(stored.Explain(cause.Error(), problem.Hint(cause)))
+	why := stored.Explain(cause)
 	return t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.RefillFailed(ctx, gaps, why) })
 }
 

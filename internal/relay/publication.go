@@ -226,9 +226,9 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	}
 	gap := checkpoint.Gap{From: at, Reason: checkpoint.TableUnknown}
 	if exists {
-		gap.Detail = fmt.Sprintf("table %s was published, looks like an outbox, and is not configured: its rows are passed over", table)
+		gap.Detail = fmt.Sprintf("table %s was published, looks like an outbox, and is not configured: its rows are skipped", table)
 	} else {
-		gap.Detail = fmt.Sprintf("table %s was published, looked like an outbox, and is dropped: its rows are passed over", table)
+		gap.Detail = fmt.Sprintf("table %s was published, looked like an outbox, and is dropped: its rows are skipped", table)
 		gap.Dropped = []string{table.String()}
 	}
 	gap.Tables = []string{entry(rel.OID, table)}
@@ -243,7 +243,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	if err != nil { // nothing is confirmed until it can be written
 		p.gaps.Note(gap)
 	} else if slices.ContainsFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return g.From == at }) {
-		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", stored.Reword(gap.Detail)), zap.Stringer("hint", gap.Remedy()))
+		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", gap.Detail), zap.Stringer("hint", gap.Remedy()))
 	}
 }
 

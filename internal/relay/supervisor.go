@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -278,7 +277,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if kind.setup && !r.streamed {
 			wait = min(wait, 10*time.Second) // such an attempt costs little, and no monitor sees the repair before the first stream
 		}
-		r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.String("error", stored.Reword(cause.Error())), zap.Stringer("hint", health.RemedyOf(cause)), zap.Duration("retry_in", wait))
+		r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.String("error", cause.Error()), zap.Stringer("hint", health.RemedyOf(cause)), zap.Duration("retry_in", wait))
 	default:
 		if pace.outage != nil {
 			var warn bool

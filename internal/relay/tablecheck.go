@@ -138,7 +138,7 @@ func (c *tableCheck) published() (list []tableFacts) {
 		case names[t.Table]:
 			f.Known = tables.Namesake
 			f.OlderRows = late[t.OID] != nil
-			f.detail = fmt.Sprintf("another table has taken the place of %s", t.Table)
+			f.detail = fmt.Sprintf("another table has replaced %s", t.Table)
 		default:
 			// A connector skips the rows of a reported table that does not look like an outbox.
 			skipped := c.before.Incomplete && c.last.NextXID != "" && !isSince(t.Made, c.last.NextXID, c.server) && !t.Unwritten

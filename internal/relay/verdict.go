@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 )
 
@@ -86,20 +85,16 @@ func (p *parts) storeVerdicts(ctx context.Context, verdicts []backfill.Verdict, 
 			upTo = max(upTo, gaps[i].To)
 		}
 		store := p.opt.Store.RefillFailed
-		var text string
 		switch {
 		case v.Doubt == nil:
-			log.Info("gap backfilled", zap.String("complete", stored.Reword(v.Proof)))
+			log.Info("gap backfilled", zap.String("complete", v.Proof))
 			store = p.opt.Store.Refilled
-			text = v.Summary + stored.Proven + v.Proof
 		case v.Unproven:
 			log.Warn("gap backfilled but unproven", zap.String("because", v.Doubt.Text), zap.Stringer("hint", v.Doubt.Remedy()))
-			text = stored.Unproven{Summary: v.Summary, UpTo: uint64(upTo), Because: v.Doubt.Text}.Problem(v.Doubt.Hint())
 		default:
-			log.Warn("gap partially backfilled", zap.String("missing", stored.Reword(v.Doubt.Text)), zap.String("hint", stored.Reword(v.Doubt.Hint())))
-			text = string(stored.Explain(v.Summary+"; "+v.Doubt.Text, v.Doubt.Hint()))
+			log.Warn("gap partially backfilled", zap.String("missing", v.Doubt.Text), zap.Stringer("hint", v.Doubt.Remedy()))
 		}
-		if err := callStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, text) }); err != nil {
+		if err := callStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, v.Stored(uint64(upTo))) }); err != nil {
 			return err
 		}
 	}

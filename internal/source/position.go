@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 )
@@ -112,7 +111,7 @@ func (s slotSource) Lost(info *slot.Info, database string, open []checkpoint.Gap
 	}
 	for _, g := range open {
 		if g.Reason == checkpoint.SlotLost && g.To == 0 { // only the relay has seen it: the catalog shows a valid slot
-			return &slot.Error{Kind: slot.ErrLost, Text: stored.Reword(g.Detail)}
+			return &slot.Error{Kind: slot.ErrLost, Text: g.Detail}
 		}
 	}
 	return nil

@@ -166,7 +166,7 @@ func TestI9UnloggedPartition(t *testing.T) {
 						o.giveUpDoubted(o.usualDoubt())
 						closed = query[bool](o, `select coalesce(bool_and(closed_at is not null), false) from walpost.gap where slot = $1`, o.slot)
 						return closed && name == "new" ||
-							query[bool](o, `select coalesce(bool_or(problem like '%written anew%public.'||$2||'%'), false) from walpost.gap where slot = $1`, o.slot, tc.partition)
+							query[bool](o, `select coalesce(bool_or(problem like '%rewritten%public.'||$2||'%'), false) from walpost.gap where slot = $1`, o.slot, tc.partition)
 					})
 					if !closed {
 						o.must("recover", "--give-up", "nobody has truncated it")

@@ -23,7 +23,7 @@ func TestI9TableGoneUnpublished(t *testing.T) {
 	o.exec(`alter publication ` + o.slot + ` add table ` + o.table)
 	o.insertMany("order", 21, 10, 3)
 	testkit.Await(t, "a gap that says what is gone", func() bool {
-		return query[bool](o, `select coalesce(bool_or(problem like '%what was written to another table%'), false) from walpost.gap where slot = $1`, o.slot)
+		return query[bool](o, `select coalesce(bool_or(problem like '%any event written to another table%'), false) from walpost.gap where slot = $1`, o.slot)
 	})
 	o.wantGap(r, "publication_changed")
 	r.stop()

@@ -87,9 +87,9 @@ func TestPublicationChangedBack(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	faults := []struct{ name, sql, detail string }{
-		{"made anew", `drop publication PUB; create publication PUB for table out with (publish = 'insert')`, "was dropped and made anew"},
-		{"taken out and put back", `alter publication PUB drop table out; alter publication PUB add table out`, "was taken out of publication"},
-		{"table made anew", `drop table out; create table out (id uuid primary key default gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload json); alter publication PUB add table out`, "another table has taken the place of"},
+		{"made anew", `drop publication PUB; create publication PUB for table out with (publish = 'insert')`, "was dropped and recreated"},
+		{"taken out and put back", `alter publication PUB drop table out; alter publication PUB add table out`, "was removed from publication"},
+		{"table made anew", `drop table out; create table out (id uuid primary key default gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload json); alter publication PUB add table out`, "another table has replaced"},
 	}
 	onMajors(t, func(t *testing.T, major int) {
 		for _, f := range faults {

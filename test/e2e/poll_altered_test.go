@@ -123,7 +123,7 @@ func TestI9PolledSwappedTwice(t *testing.T) {
 		o.insertMany("order", 11+5*i, 5, 3)
 	}
 	r = o.start()
-	o.wantGapOf(r, "another table has taken the place")
+	o.wantGapOf(r, "another table has replaced")
 	if _, stderr, code := o.runJSON("status"); code != 3 || !strings.Contains(stderr, "; public.o2 may have had the name") || !strings.Contains(stderr, "does not read public.o2: ") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}

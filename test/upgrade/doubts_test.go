@@ -1,21 +1,27 @@
 package upgrade
 
 import (
+	"encoding/json"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/test/upgrade/readback"
 )
 
 // doubtDecisions are what walpost concludes from the stored problem of a gap.
 type doubtDecisions struct {
 	Backfilled, Confirmable, AwaitsTransaction, VoidsDeclaration, NeedsReplay, NeedsFrom bool
+	LacksGapFlag                                                                         bool // the hint is missing, or has no command that names the gap
 }
 
 // storedDoubts lists the gaps of testdata/doubts by their detail.
@@ -36,29 +42,95 @@ var storedDoubts = map[string]doubtDecisions{
 	"rows_unknown":            {NeedsFrom: true},
 }
 
-// TestStoredDoubts checks that each doubt of an earlier release leads to the same decisions.
+var lastRelease = release{commit: "2f246b02"}
+
+// TestStoredDoubts checks that each doubt leads to the same decisions, whichever release has stored it, and whatever
+// stands between its tokens.
 func TestStoredDoubts(t *testing.T) {
 	t.Parallel()
-	conn := testkit.Connect(t, release{commit: "2f246b02"}.restoreFixture(t, "doubts"))
-	gaps, err := checkpoint.OpenGaps(t.Context(), conn, readback.Slot)
-	must.OK(t, err)
-
-	got := map[string]doubtDecisions{}
-	for _, gap := range gaps {
-		problem := stored.GapProblem(gap.Problem)
-		unproven, _, _ := problem.Unproven()
-		closed, err := checkpoint.ConfirmGap(t.Context(), conn, gap, "nobody deletes rows")
-		must.OK(t, err)
-		got[gap.Detail] = doubtDecisions{
-			Backfilled:        problem.Published(),
-			Confirmable:       closed,
-			AwaitsTransaction: unproven.AwaitsTransaction(),
-			VoidsDeclaration:  strings.Contains(gap.Problem, stored.VoidDeclaration),
-			NeedsReplay:       gap.NeedsReplay(),
-			NeedsFrom:         problem.NeedsFrom(),
-		}
+	for writer, store := range map[string]func(*testing.T) string{
+		"upgrade": func(t *testing.T) string { return lastRelease.restoreFixture(t, "doubts") },
+		"current": storeCurrentDoubts,
+	} {
+		t.Run(writer, func(t *testing.T) { wantDecisions(t, decideDoubts(t, store(t))) })
+		t.Run(writer+" with nonsense", func(t *testing.T) {
+			dsn := store(t)
+			conn := testkit.Connect(t, dsn)
+			gaps, err := checkpoint.OpenGaps(t.Context(), conn, readback.Slot)
+			must.OK(t, err)
+			for _, gap := range gaps {
+				_, err := conn.Exec(t.Context(), "update walpost.gap set problem = $1 where id = $2", garble(t, gap.Problem), gap.ID)
+				must.OK(t, err)
+			}
+			wantDecisions(t, decideDoubts(t, dsn))
+		})
 	}
+}
+
+// TestDoubtsAfterRollback checks that the last release decides alike on each doubt that this version has stored.
+func TestDoubtsAfterRollback(t *testing.T) {
+	tier.Long(t, tier.Upgrade)
+	t.Parallel()
+	program := lastRelease.buildFixture(t, "decide")
+	var got map[string]doubtDecisions
+	must.OK(t, json.Unmarshal(outputOf(t, program, storeCurrentDoubts(t), readback.Slot), &got))
+	wantDecisions(t, got)
+}
+
+func wantDecisions(t *testing.T, got map[string]doubtDecisions) {
+	t.Helper()
 	if diff := cmp.Diff(storedDoubts, got); diff != "" {
 		t.Errorf("decisions (-want +got):\n%s", diff)
 	}
+}
+
+// storeCurrentDoubts returns the DSN of a database with a gap for each of this version's doubts. A test of package
+// backfill keeps their texts up to date.
+func storeCurrentDoubts(t *testing.T) string {
+	t.Helper()
+	const gapEnd = 0x9000
+	doubts, err := os.ReadFile("../../internal/relay/backfill/testdata/doubts.golden")
+	must.OK(t, err)
+	ctx, dsn := t.Context(), testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
+	conn := testkit.Connect(t, dsn)
+	store := checkpoint.NewStore(conn.Config(), readback.Slot, "walpost/doubts")
+	defer store.Close(ctx)
+	_, err = store.Claim(ctx, checkpoint.Checkpoint{SystemID: "7000000000000000001", Timeline: 1, LSN: gapEnd}, "instance-1")
+	must.OK(t, err)
+	for i, line := range strings.Split(strings.TrimSpace(string(doubts)), "\n") {
+		name, text, _ := strings.Cut(line, ": ")
+		must.OK(t, store.NoteGap(ctx, checkpoint.Gap{From: pglogrepl.LSN(0x100 + i), To: gapEnd, Reason: checkpoint.SlotLost, Detail: name, PublishedBefore: "300"}))
+		gaps, err := store.Gaps(ctx)
+		must.OK(t, err)
+		_, err = checkpoint.RequestRefill(ctx, conn, readback.Slot, gaps[i:], checkpoint.Wanted{})
+		must.OK(t, err)
+		must.OK(t, store.RefillFailed(ctx, gaps[i:], text))
+	}
+	return dsn
+}
+
+// decideDoubts returns this version's decisions on the open gaps. testdata/decide does the same for the last release.
+func decideDoubts(t *testing.T, dsn string) map[string]doubtDecisions {
+	t.Helper()
+	conn := testkit.Connect(t, dsn)
+	gaps, err := checkpoint.OpenGaps(t.Context(), conn, readback.Slot)
+	must.OK(t, err)
+	conditions := "select " + stored.BackfilledSQL("$1::text") + ", " + stored.VoidsDeclarationSQL("$1")
+	got := map[string]doubtDecisions{}
+	for _, gap := range gaps {
+		p := stored.ParseGapProblem(gap.Problem)
+		d := doubtDecisions{
+			AwaitsTransaction: p.AwaitsTransaction, NeedsReplay: gap.NeedsReplay(), NeedsFrom: p.NeedsFrom,
+			LacksGapFlag: !strings.Contains(gap.Hint(), fmt.Sprintf(" --gap %d", gap.ID)),
+		}
+		must.OK(t, conn.QueryRow(t.Context(), conditions, gap.Problem).Scan(&d.Backfilled, &d.VoidsDeclaration))
+		if p.Backfilled != d.Backfilled {
+			t.Errorf("Go and SQL disagree on %q", gap.Problem)
+		}
+		d.Confirmable, err = checkpoint.ConfirmGap(t.Context(), conn, gap, "nobody deletes rows")
+		must.OK(t, err)
+		got[gap.Detail] = d
+	}
+	return got
 }

@@ -296,9 +296,9 @@ func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
-			why := stored.QuarantineDetail(o.Detail).NotTried()
+			why := stored.ParseQuarantineDetail(o.Detail).Latest
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", health.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause())),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", health.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause)),
 				Fix: why.Remedy().Then("the relay retries them automatically"),
 			}
 		}

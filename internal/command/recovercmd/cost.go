@@ -113,7 +113,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	}
 	if len(job.Gaps) == 0 && !slices.ContainsFunc(tables.Tables(), job.HasTable) {
 		why := job.Failures[0].Why
-		if stored.GapProblem(why.Hint()).NeedsFrom() {
+		if stored.ParseGapProblem(stored.Explain(why)).NeedsFrom {
 			return nil, &backfill.UndecidedError{Doubt: why}
 		}
 		return nil, why
@@ -213,9 +213,9 @@ func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, select
 // whyNoCost words an error of an estimate.
 func whyNoCost(err error) string {
 	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
-		return "nothing is sent until you select rows with --from: " + stored.Reword(undecided.Doubt.Text)
+		return "nothing is sent until you select rows with --from: " + undecided.Doubt.Text
 	}
-	return stored.Reword(err.Error())
+	return err.Error()
 }
 
 // explainTimeout replaces the error of a read of Kafka that has exceeded costTime.

@@ -86,7 +86,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 // refuseFrom refuses a time where it would give up rows that are known as never published.
 func (r *recovering) refuseFrom() error {
 	tells := func(g checkpoint.Gap) bool {
-		asked := g.Wanted != checkpoint.Wanted{} || stored.GapProblem(g.Problem).NeedsFrom()
+		asked := g.Wanted != checkpoint.Wanted{} || stored.ParseGapProblem(g.Problem).NeedsFrom
 		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 	}
 	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {

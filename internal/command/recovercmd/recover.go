@@ -415,7 +415,7 @@ func (r *recovering) noteUnknown(ctx context.Context) error {
 	}
 	return checkpoint.NoteGap(ctx, r.Conn, r.Config.Postgres.Slot, checkpoint.Gap{
 		To: r.start, Reason: checkpoint.SlotMissing,
-		Detail: fmt.Sprintf("%v, and nothing tells what was published from it", r.slotErr),
+		Detail: fmt.Sprintf("%v, and walpost cannot determine what was published from it", r.slotErr),
 	})
 }
 
@@ -582,7 +582,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if err != nil {
 			return "", false, pg.Describe(err)
 		}
-		how = stored.Reword(how)
+		how = stored.ParseGapClosing(how).Text
 		if len(others) > 0 {
 			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), Fix: others[0].Remedy()}
 		}

@@ -48,7 +48,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 	if r.passed == nil {
 		return waiting
 	}
-	passed := fmt.Sprintf("any events committed between %s and %s (%s)", r.passed.From, r.passed.To, stored.Reword(r.passed.Detail))
+	passed := fmt.Sprintf("any events committed between %s and %s (%s)", r.passed.From, r.passed.To, r.passed.Detail)
 	if waiting == "" {
 		return passed
 	}

@@ -60,7 +60,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, 
 		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
 			continue // transaction ids of this table do not show their rows
 		}
-		if stored.GapProblem(gap.Problem).Published() {
+		if stored.ParseGapProblem(gap.Problem).Backfilled {
 			continue // newer rows are not part of it
 		}
 		var sum health.Exposure

@@ -13,7 +13,7 @@
 //	checkpoint.topic                       Templates, Routing
 //	checkpoint_offset.topic_id             TopicID
 //	gap.reason                             GapKind
-//	gap.detail, problem, closed_because    GapDetail, GapProblem, BackfillSummary, GivenUp
+//	gap.detail, problem, closed_because    GapDetail, GapProblem, GapClosing
 //	quarantine.detail                      QuarantineDetail
 //	quarantine.committed_at, ordinal       CommitTime, UnplacedOrdinal
 //	replay.at_place                        OrderName
@@ -22,5 +22,5 @@
 // A column that holds one JSON document is decoded by encoding/json, into a struct of the package that writes it.
 //
 // A function whose name ends in SQL returns a part of a statement. Its arguments are SQL expressions, never values.
-// The package has no connection, and imports nothing else of walpost.
+// The package has no connection, and imports only from internal/base.
 package stored

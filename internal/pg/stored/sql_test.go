@@ -124,19 +124,19 @@ func TestSQL(t *testing.T) {
 	})
 
 	t.Run("gap texts", func(t *testing.T) {
-		summary := BackfillSummary(3, 5)
+		summary := Summary{Events: 3, Rows: 5}.With("why")
 		for _, p := range []string{"", summary, summary + "; rows were deleted", GivenUp + summary, "bad value " + summary} {
-			equal(t, p, value[bool](t, conn, BackfilledSQL("$1::text"), p), GapProblem(p).Published())
+			equal(t, p, value[bool](t, conn, BackfilledSQL("$1::text"), p), ParseGapProblem(p).Backfilled)
 			equal(t, p, value[bool](t, conn, GivenUpSQL("$1::text"), p), p == GivenUp+summary)
 		}
 		equal(t, "reason", value[string](t, conn, GivenUpReasonSQL("$1::text"), "given up: it's a test"), "it's a test")
 	})
 
 	t.Run("quarantine details", func(t *testing.T) {
-		for _, d := range []QuarantineDetail{"", "too large; raise it", "too large; raise it; not tried: no leader; start a broker"} {
-			equal(t, string(d), value[bool](t, conn, NotTriedSQL("$1::text"), d), d.NotTried() != "")
-			with := value[QuarantineDetail](t, conn, WithNotTriedSQL("$1::text", "$2::text"), d, "denied; grant it")
-			equal(t, string(d), with, QuarantineDetail(d.Refusal())+"; not tried: denied; grant it")
+		for _, d := range []string{"", "too large; raise it", "too large; raise it; not tried: no leader; start a broker"} {
+			equal(t, d, value[bool](t, conn, NotTriedSQL("$1::text"), d), ParseQuarantineDetail(d).NotTried)
+			with := value[string](t, conn, WithNotTriedSQL("$1::text", "$2::text"), d, "denied; grant it")
+			equal(t, d, with, ParseQuarantineDetail(d).Refusal.Stored()+"; not tried: denied; grant it")
 		}
 	})
 

@@ -182,7 +182,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, table *slot.Definition) error
 	for p, offset := range first {
 		if offset > 0 {
 			return &UndecidedError{&problem.Error{
-				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
+				Text: fmt.Sprintf("walpost cannot determine which rows of %s were published before: the table was rewritten, or came from a dump, and Kafka has deleted records, such as the first %d of %s/%d",
 					table, offset, p.Topic, p.Number),
 				Fix: chooseRows,
 			}}
@@ -191,7 +191,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, table *slot.Definition) error
 	return nil
 }
 
-var chooseRows = problem.Do(`%q counts what Kafka lacks; %q publishes what of it was written since, and "--from all" all of it`,
+var chooseRows = problem.Do(`%q counts the events that Kafka lacks; %q publishes those written since TIME, and "--from all" all of them`,
 	walpost.RecoverPlan, walpost.RecoverFrom)
 
 // refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
@@ -221,7 +221,7 @@ func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, 
 	for _, name := range cut {
 		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
 			return &UndecidedError{&problem.Error{
-				Text: fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
+				Text: fmt.Sprintf("walpost cannot determine which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
 				Fix: chooseRows.
 					Or("if %q succeeded before, and nothing was written since: %q", walpost.Drain, walpost.GiveUp),
 			}}

@@ -53,5 +53,5 @@ func (s *Scheduler) isOvertaken(g checkpoint.Gap) bool {
 
 // awaitsBackfill reports whether a gap's events are yet to be published from a table.
 func awaitsBackfill(g checkpoint.Gap) bool {
-	return !g.Messages && !g.OutOfReach() && !stored.GapProblem(g.Problem).Published()
+	return !g.Messages && !g.OutOfReach() && !stored.ParseGapProblem(g.Problem).Backfilled
 }

@@ -73,7 +73,7 @@ func (e Evidence) Judge() Verdict {
 	var why string // the counter proves nothing
 	switch {
 	case e.truncated():
-		return Verdict{Doubt: ask("what was deleted from it may be missing")}
+		return Verdict{Doubt: ask("the table may have been truncated, so events may be missing")}
 	case !c.Enabled:
 		why = "track_counts is off for the server, this database or a role, or the server refuses to show its statistics"
 	case c.Valid && c.Deleted > 0:
@@ -84,9 +84,9 @@ func (e Evidence) Judge() Verdict {
 		why = counterReset
 
 	case c.Valid && !c.Delayed && c.BusyPID == "":
-		return Verdict{Proof: "the server has counted no deleted row since the gap began"}
+		return Verdict{Proof: "PostgreSQL has counted no deleted row since the gap began"}
 	case e.anchored() && e.nobodyDeletes():
-		return Verdict{Proof: "the rows that were published last before the gap are there, and no deletion is known"}
+		return Verdict{Proof: "the rows that were published last before the gap are still in the outbox, and no deletion is known"}
 
 	case c.Delayed && (c.Valid || c.Upgraded):
 		why = "PostgreSQL 14 does not count deleted rows reliably"
@@ -142,7 +142,7 @@ func (e Evidence) anchored() bool {
 func ask(format string, args ...any) *problem.Error {
 	return &problem.Error{
 		Text: fmt.Sprintf(format, args...),
-		Fix: problem.Do("nothing tells whether rows were deleted before they were published: compare with what the application knows, then %q",
+		Fix: problem.Do("compare Kafka with the application's data, then close the gap with %q",
 			walpost.GiveUp),
 	}
 }

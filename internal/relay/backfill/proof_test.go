@@ -7,7 +7,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
-	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are there", counterReset
+	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are still in the outbox", counterReset
 	anchored, bare, truncated := Table{Anchored: true, NeverTruncated: true}, Table{NeverTruncated: true}, Table{}
 	for name, tt := range map[string]struct {
 		tables       []Table
@@ -25,7 +25,7 @@ func TestJudge(t *testing.T) {
 		"upgrade, no table":             {counter: Counter{Enabled: true, Upgraded: true}, doubt: unknown},
 		"upgrade, others delete":        {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true, EverDeleted: true}, doubt: unknown},
 		"upgrade, Kafka lost records":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true}, wasPublished: true, doubt: unknown},
-		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "what was deleted from it"},
+		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "may have been truncated"},
 		"truncated before the anchor":   {tables: []Table{{Anchored: true}}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
 		"Kafka lost records":            {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, wasPublished: true, proof: byCounter},
 		"Kafka lost deleted rows":       {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true, Counted: true}, wasPublished: true, doubt: "after they were published"},

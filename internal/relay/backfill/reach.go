@@ -31,7 +31,7 @@ func (j *Job) outOfReach(ctx context.Context) (*problem.Error, error) {
 		}
 	}
 	if j.historyLost() {
-		return ask("nothing tells how many rows were deleted, because that was in walpost's tables, too: they may be missing"), nil
+		return ask("walpost cannot determine how many rows were deleted, because the count was lost with walpost's tables: events may be missing"), nil
 	}
 	// Rows from before the gap are newer than those of any table that had the name earlier.
 	if j.fromDump() && len(j.tables) > 0 && !(Evidence{Tables: j.tables}).anchored() {
@@ -53,7 +53,7 @@ func (j *Job) swappedTables() *problem.Error {
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
 	}
 	doubt := &problem.Error{
-		Text: "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
+		Text: "any event written to another table that had the name " + strings.Join(replaced, " or ") + " for a while was not backfilled",
 		Fix:  problem.If("there is such a table", "publish its rows: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
 	}
 	if len(others) > 0 {
@@ -61,7 +61,7 @@ func (j *Job) swappedTables() *problem.Error {
 	}
 	if j.SlotIntact() {
 		doubt.Fix = problem.If("that table was in the publication",
-			"the stream may have brought its rows: look in Kafka first, and leave those out; %s", doubt.Remedy())
+			"its rows may have been streamed: check Kafka first, and leave those out; %s", doubt.Remedy())
 	}
 	return doubt
 }
@@ -74,19 +74,19 @@ func (j *Job) droppedTables() *problem.Error {
 		switch {
 		case gap.Reason != checkpoint.PublicationChanged, gap.Only: // a table has its own gap for rows that the stream lacks
 			waited = append(waited, gap.Dropped...)
-		case stored.GapDetail(gap.Detail).BlamesPublication(): // more than the table has changed
+		case stored.ParseGapDetail(gap.Detail).BlamesPublication: // more than the table has changed
 			unpublished = append(unpublished, gap.Dropped...)
 		}
 	}
 	switch names := strings.Join(unique(waited), ", "); {
 	case names != "" && j.fromDump():
-		return ask("a gap was open before %s came from a dump, and nothing tells any more whether rows of that gap were deleted or dropped: they may be missing", names)
+		return ask("a gap was open before %s came from a dump, and walpost can no longer determine whether rows of that gap were deleted or dropped: they may be missing", names)
 	case names != "" && j.WasPublished():
 		return ask("an earlier table %s was dropped, and the events of its rows may be missing", names)
 	case names != "":
-		return ask("what waited in %s when it was dropped is missing", names)
+		return ask("any event that was unpublished in %s when it was dropped is missing", names)
 	case len(unpublished) > 0 && j.Wanted == checkpoint.Wanted{}:
-		return ask("%s was dropped: if it had left the publication before, what was written to it in between is missing", strings.Join(unique(unpublished), ", "))
+		return ask("%s was dropped: if it had left the publication before, any event written to it in between is missing", strings.Join(unique(unpublished), ", "))
 	}
 	return nil
 }
@@ -97,10 +97,10 @@ func (j *Job) youngerTables(ctx context.Context) (*problem.Error, error) {
 		if len(gap.Younger) == 0 {
 			continue
 		}
-		if doubt, err := j.namesakes(ctx, gap.Younger[0], "is younger than the gap"); err != nil || doubt != nil {
+		if doubt, err := j.namesakes(ctx, gap.Younger[0], "was created after the gap began"); err != nil || doubt != nil {
 			return doubt, err
 		}
-		return ask("%s is younger than the gap, and what was written to another table that had its name before may be missing", strings.Join(gap.Younger, ", ")), nil
+		return ask("%s was created after the gap began, and any event written to another table that had its name before may be missing", strings.Join(gap.Younger, ", ")), nil
 	}
 	return nil, nil
 }
@@ -118,7 +118,7 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*problem.Error, 
 	}
 	return &problem.Error{
 		Text: name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
-		Fix:  problem.If("nobody has published its rows", "do it: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
+		Fix:  problem.If("its rows are unpublished", "copy them: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
 	}, nil
 }
 
@@ -147,21 +147,21 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 			dropped = append(dropped, g.Name)
 		}
 	}
-	doubt := &problem.Error{Fix: problem.Do("nothing tells whether all their rows were published: compare with what the application knows, then %q", walpost.GiveUp)}
+	doubt := &problem.Error{Fix: problem.Do("compare Kafka with the application's data, then close the gap with %q", walpost.GiveUp)}
 	switch {
 	case len(attach) > 0:
-		doubt.Text = "partitions were detached, and their rows are not among them"
+		doubt.Text = "partitions were detached, and their rows were not backfilled"
 		doubt.Fix = problem.Do("attach them again, with the bounds that they had: %s; then %q", strings.Join(unique(attach), "; "), walpost.Recover).
 			Or("If all their rows were published: %q", walpost.GiveUp)
 	case len(dropped) > 0:
 		doubt.Text = "partitions were dropped, and rows may be missing with them: " + strings.Join(unique(dropped), ", ")
 	case len(emptied) > 0:
-		doubt.Text = "partitions were truncated, or written anew, and rows may be missing: " + strings.Join(unique(emptied), ", ")
+		doubt.Text = "partitions were truncated, or rewritten, and rows may be missing: " + strings.Join(unique(emptied), ", ")
 	case unknown:
-		doubt.Text = "nothing tells which partitions there were when the gap began, and one that is gone may have had rows"
+		doubt.Text = "walpost cannot determine which partitions there were when the gap began, and a dropped one may have had rows"
 	case published && slices.ContainsFunc(j.Gaps, func(gap checkpoint.Gap) bool { return gap.PartitionsDropped }) &&
 		slices.ContainsFunc(tables, func(def *slot.Definition) bool { return def.Partitioned }):
-		doubt.Text = "partitions were dropped, or written anew, after their rows were published: these may be missing now"
+		doubt.Text = "partitions were dropped, or rewritten, after their rows were published: these may be missing now"
 	default:
 		return nil, nil
 	}
@@ -218,27 +218,27 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table s
 		return nil, err
 	}
 
-	doubt := &problem.Error{Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it"}
+	doubt := &problem.Error{Text: "the relay does not read " + name + ", which was an outbox and may have rows written since the gap began: its configuration does not name it"}
 	if !known {
-		doubt.Text += "; the relay could not look at its rows in time, or has no right to"
+		doubt.Text += ", and checking its rows timed out or was denied"
 	}
 	switch {
 	case len(others) > 0: // naming it here too would publish all its events twice
-		doubt.Text += "; the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
-		doubt.Fix = problem.Do("if that relay has published all its rows from since the gap began, or nobody wants them: %q", walpost.GiveUp)
+		doubt.Text += ", and the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
+		doubt.Fix = problem.Do("if that relay has published all its rows written since the gap began, or they are not needed: %q", walpost.GiveUp)
 	case known:
-		doubt.Fix = problem.Do("name it there (--table %s), restart walpost, and call %q, which publishes all its rows that Kafka lacks (--plan shows them first)",
+		doubt.Fix = problem.Do("add the table to the configuration (--table %s), restart walpost, and run %q, which publishes all its rows that Kafka lacks (--plan shows them first)",
 			shell.Quote(name), walpost.Recover).
-			Or("if all its rows were published, or nobody wants them: %q", walpost.GiveUp)
+			Or("if all its rows were published, or they are not needed: %q", walpost.GiveUp)
 	case gap.Asked: // another request would take as long
-		doubt.Fix = problem.Do("look yourself whether it has rows from since the gap began, which stops no events: %s", newRowsSQL(name, j.Since)).
-			Or("if it has none, or all of these were published, or nobody wants them: %q", walpost.GiveUp).
-			Or("if some are missing, name the table in the configuration (--table %s), restart walpost, and call %q, "+
+		doubt.Fix = problem.Do("check whether the table has rows written since the gap began: %s", newRowsSQL(name, j.Since)).
+			Or("if it has none, or all of these were published, or they are not needed: %q", walpost.GiveUp).
+			Or("if some are missing, name the table in the configuration (--table %s), restart walpost, and run %q, "+
 				"which publishes all its rows that Kafka lacks (--plan shows them first)", shell.Quote(name), walpost.Recover)
 	default: // its events may be old and gone from Kafka, and naming it would publish them again
-		doubt.Fix = problem.Do("%q looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read %s",
+		doubt.Fix = problem.Do("%q checks all its rows, and new events wait meanwhile, for some minutes at most; the relay's role needs SELECT on %s",
 			walpost.Recover, name).
-			Or("If all its rows were published, or nobody wants them: %q", walpost.GiveUp)
+			Or("If all its rows were published, or they are not needed: %q", walpost.GiveUp)
 	}
 	return doubt, nil
 }

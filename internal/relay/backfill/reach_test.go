@@ -35,9 +35,9 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 	t.Parallel()
 	gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Entries: []string{"17000 public.other"}}
 	for hint, other := range map[string]checkpoint.OtherSlot{
-		"":                                     {Slot: "b", Reads: true, Since: 50},
-		"if that relay has published all":      {Slot: "b", Reads: true, Since: 51},
-		"name it there (--table public.other)": {Slot: "b", Since: 50}, // it is gone
+		"":                                {Slot: "b", Reads: true, Since: 50},
+		"if that relay has published all": {Slot: "b", Reads: true, Since: 51},
+		"add the table to the configuration (--table public.other)": {Slot: "b", Since: 50}, // it is gone
 	} {
 		doubt := conclude(t, &store{others: []checkpoint.OtherSlot{other}}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")
@@ -56,10 +56,10 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 		asked bool
 		hint  string // how it begins; empty: the table holds nothing
 	}{
-		{"public.large", false, `"walpost recover" looks`},
+		{"public.large", false, `"walpost recover" checks`},
 		{"public.large", true, ""},
-		{"public.huge", false, `"walpost recover" looks`},
-		{"public.huge", true, "look yourself whether it has rows from since the gap began, which stops no events: select exists (select from public.huge where "},
+		{"public.huge", false, `"walpost recover" checks`},
+		{"public.huge", true, "check whether the table has rows written since the gap began: select exists (select from public.huge where "},
 	} {
 		gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Entries: []string{"17000 " + test.table}, Asked: test.asked, PublishedBefore: "700"}
 		doubt := conclude(t, &store{}, others{outbox()}, gap).Doubt

@@ -29,8 +29,7 @@ type transactionWait struct {
 // Poll is called regularly, and returns the new verdicts. published are the OIDs of the outbox tables.
 func (r *Recheck) Poll(ctx context.Context, opt Options, open []checkpoint.Gap, published []uint32, declared bool) (verdicts []Verdict, err error) {
 	gaps := slices.DeleteFunc(slices.Clone(open), func(g checkpoint.Gap) bool {
-		u, _, _ := stored.GapProblem(g.Problem).Unproven()
-		return !g.Unproven() || !u.AwaitsTransaction()
+		return !g.Unproven() || !stored.ParseGapProblem(g.Problem).AwaitsTransaction
 	})
 	if len(gaps) == 0 || opt.Now().Sub(r.readAt) < recheckInterval {
 		return nil, nil
@@ -58,7 +57,7 @@ func (r *Recheck) Poll(ctx context.Context, opt Options, open []checkpoint.Gap, 
 		plan := Plan{Gaps: []checkpoint.Gap{gap}}
 		v := Evidence{Counter: count{Deletions: now}.counterOf(plan), WasPublished: plan.WasPublished(), Declared: declared}.Judge()
 		v.Gaps = plan.Gaps
-		v.Summary = stored.Explanation(gap.Problem).Cause()
+		v.Summary = stored.ParseGapProblem(gap.Problem).Summary
 		verdicts = append(verdicts, v)
 	}
 	r.waits = waits

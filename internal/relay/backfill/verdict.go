@@ -15,13 +15,25 @@ import (
 
 // Verdict ends a backfill for some of its gaps. Either Proof or Doubt is set.
 type Verdict struct {
-	Gaps []checkpoint.Gap
-	// Summary says what was published. It begins with stored.BackfillSummary, a stored format.
-	Summary string
+	Gaps    []checkpoint.Gap
+	Summary stored.Summary
 	Proof   string
 	Doubt   *problem.Error
 	// Unproven says that every row is published, and that Doubt is only why the delete counter proves nothing.
 	Unproven bool
+}
+
+// Stored returns the gaps' closed_because after a proof, and otherwise their problem. The backfill covers the WAL up to upTo.
+func (v Verdict) Stored(upTo uint64) string {
+	switch {
+	case v.Unproven:
+		return v.Summary.Unproven(upTo, v.Doubt)
+	case v.Doubt != nil:
+		return v.Summary.With(stored.Explain(v.Doubt))
+	case v.Summary.Scope != "":
+		return v.Summary.With("the gap is closed: " + v.Proof)
+	}
+	return v.Summary.With("the gap is closed, and none of its events is missing: " + v.Proof)
 }
 
 // ProvesAllTables reports whether the verdict is a proof that is not limited to some tables.
@@ -33,7 +45,7 @@ func (v Verdict) ProvesAllTables() bool {
 type Conclusion struct {
 	opt      Options
 	tables   []uint32
-	summary  string
+	summary  stored.Summary
 	declared bool
 	verdicts []Verdict      // those that need no count
 	parts    []*Job         // the rest
@@ -46,12 +58,12 @@ type Conclusion struct {
 func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Conclusion, err error) {
 	c := &Conclusion{
 		opt: j.opt, tables: append(oids(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
-		summary: stored.BackfillSummary(result.Published, result.Rows),
+		summary: stored.Summary{Events: result.Published, Rows: result.Rows},
 	}
 	if from := j.Wanted.From; from.IsZero() {
 		c.noRows = j.topicsWithoutRows(result)
 	} else {
-		c.summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+		c.summary.Scope = " from " + from.UTC().Format(time.RFC3339) + " on (older rows were skipped by --from)"
 	}
 	for _, part := range j.split() {
 		doubt, err := part.outOfReach(ctx)
@@ -134,7 +146,7 @@ func (j *Job) topicsWithoutRows(result Result) *problem.Error {
 	}
 	return &problem.Error{
 		Text: stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
-		Fix: problem.Do("%q names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: %q",
+		Fix: problem.Do("%q names them, and the replay that publishes them to the current topics; after that, or if they are not wanted: %q",
 			walpost.VerifyNow, walpost.GiveUp),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -119,7 +120,7 @@ func TestI9RecheckWaitsForTheTransaction(t *testing.T) {
 	t.Parallel()
 	for deleted, want := range []string{"proven", "doubted"} {
 		gap := gapOfTable(definition(1, "outbox"))
-		gap.Problem = stored.Unproven{Summary: stored.BackfillSummary(1, 1), UpTo: 50, Because: "7" + stored.Unreported}.Problem("wait")
+		gap.Problem = stored.Summary{Events: 1, Rows: 1}.Unproven(50, problem.New("7"+stored.Unreported, "wait"))
 		counts := &statistics{now: checkpoint.Deletions{In: "now", Busy: []string{"7 1/1"}, ByTable: map[uint32]checkpoint.Deletions{}}}
 		var recheck Recheck
 		now := time.Now()

@@ -76,7 +76,7 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.unwritten = append(b.unwritten, gap)
 	for i := range b.open {
-		if gap.Lengthened && same(b.open[i]) && !stored.GapProblem(b.open[i].Problem).Published() {
+		if gap.Lengthened && same(b.open[i]) && !stored.ParseGapProblem(b.open[i].Problem).Backfilled {
 			b.open[i].To = gap.To
 		}
 	}
@@ -86,7 +86,7 @@ func (b *Book) Note(gap checkpoint.Gap) {
 		if gap.Refillable() && !gap.Polled && !gap.Messages {
 			hint = problem.Do("run %q unless the relay backfills the gap automatically", walpost.Recover)
 		}
-		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", stored.Reword(gap.Detail)),
+		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.Stringer("detail", stored.ParseGapDetail(gap.Detail)),
 			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.Stringer("hint", hint))
 	}
 }

@@ -62,7 +62,7 @@ func RecreatedTopics(kept, now map[string]string) (topics []string) {
 // topic can be recreated on purpose. It joins an open gap of the same reason, so it names that gap's topics too.
 func KafkaLost(lost map[checkpoint.Partition]int64, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {
 	gap := checkpoint.Gap{To: to, Reason: checkpoint.KafkaLost, Lost: lost}
-	gap.Detail = fmt.Sprintf("Kafka has lost records that it had acknowledged, of %s: the topic was deleted and made again, a broker that lacks them leads a partition, or another cluster had answered at its address",
+	gap.Detail = fmt.Sprintf("Kafka has lost records that it had acknowledged, of %s: the topic was deleted and recreated, a broker that lacks them leads a partition, or another cluster had answered at its address",
 		NameTopics(LostTopics(append(slices.Clone(open), gap))))
 	return gap
 }

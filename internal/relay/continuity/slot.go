@@ -53,27 +53,27 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 		return "", "", nil // the old primary's slot, which may be ahead of the replicated checkpoint
 	case c.Timeline != found.Timeline && (c.Ahead == nil || found.Slot > c.LSN+pglogrepl.LSN(*c.Ahead)):
 		// An operator may have created the slot on the standby in advance.
-		return checkpoint.SlotMissing, "the server was promoted, and nothing tells whether its slot is a copy of the old primary's", nil
+		return checkpoint.SlotMissing, "the server was promoted, and walpost cannot determine whether its slot is a copy of the old primary's", nil
 	case c.Timeline != found.Timeline:
 		return "", "", nil // a relay confirms nothing on a new timeline before the checkpoint has it
 	case b.Restored:
-		return checkpoint.SlotMissing, "the server was restored, and nothing tells whether its slot is the one of before", nil
+		return checkpoint.SlotMissing, "the server was restored, and walpost cannot determine whether its slot is the original one", nil
 	case b.MaxConfirmed > 0 && b.Alone():
 		if found.Slot > b.MaxConfirmed {
-			return checkpoint.SlotMoved, fmt.Sprintf("slot %s was moved or made anew while this instance was the only one", found.Slot), nil
+			return checkpoint.SlotMoved, fmt.Sprintf("slot %s was moved or recreated while this instance was the only one", found.Slot), nil
 		}
 		return "", "", nil
 	case c.Ahead == nil && found.Slot > c.LSN+formerAhead, c.Ahead != nil && *c.Ahead > 0 && found.Slot > c.LSN+pglogrepl.LSN(*c.Ahead):
-		return checkpoint.SlotMoved, "the slot is further than any relay has confirmed it", nil
+		return checkpoint.SlotMoved, "the slot is ahead of the last position that a relay confirmed", nil
 	case c.Ahead != nil && *c.Ahead == 0 && found.Slot > c.LSN:
-		return checkpoint.SlotMoved, "the slot was advanced or made anew while no relay was running", nil
+		return checkpoint.SlotMoved, "the slot was advanced or recreated while no relay was running", nil
 	case found.Slot <= b.BackfilledTo:
 		return "", "", nil // a backfill writes the checkpoint without reading the slot, which looks unused after a server crash
 	}
 	if unused, err := found.Unused(c.SavedAt); err != nil || !unused {
 		return "", "", err
 	}
-	return checkpoint.SlotMoved, "the slot was made after the last event was published", nil
+	return checkpoint.SlotMoved, "the slot was created after the last event was published", nil
 }
 
 // unproven reports whether nothing shows that a relay moved the slot from the checkpoint to its position.

@@ -135,7 +135,7 @@ func (b *Prior) Decide(found slot.Found) (Start, error) {
 		}
 		unused, err := found.Unused(c.SavedAt)
 		if err == nil && unused {
-			own.Gap = b.gapUntil(found, checkpoint.SlotMoved, "the slot was made anew before anything was published from the old one")
+			own.Gap = b.gapUntil(found, checkpoint.SlotMoved, "the slot was recreated before anything was published from the old one")
 		}
 		// A relay without privileges has published what it read. Another program has not.
 		if err == nil && !unused {
@@ -145,7 +145,7 @@ func (b *Prior) Decide(found slot.Found) (Start, error) {
 	case b.CheckpointStart(found) > 0:
 		return Start{From: c.LSN, Delivered: true}, nil
 	case c.SystemID != found.SystemID && c.Original:
-		own.Gap = b.gapUntil(found, checkpoint.Upgraded, "the cluster was upgraded since, and nothing tells whether the slot came along")
+		own.Gap = b.gapUntil(found, checkpoint.Upgraded, "the cluster was upgraded since, and walpost cannot determine whether the slot was migrated")
 		return own, nil
 	case c.SystemID != found.SystemID:
 		own.Gap = b.gapUntil(found, checkpoint.AnotherCluster,

@@ -86,7 +86,7 @@ func isIdle(ctx context.Context, conn *pgx.Conn, t slot.Table, left *checkpoint.
 func (p *Plan) Release(ctx context.Context, v *Verdict) error {
 	gone, err := checkpoint.NoteReleased(ctx, p.own, p.slot, checkpoint.Gap{
 		From: p.From, To: p.To, Reason: checkpoint.Released, PublishedBefore: p.publishedBefore,
-		Detail: "the slot was let go before it would have been lost: " + v.String(),
+		Detail: "the slot was released before PostgreSQL would have invalidated it: " + v.String(),
 	})
 	if err != nil {
 		return pg.Describe(err)

@@ -246,7 +246,7 @@ func gapCode(g checkpoint.Gap) Code {
 func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 	for _, s := range said {
 		if gapReasons[s.Code] == g.Reason && (g.To == 0 || g.Detail == s.Text) { // a gap with an end can be from an earlier fault
-			g.Detail = stored.GapDetail(g.Detail).WithCause("see above")
+			g.Detail = stored.ParseGapDetail(g.Detail).WithCause("see above")
 		}
 	}
 	found := finding(gapCode(g), g.String(), g.Remedy())

@@ -113,7 +113,7 @@ var unintendedTopics = problem.If("the topic names are unintended",
 // fitsNow reports whether a topic's limit has reached the value that Remedy would advise.
 func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {
 	limit := map[string]int64{sink.MessageTooLarge: topic.MaxMessageBytes, sink.RecordListTooLarge: topic.SegmentBytes}[r.Reason]
-	return limit >= roomFor(r.Largest) && stored.QuarantineDetail(r.Detail).NotTried() == ""
+	return limit >= roomFor(r.Largest) && !stored.ParseQuarantineDetail(r.Detail).NotTried
 }
 
 // retryCommand publishes the events of one reason and topic.
@@ -127,9 +127,9 @@ func retryCommand(r checkpoint.QuarantineReason) walpost.Command {
 // ExplainReason says why events are in quarantine now, and what to do.
 func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Remedy) {
 	why, hint = Meaning(&r), Remedy(r)
-	detail := stored.QuarantineDetail(r.Detail)
-	if now := detail.NotTried(); now != "" && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed()) { // the first reason may be mended
-		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Remedy().Then("these events are then published automatically")
+	detail := stored.ParseQuarantineDetail(r.Detail)
+	if now := detail.Latest; detail.NotTried && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed) { // the first reason may be mended
+		why, hint = "they cannot be sent now: "+oneLine(now.Cause), now.Remedy().Then("these events are then published automatically")
 	}
 	return why, hint
 }
@@ -191,17 +191,17 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 	raise := func(setting string, bytes int64) *problem.Remedy {
 		return problem.Do("set %s=%d on topic %s unless it is higher, then run %q", setting, bytes, topic, retry).OrElse(shrink)
 	}
-	detail := stored.QuarantineDetail(r.Detail)
+	detail := stored.ParseQuarantineDetail(r.Detail)
 	switch r.Reason {
 	case sink.Unavailable:
-		hint := detail.Refusal().Remedy().Then("these events are then published automatically")
-		if detail.SuggestsMinISRWithoutRestart() { // the detail is that of one partition
+		hint := detail.Refusal.Remedy().Then("these events are then published automatically")
+		if detail.SuggestsMinISRWithoutRestart { // the detail is that of one partition
 			return hint.Then("If some are still waiting a minute after you lower the setting, restart walpost: Kafka exposes the stored records only after a write")
 		}
 		return hint
 	case sink.TopicMissing:
-		if latest := detail.Latest(); detail.TopicCreationFailed() { // the relay has tried, and an operator may fail in the same way
-			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause())).
+		if latest := detail.Latest; detail.TopicCreationFailed { // the relay has tried, and an operator may fail in the same way
+			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause)).
 				Then("the events are published automatically once the topic exists").
 				Or("Changing the template does not reroute them: %q moves them; run it before newer events go to TOPIC", walpost.ReplaceTopic.With(r.Topic))
 		}
@@ -221,7 +221,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 			"(raise kafka.max_request_bytes, too, if it is set), then run %q", max(roomFor(r.Largest), 100<<20), retry).OrElse(shrink) // Kafka's default
 	case sink.InvalidTimestamp:
 		side := "before"
-		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
+		if detail.TooNew || !detail.TooOld && r.Future {
 			side = "after"
 		}
 		return problem.Do("set message.timestamp.%s.max.ms=9223372036854775807 on topic %s "+

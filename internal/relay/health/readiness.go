@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -242,7 +241,7 @@ func (r *Readiness) tell(reason Code, detail string, hint *problem.Remedy) {
 
 func (p *Process) explain(reason Code, err error) {
 	if p.Reason = reason; err != nil {
-		p.Detail, p.Hint = stored.Reword(err.Error()), p.HintOf(err) // a publication's error is also a gap's detail
+		p.Detail, p.Hint = err.Error(), p.HintOf(err)
 	}
 }
 

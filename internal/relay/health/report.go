@@ -178,7 +178,7 @@ func (f *Facts) missing() string {
 			parts = append(parts, "none is missing unless its row was deleted")
 		case f.Messages, len(f.Deleting) > 0, slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.OldPrimary || len(g.Dropped) > 0 }):
 			parts = append(parts, "events that are not in the outbox are permanently lost")
-		case slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !stored.GapProblem(g.Problem).Published() }):
+		case slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !stored.ParseGapProblem(g.Problem).Backfilled }):
 			parts = append(parts, "recoverable while their rows are in the outbox")
 		}
 	} else if f.Dropped != nil {
@@ -216,9 +216,9 @@ func (f *Facts) missing() string {
 // GapExtent gives the count and times of a gap. The count is an upper bound: it includes rows that were published.
 func (f *Facts) GapExtent(g checkpoint.Gap) string {
 	text := "an unknown number of events"
-	if problem := stored.GapProblem(g.Problem); g.Unproven() {
-		text = "backfill complete (" + Plural(problem.Events(), "event") + " published)"
-	} else if problem.Published() {
+	if problem := stored.ParseGapProblem(g.Problem); g.Unproven() {
+		text = "backfill complete (" + Plural(problem.Summary.Events, "event") + " published)"
+	} else if problem.Backfilled {
 		text = "possibly events that the backfill could not find"
 	} else if e, counted := f.Exposed[g.ID]; counted {
 		if text = "up to " + Plural(e.Rows, "event"); !e.First.IsZero() {

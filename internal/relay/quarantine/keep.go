@@ -222,7 +222,7 @@ func reasonOf(cause error) string {
 // explained returns an error's text with its hint.
 func explained(err error) string {
 	if errors.Is(err, checkpoint.ErrRowMissing) {
-		return stored.RowMissingDetail
+		return stored.Explain(checkpoint.ErrRowMissing)
 	}
-	return string(stored.Explain(err.Error(), health.RemedyOf(err).String()))
+	return stored.Explain(problem.WithHint(err, health.RemedyOf(err)))
 }

@@ -71,6 +71,6 @@ var errUnasked = errors.New("an oversized row is retried only at an operator's r
 // endedWith returns a large event as it waits for an operator again, after a relay exited while publishing it.
 func endedWith(was *checkpoint.Quarantined) checkpoint.Quarantined {
 	kept := *was
-	kept.Detail, kept.RetryAt = string(stored.QuarantineDetail(was.Detail).AfterCrash()), time.Time{}
+	kept.Detail, kept.RetryAt = stored.AfterCrash(was.Detail), time.Time{}
 	return kept
 }

@@ -162,9 +162,9 @@ func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
 	all := &problem.Error{Fix: problem.Do("%s, then %q", emptied[0].Remedy(), walpost.Recover).
 		Or("or, if Kafka has them or nobody needs them, %q", walpost.GiveUp)}
 	for _, e := range emptied {
-		all.Text += e.Text + "; "
+		all.Text += e.Text + ", "
 	}
-	all.Text += "these rows are left out"
+	all.Text += "so these rows are left out"
 	return all
 }
 

@@ -193,12 +193,12 @@ func noteGap(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, 
 		gap.Detail = fmt.Sprintf("slot %q is new, and walpost has published these tables from slot %q up to %s", name, from, c.LSN)
 	}
 	if c.LSN == 0 {
-		gap.Detail = fmt.Sprintf("slot %q was made before, and is gone; nothing was published from it", name)
+		gap.Detail = fmt.Sprintf("slot %q was dropped or lost; nothing was published from it", name)
 	}
 	switch {
 	case another && c.Original:
 		gap.Reason = checkpoint.Upgraded
-		gap.Detail = fmt.Sprintf("the cluster was upgraded, and slot %q did not come along", name)
+		gap.Detail = fmt.Sprintf("the cluster was upgraded, and slot %q was not migrated", name)
 	case another:
 		gap.Reason, gap.PublishedBefore = checkpoint.AnotherCluster, "" // transaction ids say nothing here
 		gap.Detail = fmt.Sprintf("walpost has published up to %s of another database cluster (system identifier %s), as before a dump", c.LSN, c.SystemID)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -80,7 +79,7 @@ func (f *Follower) lookAtStale(ctx context.Context) {
 	for _, old := range f.Hosts.Primaries(ctx) {
 		if gap, err := f.onlyOn(ctx, old, nil, true); err == nil && gap.To > 0 {
 			if gap.Detail != f.staleGaps[old.Timeline].Detail {
-				f.Log.Error("an old primary may have unpublished events", zap.String("detail", stored.Reword(gap.Detail)))
+				f.Log.Error("an old primary may have unpublished events", zap.String("detail", gap.Detail))
 			}
 			f.staleGaps[old.Timeline] = gap
 		}
@@ -148,7 +147,7 @@ func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.Conn
 	case ctx.Err() != nil, limited.Err() == nil && slot.IsPassing(err):
 		return gap, err
 	case diverged || !old.InRecovery: // else it may be a standby like any other
-		gap.To, gap.Detail = walEnd, fmt.Sprintf("nothing tells whether %s has events that this server lacks: %v", server, err)
+		gap.To, gap.Detail = walEnd, fmt.Sprintf("walpost cannot determine whether %s has events that this server lacks: %v", server, err)
 	}
 	return gap, nil
 }
