@@ -12,7 +12,7 @@ func SampleDoubts() map[string]Verdict {
 	jobOf := func(g checkpoint.Gap) *Job { return &Job{Plan: Plan{Gaps: []checkpoint.Gap{g}}} }
 	outbox := []string{"public.outbox"}
 	lostTopic := &Job{Plan: Plan{Selection: Selection{Topics: map[string]bool{"invoices": true}}}}
-	return map[string]Verdict{
+	return withReachDoubts(map[string]Verdict{
 		"truncated":               Evidence{Counter: intact, Tables: []Table{{}}}.Judge(),
 		"counter_off":             Evidence{}.Judge(),
 		"counter_reset":           Evidence{Counter: Counter{Enabled: true}}.Judge(),
@@ -26,7 +26,7 @@ func SampleDoubts() map[string]Verdict {
 		"table_swapped":           {Doubt: jobOf(checkpoint.Gap{Replaced: outbox}).swappedTables()},
 		"table_dropped":           {Doubt: jobOf(checkpoint.Gap{Dropped: outbox}).droppedTables()},
 		"topic_without_rows":      {Doubt: lostTopic.topicsWithoutRows(Result{})},
-	}
+	})
 }
 
 // SampleRefusal returns the reason of a backfill that sends nothing until the operator chooses the rows.

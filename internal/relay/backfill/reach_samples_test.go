@@ -1,0 +1,73 @@
+package backfill
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/slot"
+)
+
+// reachSample is a database in which a gap's events may be out of a backfill's reach.
+type reachSample struct {
+	unusedRows
+	Store
+
+	gap       checkpoint.Gap
+	gone      []checkpoint.GonePartition
+	unread    []slot.Table
+	others    []checkpoint.OtherSlot
+	unchecked bool // an unconfigured table cannot be checked for new rows
+}
+
+func (reachSample) Refused(Selection) *problem.Error               { return nil }
+func (reachSample) Emptied(Selection) *problem.Error               { return nil }
+func (reachSample) Above(context.Context, string) (string, error)  { return "", nil }
+func (s reachSample) Unread(context.Context) ([]slot.Table, error) { return s.unread, nil }
+
+func (reachSample) Tables() []*slot.Definition {
+	return []*slot.Definition{{Table: slot.Table{Schema: "public", Name: "outbox"}, Partitioned: true}}
+}
+
+func (s reachSample) Written(context.Context, string, string, bool) (written, known bool, err error) {
+	return true, !s.unchecked, nil
+}
+
+func (s reachSample) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
+	return s.gone, nil
+}
+
+func (s reachSample) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) {
+	return s.others, nil
+}
+
+// withReachDoubts adds the doubts about tables and partitions that a backfill has not read.
+func withReachDoubts(doubts map[string]Verdict) map[string]Verdict {
+	younger := checkpoint.Gap{Younger: []string{"public.outbox"}}
+	unconfigured := checkpoint.Gap{Entries: []string{"17000 public.other"}}
+	for name, s := range map[string]reachSample{
+		"history_lost":           {gap: checkpoint.Gap{Reason: checkpoint.CheckpointMissing}},
+		"table_younger":          {gap: younger},
+		"table_namesake":         {gap: younger, unread: []slot.Table{{Schema: "public", Name: "old"}}},
+		"partition_detached":     {gone: []checkpoint.GonePartition{{Parent: "public.outbox", Name: "public.part", Detached: true}}},
+		"partition_dropped":      {gone: []checkpoint.GonePartition{{Name: "public.part"}}},
+		"partition_truncated":    {gone: []checkpoint.GonePartition{{Name: "public.part", Emptied: true}}},
+		"partition_unknown":      {gone: []checkpoint.GonePartition{{}}},
+		"partition_published":    {gap: checkpoint.Gap{Reason: checkpoint.KafkaLost, PartitionsDropped: true}},
+		"unconfigured":           {gap: unconfigured},
+		"unconfigured_moved":     {gap: unconfigured, others: []checkpoint.OtherSlot{{Slot: "b", Reads: true, Since: 1}}},
+		"unconfigured_unchecked": {gap: unconfigured, unchecked: true},
+		"unconfigured_asked":     {gap: checkpoint.Gap{Entries: unconfigured.Entries, Asked: true}, unchecked: true},
+	} {
+		job := &Job{Plan: Plan{Gaps: []checkpoint.Gap{s.gap}}, rows: s, opt: Options{Store: s, Log: zap.NewNop()}}
+		job.Since = "300"
+		doubt, err := job.outOfReach(context.Background())
+		if err != nil || doubt == nil {
+			panic("the sample " + name + " yields no doubt")
+		}
+		doubts[name] = Verdict{Doubt: doubt}
+	}
+	return doubts
+}
