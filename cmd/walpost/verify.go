@@ -321,7 +321,7 @@ func verified(r *verify.Report, gap bool) string {
 		}
 	}
 	if r.Replayed > 0 {
-		fmt.Fprintf(&b, fmt.Sprintf("; %%s more records come from replays (%q)", walpost.Replay), thousands(r.Replayed))
+		fmt.Fprintf(&b, "; %s more records come from replays (%q)", thousands(r.Replayed), walpost.Replay)
 	}
 	if r.Mended > 0 {
 		fmt.Fprintf(&b, "; %s records with a wrong payload, key or topic are still in Kafka, and a replay has republished their events", thousands(r.Mended))

@@ -112,8 +112,8 @@ func cannotQuarantine(cause error) error {
 	return &problem.Error{
 		Text: cause.Error() + "; the quarantine is full, or has no table for such rows",
 		Fix: problem.Do("free space in the quarantine (see %q) or raise quarantine.max_bytes", walpost.QuarantineList).
-			Or("if the table is missing, run %q", walpost.Init).
-			Then("Then restart walpost"),
+			Else("if the table is missing, run %q", walpost.Init).
+			Warn("Then restart walpost"),
 		Err: cause,
 	}
 }

@@ -1,10 +1,10 @@
 package connectorconfig
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
@@ -69,7 +69,7 @@ func snapshotRules() []rule {
 
 // noSignals: what they ask for are mostly incremental snapshots.
 var noSignals = differs(Honoured, "a signal has no effect", "Debezium takes an incremental snapshot when a signal requests one",
-	fmt.Sprintf("use %q to publish rows again", walpost.Replay))
+	problem.Do("use %q to publish rows again", walpost.Replay))
 
 // decideSnapshotSelects reads the list of the tables that have a query of their own.
 func decideSnapshotSelects(r *reading, s *setting) verdict {

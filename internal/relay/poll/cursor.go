@@ -343,7 +343,7 @@ func withoutTx(table slot.Table) error {
 		Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: its column tx may be null, and such rows are never published",
 		Fix: problem.Do("to publish them: alter table %s alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null",
 			pg.QuoteQualified(table.Schema, table.Name)).
-			Or(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
+			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
 	}
 }
 

@@ -183,7 +183,7 @@ func fromAhead(table slot.Table) error {
 		Kind: slot.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: cannot determine whether they were published",
 		Fix: problem.Do("to publish them: %sleast(tx, pg_current_xact_id())", change).
-			Or(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
+			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
 	}
 }
 
