@@ -51,7 +51,8 @@ PostgreSQL retains WAL until the relay confirms it. It is safe to run init again
 which also upgrades the tables of an earlier version.
 
 The role must own the outbox tables and have CREATE on the database; a new slot needs REPLICATION.
-Alternatively, give the output of --print to your DBA.`,
+Alternatively, give the output of --print to your DBA. With --source poll that script
+needs psql; for other tools, see docs/reference/polling-migrations.md.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost init --grant-relay walpost_relay --grant-writer shop_app
   walpost init --create-table --payload json --print

@@ -61,7 +61,7 @@ var (
 		"A topic does not exist. After `quarantine.topic_missing_after`, its events are quarantined and the relay is ready again.",
 		problem.Do(`Create the topic, or set "topics.create"`)})
 	PartitionUnavailable = define("partition_unavailable", Kind{Kafka, Delays, Page, true, byKafka, "a partition is unavailable",
-		"A partition has no leader or too few in-sync replicas. Its events are quarantined after the same delay.",
+		"A partition has no leader or too few in-sync replicas. Its events are quarantined after `quarantine.topic_missing_after`.",
 		problem.Do("Start the broker named in the hint").
 			Or("If its data is lost, follow the hint to elect a leader, then run %q", walpost.Recover)})
 	RegistryUnreachable = define("registry_unreachable", Kind{Registry, Stops, Page, true, byKafka, "the schema registry is unreachable",
