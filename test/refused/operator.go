@@ -169,7 +169,7 @@ func (a *arena) follow(ctx context.Context, p problem, mended map[string]bool) e
 }
 
 // name is the command of a hint that needs the name of a topic.
-var name = regexp.MustCompile(`or name a topic with "walpost (quarantine replace [^"]+ --to-topic)"`)
+var name = regexp.MustCompile(`or name a topic with "walpost (quarantine replace [^"]+ --to-topic) TOPIC --reason WHY"`)
 
 // replace gives events a topic that have none, as the last part of the hint says.
 func (a *arena) replace(ctx context.Context, p problem) error {
