@@ -30,6 +30,8 @@ func (v Verdict) Stored(upTo uint64) string {
 		return v.Summary.Unproven(upTo, v.Doubt)
 	case v.Doubt != nil:
 		return v.Summary.With(stored.Explain(v.Doubt))
+	case v.Proof == stored.OnDeclaration:
+		return v.Summary.With("the gap is " + v.Proof)
 	case v.Summary.Scope != "":
 		return v.Summary.With("the gap is closed: " + v.Proof)
 	}
