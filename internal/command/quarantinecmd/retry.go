@@ -41,7 +41,8 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 	if behind > 0 {
 		op.Plan = append(op.Plan, fmt.Sprintf("publish %s, in order", health.Plural(behind, "blocked event")))
 	}
-	if gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
+	gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot) // they are only needed for a warning
+	if events > 0 && slices.ContainsFunc(gaps, health.PrecedesQuarantine) {
 		r.Warn(gaps[0].String(), problem.Plain(health.GapFirst))
 	}
 	return op, events, nil

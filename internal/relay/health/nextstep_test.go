@@ -21,6 +21,17 @@ func TestAnotherKafkaKeepsBothBranches(t *testing.T) {
 	}
 }
 
+func TestQuarantineWaitsOnlyForABackfill(t *testing.T) {
+	t.Parallel()
+	q := &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Reason: NotMappable, Events: 1}}}
+	for _, polled := range []bool{false, true} {
+		next := QuarantineFindings(q, []checkpoint.Gap{{Polled: polled}}, nil)[0].Next.First().Do.String()
+		if waits := next == GapFirst; waits == polled {
+			t.Errorf("polled %t: the next step is %q", polled, next)
+		}
+	}
+}
+
 func TestRecoverIsNotRepeatedAsAHint(t *testing.T) {
 	t.Parallel()
 	for _, hint := range []*problem.Remedy{

@@ -21,7 +21,11 @@ const NotMappable = "not_mappable"
 // mostTopics is how many topics with the same fault get a finding each. More share one.
 const mostTopics = 3
 
-// GapFirst is for events in quarantine while a gap is open.
+// PrecedesQuarantine reports whether a gap should be closed before quarantined events are resolved. With polling the
+// order is the reverse, because "walpost replay" refuses aggregates that have quarantined events.
+func PrecedesQuarantine(g checkpoint.Gap) bool { return !g.Polled }
+
+// GapFirst is for events in quarantine while such a gap is open.
 const GapFirst = "first close the gap, unless the quarantine is full: the gap may contain older events of the same aggregates, which would otherwise arrive out of order"
 
 // QuarantineGroup is the quarantined events with one reason in one topic, or in many.
@@ -60,6 +64,7 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 	if q == nil {
 		return nil
 	}
+	gapFirst := slices.ContainsFunc(gaps, PrecedesQuarantine)
 	more := q.Events - q.Behind
 	for _, group := range GroupQuarantine(q.Reasons) {
 		r := group.QuarantineReason
@@ -86,16 +91,16 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 			}
 			hint = problem.Do("%q shows them", walpost.QuarantineListCode.With(r.Reason)).Append(hint)
 		}
-		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
+		if gapFirst && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
 			hint = problem.Do(GapFirst).Then("Then: %s", hint)
 		}
 		f := finding(Quarantined, fmt.Sprintf("%s%s quarantined since %s: %s", Plural(r.Events, "event"), where, r.Oldest.UTC().Format(time.RFC3339), why),
 			hint.Then("Next retry: %s", NextTry(r.Reason, r.RetryAt, r.WholeTopic)))
 		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
 		f.Cause = Plural(r.Events, "event") + " quarantined: " + cause
-		if fits && len(gaps) == 0 && group.Topics == nil {
+		if fits && !gapFirst && group.Topics == nil {
 			f.run(retryCommand(r))
-		} else if len(gaps) == 0 || r.WholeTopic {
+		} else if !gapFirst || r.WholeTopic {
 			f.Role = quarantineRole(r.Reason)
 		}
 		list = append(list, f)
