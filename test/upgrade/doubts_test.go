@@ -28,16 +28,24 @@ type doubtDecisions struct {
 var storedDoubts = map[string]doubtDecisions{
 	"counter_off":             {Backfilled: true, Confirmable: true},
 	"counter_reset":           {Backfilled: true, Confirmable: true},
+	"counter_reset_from_time": {Backfilled: true, Confirmable: true},
 	"counter_delayed":         {Backfilled: true, Confirmable: true},
 	"from_dump":               {Backfilled: true, Confirmable: true},
 	"long_transaction":        {Backfilled: true, Confirmable: true, AwaitsTransaction: true},
 	"truncated":               {Backfilled: true},
 	"deleted":                 {Backfilled: true},
+	"deleted_from_time":       {Backfilled: true},
 	"deleted_before_reset":    {Backfilled: true},
 	"deleted_after_published": {Backfilled: true},
 	"declaration_void":        {Backfilled: true, VoidsDeclaration: true},
 	"table_swapped":           {Backfilled: true},
+	"swapped_while_streaming": {Backfilled: true},
 	"table_dropped":           {Backfilled: true},
+	"dropped_before_dump":     {Backfilled: true},
+	"dropped_published":       {Backfilled: true},
+	"dropped_unpublished":     {Backfilled: true},
+	"rows_emptied":            {Backfilled: true},
+	"table_refused":           {Backfilled: true, LacksGapFlag: true}, // its only command is a plain recover
 	"history_lost":            {Backfilled: true},
 	"table_younger":           {Backfilled: true},
 	"table_namesake":          {Backfilled: true},
@@ -52,6 +60,9 @@ var storedDoubts = map[string]doubtDecisions{
 	"unconfigured_asked":      {Backfilled: true},
 	"topic_without_rows":      {Backfilled: true, NeedsReplay: true},
 	"rows_unknown":            {NeedsFrom: true},
+	"last_rows_unknown":       {NeedsFrom: true},
+	"search_incomplete":       {NeedsFrom: true},
+	"dropped_before_backfill": {},
 }
 
 var lastRelease = release{commit: "2f246b02"}
@@ -96,19 +107,23 @@ func wantDecisions(t *testing.T, got map[string]doubtDecisions) {
 	}
 }
 
-// storeCurrentDoubts returns the DSN of a database with a gap for each of this version's doubts. A test of package
-// backfill keeps their texts up to date.
+// storeCurrentDoubts returns the DSN of a database with a gap for each of this version's doubts. TestDoubtsGolden
+// keeps their texts up to date.
 func storeCurrentDoubts(t *testing.T) string {
 	t.Helper()
 	const gapEnd = 0x9000
-	doubts, err := os.ReadFile("../../internal/relay/backfill/testdata/doubts.golden")
-	must.OK(t, err)
+	var doubts []byte
+	for _, pkg := range []string{"backfill", "snapshot"} {
+		golden, err := os.ReadFile("../../internal/relay/" + pkg + "/testdata/doubts.golden")
+		must.OK(t, err)
+		doubts = append(doubts, golden...)
+	}
 	ctx, dsn := t.Context(), testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
 	conn := testkit.Connect(t, dsn)
 	store := checkpoint.NewStore(conn.Config(), readback.Slot, "walpost/doubts")
 	defer store.Close(ctx)
-	_, err = store.Claim(ctx, checkpoint.Checkpoint{SystemID: "7000000000000000001", Timeline: 1, LSN: gapEnd}, "instance-1")
+	_, err := store.Claim(ctx, checkpoint.Checkpoint{SystemID: "7000000000000000001", Timeline: 1, LSN: gapEnd}, "instance-1")
 	must.OK(t, err)
 	for i, line := range strings.Split(strings.TrimSpace(string(doubts)), "\n") {
 		name, text, _ := strings.Cut(line, ": ")

@@ -2,6 +2,7 @@ package backfill
 
 import (
 	"context"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -47,19 +48,24 @@ func (s reachSample) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot
 func withReachDoubts(doubts map[string]Verdict) map[string]Verdict {
 	younger := checkpoint.Gap{Younger: []string{"public.outbox"}}
 	unconfigured := checkpoint.Gap{Entries: []string{"17000 public.other"}}
+	old := []string{"public.old"}
 	for name, s := range map[string]reachSample{
-		"history_lost":           {gap: checkpoint.Gap{Reason: checkpoint.CheckpointMissing}},
-		"table_younger":          {gap: younger},
-		"table_namesake":         {gap: younger, unread: []slot.Table{{Schema: "public", Name: "old"}}},
-		"partition_detached":     {gone: []checkpoint.GonePartition{{Parent: "public.outbox", Name: "public.part", Detached: true}}},
-		"partition_dropped":      {gone: []checkpoint.GonePartition{{Name: "public.part"}}},
-		"partition_truncated":    {gone: []checkpoint.GonePartition{{Name: "public.part", Emptied: true}}},
-		"partition_unknown":      {gone: []checkpoint.GonePartition{{}}},
-		"partition_published":    {gap: checkpoint.Gap{Reason: checkpoint.KafkaLost, PartitionsDropped: true}},
-		"unconfigured":           {gap: unconfigured},
-		"unconfigured_moved":     {gap: unconfigured, others: []checkpoint.OtherSlot{{Slot: "b", Reads: true, Since: 1}}},
-		"unconfigured_unchecked": {gap: unconfigured, unchecked: true},
-		"unconfigured_asked":     {gap: checkpoint.Gap{Entries: unconfigured.Entries, Asked: true}, unchecked: true},
+		"dropped_before_dump":     {gap: checkpoint.Gap{Reason: checkpoint.AnotherCluster, Dropped: old}},
+		"dropped_published":       {gap: checkpoint.Gap{Reason: checkpoint.KafkaLost, Dropped: old}},
+		"dropped_unpublished":     {gap: checkpoint.Gap{Reason: checkpoint.PublicationChanged, Detail: "publication p was recreated", Dropped: old}},
+		"swapped_while_streaming": {gap: checkpoint.Gap{Reason: checkpoint.PublicationChanged, Replaced: younger.Younger, Others: old}},
+		"history_lost":            {gap: checkpoint.Gap{Reason: checkpoint.CheckpointMissing}},
+		"table_younger":           {gap: younger},
+		"table_namesake":          {gap: younger, unread: []slot.Table{{Schema: "public", Name: "old"}}},
+		"partition_detached":      {gone: []checkpoint.GonePartition{{Parent: "public.outbox", Name: "public.part", Detached: true}}},
+		"partition_dropped":       {gone: []checkpoint.GonePartition{{Name: "public.part"}}},
+		"partition_truncated":     {gone: []checkpoint.GonePartition{{Name: "public.part", Emptied: true}}},
+		"partition_unknown":       {gone: []checkpoint.GonePartition{{}}},
+		"partition_published":     {gap: checkpoint.Gap{Reason: checkpoint.KafkaLost, PartitionsDropped: true}},
+		"unconfigured":            {gap: unconfigured},
+		"unconfigured_moved":      {gap: unconfigured, others: []checkpoint.OtherSlot{{Slot: "b", Reads: true, Since: 1}}},
+		"unconfigured_unchecked":  {gap: unconfigured, unchecked: true},
+		"unconfigured_asked":      {gap: checkpoint.Gap{Entries: unconfigured.Entries, Asked: true}, unchecked: true},
 	} {
 		job := &Job{Plan: Plan{Gaps: []checkpoint.Gap{s.gap}}, rows: s, opt: Options{Store: s, Log: zap.NewNop()}}
 		job.Since = "300"
@@ -68,6 +74,22 @@ func withReachDoubts(doubts map[string]Verdict) map[string]Verdict {
 			panic("the sample " + name + " yields no doubt")
 		}
 		doubts[name] = Verdict{Doubt: doubt}
+	}
+	return doubts
+}
+
+// withFromDoubts adds the doubts after "recover --from", whose summary also names that time.
+func withFromDoubts(doubts map[string]Verdict) map[string]Verdict {
+	job := &Job{rows: reachSample{}}
+	job.Wanted.From = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
+	conclusion, err := job.Conclude(context.Background(), Result{Published: 5, Rows: 9}, false)
+	if err != nil {
+		panic(err)
+	}
+	for _, name := range []string{"deleted", "counter_reset"} {
+		verdict := doubts[name]
+		verdict.Summary = conclusion.summary
+		doubts[name+"_from_time"] = verdict
 	}
 	return doubts
 }

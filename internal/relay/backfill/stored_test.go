@@ -1,6 +1,7 @@
 package backfill
 
 import (
+	"cmp"
 	"flag"
 	"maps"
 	"os"
@@ -8,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -19,11 +19,15 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 // release decide from these texts.
 func TestDoubtsGolden(t *testing.T) {
 	t.Parallel()
-	got := "rows_unknown: " + stored.Explain(problem.New("walpost cannot determine which rows were published before", chooseRows)) + "\n"
+	var got string
+	refusals := sampleRefusals(t.Context())
+	for _, name := range slices.Sorted(maps.Keys(refusals)) {
+		got += name + ": " + stored.Explain(refusals[name]) + "\n"
+	}
 	doubts := sampleDoubts()
 	for _, name := range slices.Sorted(maps.Keys(doubts)) {
 		v := doubts[name]
-		v.Summary = stored.Summary{Events: 5, Rows: 9}
+		v.Summary = cmp.Or(v.Summary, stored.Summary{Events: 5, Rows: 9})
 		got += name + ": " + v.Stored(0x9000) + "\n"
 	}
 	const file = "testdata/doubts.golden"
@@ -43,7 +47,7 @@ func sampleDoubts() map[string]Verdict {
 	jobOf := func(g checkpoint.Gap) *Job { return &Job{Plan: Plan{Gaps: []checkpoint.Gap{g}}} }
 	outbox := []string{"public.outbox"}
 	lostTopic := &Job{Plan: Plan{Selection: Selection{Topics: map[string]bool{"invoices": true}}}}
-	return withReachDoubts(map[string]Verdict{
+	doubts := map[string]Verdict{
 		"truncated":               Evidence{Counter: intact, Tables: []Table{{}}}.Judge(),
 		"counter_off":             Evidence{}.Judge(),
 		"counter_reset":           Evidence{Counter: Counter{Enabled: true}}.Judge(),
@@ -57,5 +61,6 @@ func sampleDoubts() map[string]Verdict {
 		"table_swapped":           {Doubt: jobOf(checkpoint.Gap{Replaced: outbox}).swappedTables()},
 		"table_dropped":           {Doubt: jobOf(checkpoint.Gap{Dropped: outbox}).droppedTables()},
 		"topic_without_rows":      {Doubt: lostTopic.topicsWithoutRows(Result{})},
-	})
+	}
+	return withFromDoubts(withReachDoubts(doubts))
 }

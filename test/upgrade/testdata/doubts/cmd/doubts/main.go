@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"log"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/snapshot"
 )
 
 const (
@@ -44,10 +46,16 @@ func main() {
 
 // problems returns each doubt in the form in which the relay stores it.
 func problems() map[string]string {
-	refusal := backfill.SampleRefusal()
-	texts := map[string]string{"rows_unknown": string(stored.Explain(refusal.Text, refusal.HintText))}
-	summary := stored.BackfillSummary(5, 9)
-	for name, v := range backfill.SampleDoubts() {
+	texts := map[string]string{}
+	for name, refusal := range backfill.SampleRefusals(context.Background()) {
+		texts[name] = string(stored.Explain(refusal.Text, refusal.HintText))
+	}
+	verdicts := backfill.SampleDoubts()
+	for name, doubt := range snapshot.SampleDoubts() {
+		verdicts[name] = backfill.Verdict{Doubt: doubt}
+	}
+	for name, v := range verdicts {
+		summary := cmp.Or(v.Summary, stored.BackfillSummary(5, 9))
 		if v.Unproven {
 			texts[name] = stored.Unproven{Summary: summary, UpTo: gapEnd, Because: v.Doubt.Text}.Problem(v.Doubt.HintText)
 		} else {

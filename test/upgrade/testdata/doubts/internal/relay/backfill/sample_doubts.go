@@ -2,7 +2,6 @@ package backfill
 
 import (
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // SampleDoubts returns the release's own verdict for each kind of doubt, by name.
@@ -12,7 +11,7 @@ func SampleDoubts() map[string]Verdict {
 	jobOf := func(g checkpoint.Gap) *Job { return &Job{Plan: Plan{Gaps: []checkpoint.Gap{g}}} }
 	outbox := []string{"public.outbox"}
 	lostTopic := &Job{Plan: Plan{Selection: Selection{Topics: map[string]bool{"invoices": true}}}}
-	return withReachDoubts(map[string]Verdict{
+	doubts := map[string]Verdict{
 		"truncated":               Evidence{Counter: intact, Tables: []Table{{}}}.Judge(),
 		"counter_off":             Evidence{}.Judge(),
 		"counter_reset":           Evidence{Counter: Counter{Enabled: true}}.Judge(),
@@ -26,10 +25,6 @@ func SampleDoubts() map[string]Verdict {
 		"table_swapped":           {Doubt: jobOf(checkpoint.Gap{Replaced: outbox}).swappedTables()},
 		"table_dropped":           {Doubt: jobOf(checkpoint.Gap{Dropped: outbox}).droppedTables()},
 		"topic_without_rows":      {Doubt: lostTopic.topicsWithoutRows(Result{})},
-	})
-}
-
-// SampleRefusal returns the reason of a backfill that sends nothing until the operator chooses the rows.
-func SampleRefusal() *problem.Error {
-	return &problem.Error{Text: "nothing tells which rows of public.outbox were published before", HintText: chooseRows}
+	}
+	return withFromDoubts(withReachDoubts(doubts))
 }
