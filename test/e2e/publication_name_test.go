@@ -86,7 +86,7 @@ func TestHintPastAMissingPublication(t *testing.T) {
 		return value(s.Reason) == "publication" && hint != ""
 	})
 	o.must("init")
-	_, rest, _ := strings.Cut(hint, "If the error persists")
+	_, rest, _ := strings.Cut(hint, `"walpost init"`)
 	for _, step := range []string{"stop the relay", `"walpost slot advance --leave-gap"`, "start it again", `"walpost recover"`} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, step); !found {

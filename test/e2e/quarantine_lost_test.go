@@ -18,7 +18,14 @@ func TestI9QuarantineLost(t *testing.T) {
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
-		r := o.publishTen()
+		o.createTopic("order")
+		r := o.start()
+		r.awaitReady()
+		// Until a new broker has a transaction coordinator, the relay uses another producer ID, and the backfill would repeat its records.
+		r.await("fencing", func(s admin.Status) bool { return s.Protection.Fence == nil })
+		o.insertMany("order", 1, 10, 3)
+		r.awaitPublished(10)
+		o.awaitConfirmed()
 		o.exec(`truncate walpost.quarantine`) // nothing is in it
 		o.insertLarge("order", "a", 11, 3_000_000)
 		o.awaitQuarantined("refused", 1)
