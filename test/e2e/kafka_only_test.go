@@ -247,6 +247,8 @@ func TestKafkaOnlyCompared(t *testing.T) {
 	r.stop()
 	snapshot, err := server.Snapshot(t.Context())
 	must.OK(t, err)
+	// The copy prevents catalog pruning, whose replay would invalidate the restored slot.
+	o.exec(`select pg_copy_logical_replication_slot($1, 'catalog_horizon')`, o.slot)
 	r = blind.start()
 	r.awaitReady()
 	// The checkpoint that is restored must not know of the next events, however long they take.
