@@ -24,7 +24,7 @@ func TestMutants(t *testing.T) {
 	for _, m := range []struct{ name, file, right, wrong, pkg, test, says string }{
 		{
 			name: "O4: transactions that commit late are forgotten",
-			file: "internal/relay/poll/window.go", right: `if running != "" { // transactions`, wrong: `if false { // transactions`,
+			file: "internal/relay/poll/window.go", right: `if running != "" {`, wrong: `if false {`,
 			test: "TestO4/13", says: " behind ",
 		},
 		{
