@@ -193,7 +193,7 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 		return nil, err
 	}
 	if info.Exists {
-		if err := slot.CheckSlot(info, cfg.Database); err != nil && !(replace && errors.Is(err, slot.ErrLost)) {
+		if err := slot.CheckSlot(info, cfg.Database); err != nil && (!replace || !errors.Is(err, slot.ErrLost)) {
 			return nil, err
 		}
 	} else if err := slot.CheckCapacity(ctx, conn); err != nil {
