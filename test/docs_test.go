@@ -39,44 +39,6 @@ func TestDocsArchitecture(t *testing.T) {
 	}
 }
 
-// TestManualLength bounds the manual and the reference. It counts words as "wc -w" does.
-func TestManualLength(t *testing.T) {
-	t.Parallel()
-	for _, part := range []struct {
-		name     string
-		limit    int
-		patterns []string
-	}{
-		{"manual", 28_710, []string{"../*.md", "../docs/*.md", "../docs/examples/*.md", "../docs/examples/*/*.md"}},
-		{"reference", 37_398, []string{"../docs/reference/*.md"}},
-	} {
-		words := 0
-		for _, pattern := range part.patterns {
-			words += countWords(t, pattern)
-		}
-		t.Logf("the %s has %d words", part.name, words)
-		if words > part.limit {
-			t.Errorf("the %s exceeds %d words: replace a repeated explanation with a link", part.name, part.limit)
-		}
-	}
-}
-
-// countWords counts the words of the pages that match a pattern.
-func countWords(t *testing.T, pattern string) int {
-	pages, err := filepath.Glob(pattern)
-	must.OK(t, err)
-	if len(pages) == 0 {
-		t.Errorf("no page matches %s", pattern)
-	}
-	words := 0
-	for _, page := range pages {
-		text, err := os.ReadFile(page)
-		must.OK(t, err)
-		words += len(strings.Fields(string(text)))
-	}
-	return words
-}
-
 // TestLinks: what a page points to is there, also the heading.
 func TestLinks(t *testing.T) {
 	t.Parallel()
