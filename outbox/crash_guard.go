@@ -53,6 +53,20 @@ func (c *Consumer) guardOf(ctx context.Context, m *Message) (crashGuard, error) 
 	return nil, nil // the partition is not open, so the message does not come from the Kafka loop
 }
 
+// wouldRunHandler reports whether the message is next to be applied. It changes nothing.
+func (c *Consumer) wouldRunHandler(ctx context.Context, m *Message) (bool, error) {
+	ms := []Message{*m}
+	if c.peekRepeats(ctx, ms) != nil {
+		return false, nil
+	}
+	tx, claims, err := c.beginAndClaim(ctx, ms)
+	if err != nil {
+		return false, missing("process "+m.String(), err)
+	}
+	tx.rollback(ctx)
+	return claims[0].verdict == isNext, nil
+}
+
 func crashError(crashes int) error {
 	return fmt.Errorf("the process ended in this event %d times", crashes)
 }

@@ -67,7 +67,24 @@ func (g *serialGuard) isWatching() bool {
 	return g.toWatch > 0
 }
 
+// isExempt reports whether the watch passes over a message, because its handler will not run. A process
+// that starts at a bookmark can read any number of duplicates before the event that crashes it.
+func (g *serialGuard) isExempt(ctx context.Context, m *Message) (bool, error) {
+	g.mu.Lock()
+	isCandidate := g.toWatch > 0 && m.Offset != g.offset // the recorded message's count must be updated
+	g.mu.Unlock()
+	if !isCandidate {
+		return false, nil
+	}
+	runs, err := g.consumer.wouldRunHandler(ctx, m)
+	return !runs, err
+}
+
 func (g *serialGuard) enter(ctx context.Context, m *Message) (e guardEntry, err error) {
+	exempt, err := g.isExempt(ctx, m)
+	if exempt || err != nil {
+		return e, err
+	}
 	if g.crashed && g.isWatching() {
 		if e.pass, err = g.consumer.gate.enter(ctx, true); err != nil {
 			return e, err

@@ -111,12 +111,7 @@ func (g *workerGuard) isSuspected(ctx context.Context, m *Message) (bool, error)
 	if m.Offset >= g.suspectBelow || g.consumer.failures.get(m.ID).attempts >= failuresToAcquit {
 		return false, nil
 	}
-	tx, claims, err := g.consumer.beginAndClaim(ctx, []Message{*m})
-	if err != nil {
-		return false, missing("process "+m.String(), err)
-	}
-	tx.rollback(ctx)
-	return claims[0].verdict == isNext, nil
+	return g.consumer.wouldRunHandler(ctx, m)
 }
 
 func (g *workerGuard) leave(ctx context.Context, m *Message, e guardEntry, finished bool) error {
