@@ -7,7 +7,8 @@ import (
 )
 
 // Bookmark is a Kafka loop's place in a partition, kept in the consumer's database. Kafka expires a group's offsets as it does
-// records, so only a bookmark can show that records expired unread. Package outboxkafka keeps bookmarks by itself.
+// records, so only a bookmark can show that records expired unread. After a restore, only the bookmark has gone
+// back with the effects. Package outboxkafka keeps bookmarks by itself.
 type Bookmark struct {
 	Topic     string
 	Partition int32
@@ -21,6 +22,7 @@ type Bookmark struct {
 const (
 	readBookmarkSQL = `select coalesce(next_offset, -1), coalesce(sample_offset, -1), coalesce(sample_checksum, 0), coalesce(workers, '{}')::text
   from {schema}consumer_starts` + wherePartition
+	lockBookmarkSQL  = `select coalesce((select next_offset from {schema}consumer_starts` + wherePartition + ` for update), -1)`
 	writeBookmarkSQL = `insert into {schema}consumer_starts
   (consumer, topic, partition, start_offset, log_offset, tries, next_offset, sample_offset, sample_checksum)
 values ($1, $2, $3, -1, -1, 0, $4, $5, $6)
@@ -36,15 +38,22 @@ func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition in
 		return b, nil
 	}
 	workers := "{}"
-	err := c.queryRow(ctx, "read the stored offset", readBookmarkSQL, []any{c.opt.Name, topic, partition},
-		&b.Next, &b.SampleOffset, &b.SampleChecksum, &workers)
+	pin := c.pin.Load()
+	err := c.inTx(ctx, "read the stored offset", func(tx transaction) error {
+		if err := pin.check(ctx, tx); err != nil {
+			return err
+		}
+		row := tx.queryRow(ctx, c.sql.fill(readBookmarkSQL), c.opt.Name, topic, partition)
+		return row.Scan(&b.Next, &b.SampleOffset, &b.SampleChecksum, &workers)
+	})
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return b, err
 	}
+	key := topicPartition{topic, partition}
+	pin.noteOffset(key, b.Next)
 	if !c.guardsWorkers() {
 		return b, nil
 	}
-	key := topicPartition{topic, partition}
 	guard, err := newWorkerGuard(c, key, workers, end)
 	if err != nil {
 		return b, err
@@ -56,11 +65,39 @@ func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition in
 }
 
 // SaveBookmark stores a bookmark. It does nothing with SharedName, or if Join found tables older than version 10.
+// Under PinServer, the partition must be open.
 func (c *Consumer) SaveBookmark(ctx context.Context, b Bookmark) error {
 	if !c.keepsBookmarks() {
 		return nil
 	}
-	return c.exec(ctx, "store the offset", writeBookmarkSQL, c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum)
+	pin := c.pin.Load()
+	err := c.inTx(ctx, "store the offset", func(tx transaction) error {
+		if err := c.compareBookmark(ctx, tx, pin, b); err != nil {
+			return err
+		}
+		return tx.exec(ctx, c.sql.fill(writeBookmarkSQL), c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum)
+	})
+	if err == nil {
+		pin.noteOffset(topicPartition{b.Topic, b.Partition}, b.Next)
+	}
+	return err
+}
+
+// compareBookmark locks the bookmark that b is to replace, and verifies that bookmark and its server against the pin.
+func (c *Consumer) compareBookmark(ctx context.Context, tx transaction, pin *serverPin, b Bookmark) error {
+	if pin == nil {
+		return nil
+	}
+	var stored int64
+	queries := []rowQuery{{c.sql.fill(lockBookmarkSQL), []any{c.opt.Name, b.Topic, b.Partition}, []any{&stored}}}
+	server := pin.addIdentity(queries)
+	if err := tx.queryBatch(ctx, queries); err != nil {
+		return err
+	}
+	if err := pin.verify(*server); err != nil {
+		return err
+	}
+	return pin.verifyOffset(topicPartition{b.Topic, b.Partition}, stored, b.Next)
 }
 
 // ClosePartition stores a partition's last bookmark, and records that its handlers ended without a crash.

@@ -12,8 +12,14 @@ func (c *Consumer) beginAndClaim(ctx context.Context, ms []Message) (transaction
 	for i := range ms {
 		queries = append(queries, c.claimQuery(&ms[i], &claims[i]), c.stateQuery(&ms[i], &claims[i]))
 	}
+	pin := c.pin.Load()
+	server := pin.addIdentity(queries)
 	tx, err := c.beginWithQueries(ctx, queries)
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := pin.verify(*server); err != nil {
+		tx.rollback(ctx)
 		return nil, nil, err
 	}
 	repeats := true
@@ -43,7 +49,13 @@ func (c *Consumer) beginWithQueries(ctx context.Context, queries []rowQuery) (tr
 // claimIn claims a message in an open transaction.
 func (c *Consumer) claimIn(ctx context.Context, tx transaction, m *Message, releasing bool) (claim, error) {
 	var cl claim
-	if err := tx.queryBatch(ctx, []rowQuery{c.claimQuery(m, &cl), c.stateQuery(m, &cl)}); err != nil {
+	queries := []rowQuery{c.claimQuery(m, &cl), c.stateQuery(m, &cl)}
+	pin := c.pin.Load()
+	server := pin.addIdentity(queries)
+	if err := tx.queryBatch(ctx, queries); err != nil {
+		return claim{}, err
+	}
+	if err := pin.verify(*server); err != nil {
 		return claim{}, err
 	}
 	cl.verdict = c.decide(m, &cl, releasing)
@@ -75,7 +87,9 @@ func (c *Consumer) peekRepeats(ctx context.Context, ms []Message) []claim {
 		state := c.stateQuery(&ms[i], &claims[i])
 		queries[i] = rowQuery{c.sql.peek, state.args, append([]any{&stored[i]}, state.dest...)}
 	}
-	if c.pipeline.queryBatch(ctx, queries) != nil {
+	pin := c.pin.Load()
+	server := pin.addIdentity(queries)
+	if c.pipeline.queryBatch(ctx, queries) != nil || !pin.matches(*server) {
 		return nil // the claim will report the error
 	}
 	for i := range ms {

@@ -26,6 +26,9 @@ type Consumer struct {
 	failures      failures
 	gate          gate
 
+	pin          atomic.Pointer[serverPin] // nil unless PinServer is in effect
+	unidentified sync.Once                 // warns that the server's identity cannot be read
+
 	mu           sync.Mutex
 	serialGuards map[topicPartition]*serialGuard
 	workerGuards map[topicPartition]*workerGuard

@@ -216,6 +216,9 @@ func (d *delivery) handleFailure(ctx context.Context, handlerErr error) (nextSte
 // park parks the message in a new transaction, and sets the outcome.
 func (d *delivery) park(ctx context.Context, reason Reason, attempts int) error {
 	err := transact(ctx, d.consumer.db.begin, func(tx transaction) error {
+		if err := d.consumer.pin.Load().check(ctx, tx); err != nil {
+			return err
+		}
 		return d.consumer.park(ctx, tx, d.message, reason, d.result.Err, attempts)
 	})
 	if err == nil {

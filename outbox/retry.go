@@ -37,6 +37,9 @@ func (c *Consumer) retry(ctx context.Context, h anyHandler) (ResumeReport, error
 	if err := h.check(c); err != nil {
 		return report, err
 	}
+	if err := c.checkPin(ctx); err != nil {
+		return report, err
+	}
 	due, err := c.queryAggregates(ctx, "find parked events that are due", takeDueSQL, c.opt.Name)
 	if isConflict(err) {
 		return report, nil // another instance has just taken them

@@ -47,6 +47,8 @@ type Progress struct {
 	Blocked time.Duration
 	// Lost counts the records that Kafka removed before they were read.
 	Lost int64
+	// MissingTopics counts the loop's topics that do not exist.
+	MissingTopics int
 }
 
 // Progress returns the result of ConsumerOptions.Progress, or false if that is not set. It needs no database.
