@@ -9,8 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-const resolveSQL = `update {schema}parked_events set resolved_at = now(), resolved_by = session_user, resolution = $3
- where consumer = $1 and event_id = $2::uuid and resolved_at is null`
+const resolveSQL = `update {schema}parked_events set resolved_at = now(), resolved_by = session_user, resolution = $3` + whereUnresolved
 
 // inFailedTransaction is the SQLSTATE of every statement after one that failed.
 const inFailedTransaction = "25P02"

@@ -80,7 +80,7 @@ func (c *Consumer) applyBatch(ctx context.Context, ms []Message, h anyHandler) [
 	for i, cl := range claims {
 		parks := cl.verdict != isNext && !cl.isRepeat()
 		commitsStaleID := applies && cl.verdict == isStale && c.storesID(&ms[i])
-		if parks || cl.wasParked() || commitsStaleID {
+		if parks || cl.wasParked() || commitsStaleID || c.isNewStale(&ms[i], &cl) {
 			return nil
 		}
 	}

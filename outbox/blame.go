@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // Permanent marks a handler's error as the event's fault, which another attempt would repeat.
@@ -55,6 +57,12 @@ func isDisconnect(err error) bool {
 func isHandlerLimit(err error) bool {
 	state := sqlState(err)
 	return state == "25P03" || state == "25P04" || errors.Is(err, errTimedOut) || errors.Is(err, errPanicked)
+}
+
+// isCaughtError reports whether the handler continued after a failed statement, such as a duplicate key.
+// PostgreSQL has then aborted the transaction.
+func isCaughtError(err error) bool {
+	return errors.Is(err, pgx.ErrTxCommitRollback) || sqlState(err) == inFailedTransaction
 }
 
 // isDataError reports whether PostgreSQL refused the event's data: an invalid value (class 22), a violated

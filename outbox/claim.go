@@ -96,7 +96,7 @@ func (c *Consumer) peekRepeats(ctx context.Context, ms []Message) []claim {
 		cl := &claims[i]
 		cl.newID = !stored[i] || !c.storesID(&ms[i])
 		cl.verdict = c.decide(&ms[i], cl, false)
-		if !cl.isRepeat() || cl.needsCommit() {
+		if !cl.isRepeat() || cl.needsCommit() || c.isNewStale(&ms[i], cl) {
 			return nil
 		}
 	}
@@ -127,6 +127,6 @@ func (c *Consumer) stateQuery(m *Message, cl *claim) rowQuery {
 	return rowQuery{
 		sql:  c.sql.state,
 		args: []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known(), floor, c.checksVersion(m)},
-		dest: []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.belowFloor, &cl.oldSnapshot},
+		dest: []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.belowFloor, &cl.maybeSwept, &cl.oldSnapshot},
 	}
 }

@@ -36,7 +36,18 @@ func (c *Consumer) ProcessTxSQL(ctx context.Context, tx *sql.Tx, m Message, h SQ
 	if tx == nil {
 		return c.processTx(ctx, nil, m, h)
 	}
-	return c.processTx(ctx, &sqlTransaction{tx: tx}, m, h)
+	return c.processTx(ctx, &sqlTransaction{tx: tx}, m, probedHandler{h})
+}
+
+// probedHandler is an SQLHandler in the caller's transaction. It reports a failed statement that the handler has
+// ignored, because not every driver's Commit does.
+type probedHandler struct{ SQLHandler }
+
+func (h probedHandler) call(ctx context.Context, tx transaction, m Message) error {
+	if err := h.SQLHandler.call(ctx, tx, m); err != nil {
+		return err
+	}
+	return tx.exec(ctx, "select 1")
 }
 
 // RetrySQL is Retry for a consumer from NewSQLConsumer.

@@ -155,7 +155,7 @@ func TestBadCalls(t *testing.T) {
 func TestTablesMissing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec("drop table processed_events")
+	b.exec("drop table processed_events cascade")
 	_, err := b.consumer(ConsumerOptions{}).Process(b.ctx, message("a", 1), effect("billing"))
 	if e := (*Error)(nil); !errors.As(err, &e) || !strings.Contains(e.Hint(), "outbox.Migrate") {
 		t.Errorf("got %v", err)
@@ -419,7 +419,7 @@ func TestCrashGuardLeavesTheInnocentAlone(t *testing.T) {
 			t.Errorf("stopped: %v", err)
 		}
 	}
-	b.expect("0", `select count(*)::text from parked_events`)
+	b.expect("0", `select count(*)::text from parked_events where resolution is distinct from 'stale'`)
 }
 
 // Partitions that begin again where they began before take no turns, unless a process has ended in one of their events.

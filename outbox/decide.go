@@ -25,6 +25,7 @@ type claim struct {
 	othersSince  *time.Time // when the aggregate's first other parked event was parked; nil if there is none
 	parkedFor    string     // the Reason, if the event itself is parked
 	belowFloor   bool
+	maybeSwept   bool // a sweep may have deleted the event's id
 	oldSnapshot  bool // the transaction cannot see events that were parked since it began
 
 	verdict verdict

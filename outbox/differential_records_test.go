@@ -75,7 +75,8 @@ func TestDifferentialRecords(t *testing.T) {
 		c := sqlConsumer{b.consumer(ConsumerOptions{Name: fmt.Sprint(i)}), r.IntN(4) > 0}
 		want, refusal := ParseWith(record, headers(pairs...), ParseOptions{AnyID: c.anyID})
 		rows, err := c.receive(b.ctx, want, acceptEvent)
-		if refusal != nil && sqlState(err) == "22023" {
+		isTombstone := record.Key != nil && record.Value == nil && err == nil && len(rows) == 0
+		if refusal != nil && (sqlState(err) == "22023" || isTombstone) {
 			continue
 		}
 		if refusal != nil || err != nil {

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -23,7 +24,7 @@ const (
 	twinsKeep         = 10 * day
 )
 
-// TestDifferentialDeliveries gives a consumer in Go and one in SQL the same duplicates, gaps, failures, retries and sweeps.
+// TestDifferentialDeliveries gives a consumer in Go and one in SQL the same duplicates, gaps, failures, retries, skips and sweeps.
 // Outcomes, effects and tables must agree.
 func TestDifferentialDeliveries(t *testing.T) {
 	t.Parallel()
@@ -40,13 +41,15 @@ func TestDifferentialDeliveries(t *testing.T) {
 				w.sweep()
 			case 1, 2, 3:
 				w.retry()
+			case 4, 5:
+				outcomes[w.skip()]++
 			}
 		}
 		clear(w.failing)
 		w.retry()
 	}
 	t.Log(outcomes)
-	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "gap failed", "gap too_old"} {
+	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "gap failed", "gap too_old", "skipped", "not next"} {
 		if outcomes[outcome] == 0 {
 			t.Errorf("no delivery had the outcome %q", outcome)
 		}
@@ -160,6 +163,28 @@ func (w *twins) retry() {
 		w.Fatal(err)
 	}
 	w.compareTables("after a retry")
+}
+
+// skip gives up a parked event with Discard and with skip_event, and returns their answer.
+func (w *twins) skip() string {
+	id := pick(w.random, w.sent...).ID
+	reason := pick(w.random, Failed, Failed, Gap, Behind, Age)
+	parked := must(w.inGo.Parked(w.ctx, ParkedFilter{Reasons: []Reason{reason}}))
+	if len(parked) > 0 {
+		id = pick(w.random, parked...).Message.ID
+	}
+	goErr := w.inGo.Discard(w.ctx, id, "by hand")
+	sqlErr := w.try(`select skip_event('sql', $1, 'by hand')`, id)
+	switch {
+	case goErr == nil && sqlErr == nil:
+		w.retry()
+		return "skipped"
+	case errors.Is(goErr, ErrNotHead) && sqlState(sqlErr) == "55000":
+		return "not next"
+	case !errors.Is(goErr, ErrNotParked) || sqlState(sqlErr) != "P0002":
+		w.Fatalf("seed %d, skipping %s:\nSQL: %v\n Go: %v", w.seed, id, sqlErr, goErr)
+	}
+	return "not parked"
 }
 
 // sweep makes the rows of about half of the events old, and sweeps them.

@@ -11,6 +11,7 @@ import (
 
 // Discard resolves a parked event without applying it, so that the events after it can be resumed. Its row
 // stays, with the reason, the role and the time. Only an aggregate's next event can be discarded.
+// The SQL function skip_event does the same.
 func (c *Consumer) Discard(ctx context.Context, id uuid.UUID, why string) error {
 	return c.inTx(ctx, "discard event "+id.String(), func(tx transaction) error {
 		p, err := c.lockParked(ctx, tx, id)
@@ -21,6 +22,9 @@ func (c *Consumer) Discard(ctx context.Context, id uuid.UUID, why string) error 
 			err = c.claimHead(ctx, tx, &p.Message)
 		}
 		if err != nil {
+			return err
+		}
+		if err := c.wakeFollowers(ctx, tx, &p.Message); err != nil {
 			return err
 		}
 		return tx.exec(ctx, c.sql.fill(resolveSQL), c.opt.Name, id.String(), "discarded: "+storable(why))
@@ -37,7 +41,8 @@ func (c *Consumer) claimHead(ctx context.Context, tx transaction, m *Message) er
 	if err == nil && cl.verdict == isReused {
 		cl, err = c.claimReused(ctx, tx, m)
 	}
-	if err != nil || head.Message.ID == m.ID && cl.verdict != isGap {
+	isFirst := head.Message.ID == m.ID || m.AggregateID == "" // events without a key do not wait for each other
+	if err != nil || isFirst && cl.verdict != isGap {
 		return err
 	}
 	return withWay(&Error{

@@ -52,15 +52,19 @@
 //
 // An event that cannot be applied is parked: it is logged and stored in parked_events. Later events of its aggregate
 // wait there too, and all other aggregates continue. [Consumer.Parked] lists them, and [Consumer.Discard] gives one up.
+// In SQL, operators have the view consumer_failures and the functions retry_events and skip_event.
 //
 //   - A handler returns an error. The event is retried for four hours (RetryFor), because a dependency
 //     may be down, and is then parked.
 //   - The event is invalid. Wrap the error in [Permanent] to park it at once. An event whose data PostgreSQL refuses
-//     is parked too. Failed events are retried at least hourly, so deploying a fix is enough.
+//     is parked too, as is one whose handler ignores a failed statement.
+//     Failed events are retried at least hourly, so deploying a fix is enough.
 //   - A handler hangs or panics. Set HandlerTimeout and ParkPanics in [ConsumerOptions]. With CrashGuard, an event
 //     that keeps crashing the process is parked until you call [Consumer.Resume].
 //   - A version is missing. Later versions are parked until it arrives. If it is lost, publish it again, or call
 //     [Consumer.ContinueAt]. Set [FirstOne] to notice a missing first event too.
+//   - A new event has a version that its aggregate has passed, as when the record's key is a tenant. It is [Stale] and
+//     not applied, but kept as a resolved row of parked_events. Fix the key, or set [IgnoreVersions].
 //   - processed_events grows. Set Floor and call [Consumer.Sweep], or use [ByVersion], which keeps one row
 //     for each aggregate. An event older than the floor is parked, since it could be a forgotten duplicate.
 //
@@ -87,7 +91,7 @@
 // A writer needs INSERT on the outbox, except on seq and created_at. NextVersions also needs USAGE on the schema
 // walpost, and SELECT, INSERT and UPDATE on walpost.aggregate_versions. A consumer needs SELECT, INSERT, UPDATE
 // and DELETE on processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts and
-// consumer_groups. Monitoring needs SELECT on the view consumer_health.
+// consumer_groups. Monitoring needs SELECT on the views consumer_health and consumer_failures.
 //
 // # Round trips and poolers
 //

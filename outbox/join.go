@@ -79,6 +79,8 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 	unusable := isOutdated(err) || sqlState(err) == "42501"
 	c.noBookmarks.Store(unusable)
 	switch {
+	case err == nil:
+		return c.upgradeToVersion11(ctx)
 	case !unusable:
 		return err
 	case c.guardsWorkers():
@@ -88,6 +90,24 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 			"consumer", c.opt.Name, "err", cmp.Or(migrateErr, err), "hint", upgradeHint)
 	}
 	return nil
+}
+
+// upgradeToVersion11 adds the indexes and the repair functions if the role may. The consumer also works without them.
+func (c *Consumer) upgradeToVersion11(ctx context.Context) error {
+	const action = "check the consumer's tables"
+	mark := []any{c.sql.fill("{schema}consumer_failures")}
+	var upgraded bool
+	err := c.queryRow(ctx, action, tableThere, mark, &upgraded)
+	if err != nil || upgraded {
+		return err
+	}
+	migrateErr := c.migrate(ctx)
+	err = c.queryRow(ctx, action, tableThere, mark, &upgraded)
+	if err == nil && !upgraded {
+		c.opt.Log.WarnContext(ctx, "the consumer's tables are from an older release, so many parked events slow it down",
+			"consumer", c.opt.Name, "err", migrateErr, "hint", upgradeHint)
+	}
+	return err
 }
 
 func (c *Consumer) migrate(ctx context.Context) error {

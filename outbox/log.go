@@ -20,7 +20,8 @@ func (c *Consumer) logResult(r *Result) {
 		c.eventLog(m).Info("parked event applied")
 	case r.Outcome == Stale && c.storesID(m):
 		c.eventLog(m).Warn("event skipped: its aggregate is already at this version or a later one", "aggregate_at", r.Position,
-			"hint", splitHint+"; otherwise give each event of an aggregate a unique version, or none; "+
+			"hint", "if the record's key is not the aggregate's id, as with a tenant, use IgnoreVersions; "+
+				splitHint+"; otherwise give each event of an aggregate a unique version, or none; "+
 				"if two databases have aggregates with the same id, each needs its own topic, group and consumer name")
 	case r.Outcome == Parked || r.Outcome == Held || r.Outcome == TooOld:
 		c.logParked(r)
@@ -64,7 +65,7 @@ var parkedHints = map[Reason]string{
 	Gap: "the event is applied automatically when the missing version arrives; " +
 		"if that version was lost, publish it again (see ContinueAt for the last resort); " + splitHint,
 	Failed: "fix the handler; the event is retried automatically",
-	Crash:  "fix the handler, then call Consumer.Resume; the event is not retried automatically",
+	Crash:  "fix the handler, then call Consumer.Resume, or retry_events with the event's id; the event is not retried automatically",
 	Behind: "the event is applied automatically after the earlier events of its aggregate",
 	Age:    "the event is too old to deduplicate: call Consumer.Resume if it has not been applied yet",
 }

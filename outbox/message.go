@@ -52,7 +52,7 @@ var headerNames = map[string][]string{
 	"id":                {"id"},
 	"aggregate_type":    {"aggregate_type", "aggregateType", "aggregatetype"},
 	"aggregate_version": {"aggregate_version", "aggregateVersion", "aggregateversion"},
-	"event_type":        {"event_type", "eventType", "eventtype", "type"},
+	"event_type":        {"event_type", "eventType", "eventtype", "type", "ce_type", "event-type"},
 	"schema_version":    {"schema_version", "schemaVersion", "schemaversion"},
 	"occurred_at":       {"occurred_at", "occurredAt", "occurredat"},
 	"tenant_id":         {"tenant_id", "tenantId", "tenant"},

@@ -284,8 +284,11 @@ func (m *migration) there(ctx context.Context, b object) (there bool, err error)
 	return there, err
 }
 
-// fits refuses a table that Write could not write to.
+// fits refuses a table that Write or a Consumer could not use.
 func (m *migration) fits(ctx context.Context, b object) error {
+	if b.part == Consumption {
+		return m.refuseForeignProcessedEvents(ctx, b.table)
+	}
 	if len(b.needs) == 0 {
 		return nil
 	}

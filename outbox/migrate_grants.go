@@ -9,7 +9,7 @@ import (
 // application's, so only these names are ours, and functions with the prefix walpost_.
 var laterObjects = []string{
 	"consumer_groups", "event_key", "continue_at", "continue_at_first", "receive_event", "park_event",
-	"receive_record", "park_record", "retry_parked", "sweep_consumer", "reset_consumer",
+	"receive_record", "park_record", "retry_parked", "sweep_consumer", "reset_consumer", "retry_events", "skip_event",
 }
 
 const (

@@ -1,6 +1,11 @@
 package outbox
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"github.com/walpost/walpost/outbox/internal/testkit"
+)
 
 // TestMigrateGrants: after an upgrade from version 1, each role has on every new table and function what
 // it needs to go on, also where PUBLIC may not execute functions.
@@ -36,4 +41,17 @@ func TestMigrateGrants(t *testing.T) {
 	if err != nil || len(wrong) > 0 {
 		t.Errorf("wrong privileges: %q, %v", wrong, err)
 	}
+}
+
+// TestVersion11GrantsWithoutMigrate upgrades as a migration tool does, where PUBLIC may not execute functions.
+func TestVersion11GrantsWithoutMigrate(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	steps := must(SchemaOptions{Parts: Consumption}.objects())[0].steps
+	testkit.Exec(t, dsn, `alter default privileges revoke execute on functions from public`, text(slices.Concat(steps[:10]...)),
+		`grant execute on all routines in schema public to pg_monitor; grant select on parked_events to pg_monitor`, text(steps[10]))
+	b := &bench{TB: t, ctx: t.Context(), pool: newPool(t, dsn)}
+	b.expect("{}", `select array(select proname from pg_proc where pronamespace = 'public'::regnamespace
+		and (not has_function_privilege('pg_monitor', oid, 'execute') or has_function_privilege('public', oid, 'execute')))::text`)
+	b.expect("true", `select has_table_privilege('pg_monitor', 'consumer_failures', 'select')::text`)
 }

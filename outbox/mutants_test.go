@@ -36,7 +36,7 @@ var (
 	skipsTheHead = variant{name: "retries the last first", change: func(c *Consumer) {
 		fill := c.sql.fill
 		c.sql.fill = func(s string) string {
-			return strings.Replace(fill(s), "seq = min(seq)", "seq = max(seq)", 1)
+			return strings.Replace(fill(s), "waiting order by seq limit 1", "waiting order by seq desc limit 1", 1)
 		}
 	}}
 	guesses = variant{name: "what is not known is taken for a duplicate", change: func(c *Consumer) {

@@ -13,19 +13,23 @@ const (
 	insertPositionSQL = `insert into {schema}consumer_positions (consumer, aggregate_type, aggregate_id, version) values ($1, $2, $3, $4)
 on conflict (consumer, aggregate_type, aggregate_id) do nothing`
 	lockPositionSQL = `select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 for update`
-	// lockOthersSQL locks and counts the aggregate's other parked events.
+	// lockOthersSQL locks and counts one other parked event of the aggregate. Whoever resolves that event
+	// has to wait, and then sees the one that is being parked.
 	lockOthersSQL = `select count(*) from (
   select from {schema}parked_events where consumer = $1 and aggregate_type = $2 and aggregate_id = $3
-     and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid for share) others`
+     and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid order by aggregate_version, seq limit 1 for share) others`
 	insertParkedSQL = `insert into {schema}parked_events as p (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
   occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers, reason, error, attempts)
 values ($1, $2::uuid, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18::jsonb, $19, $20, $21)
 on conflict (consumer, event_id) do update set reason = excluded.reason, error = excluded.error, attempts = excluded.attempts,
-  parked_at = now(), next_attempt_at = excluded.next_attempt_at, resolved_at = null, resolved_by = null, resolution = null, begun = 0
- where p.resolved_at is not null and excluded.reason <> 'too_old'`
+  parked_at = now(), next_attempt_at = excluded.next_attempt_at, resolved_at = null, resolved_by = null, resolution = null, begun = 0,
+  seq = default, aggregate_type = excluded.aggregate_type, aggregate_id = excluded.aggregate_id, aggregate_version = excluded.aggregate_version,
+  topic = excluded.topic, kafka_partition = excluded.kafka_partition, kafka_offset = excluded.kafka_offset,
+  record_time = excluded.record_time, key = excluded.key, headers = excluded.headers
+ where p.resolved_at is not null and (excluded.reason <> 'too_old' or p.resolution = 'stale')`
 	// deleteResolvedSQL makes room for an event that reuses the id of a resolved one.
 	deleteResolvedSQL = `delete from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is not null`
-	neverRetrySQL     = `update {schema}parked_events set next_attempt_at = 'infinity' where consumer = $1 and event_id = $2::uuid and resolved_at is null`
+	neverRetrySQL     = `update {schema}parked_events set next_attempt_at = 'infinity'` + whereUnresolved
 )
 
 // park stores the message in parked_events, or returns errChanged if the reason no longer holds. It waits for
@@ -43,7 +47,7 @@ func (c *Consumer) park(ctx context.Context, tx transaction, m *Message, reason 
 	if err != nil {
 		return err
 	}
-	if err := c.insertParked(ctx, tx, m, reason, cause, attempts); err != nil || !reused {
+	if err := c.insertParked(ctx, tx, c.sql.park, m, reason, cause, attempts); err != nil || !reused {
 		return err
 	}
 	return tx.exec(ctx, c.sql.fill(neverRetrySQL), c.opt.Name, m.ID.String())
@@ -87,7 +91,7 @@ func (c *Consumer) recheckPosition(ctx context.Context, tx transaction, m *Messa
 	return nil
 }
 
-// recheckOthers locks the aggregate's other parked events, and returns errChanged if there are none.
+// recheckOthers locks another parked event of the aggregate, and returns errChanged if there is none.
 func (c *Consumer) recheckOthers(ctx context.Context, tx transaction, m *Message) error {
 	var others int64
 	err := tx.queryRow(ctx, c.sql.fill(lockOthersSQL), c.opt.Name, m.AggregateType, m.AggregateID, m.ID.String()).Scan(&others)
@@ -97,7 +101,7 @@ func (c *Consumer) recheckOthers(ctx context.Context, tx transaction, m *Message
 	return err
 }
 
-func (c *Consumer) insertParked(ctx context.Context, tx transaction, m *Message, reason Reason, cause error, attempts int) error {
+func (c *Consumer) insertParked(ctx context.Context, tx transaction, statement string, m *Message, reason Reason, cause error, attempts int) error {
 	headers, err := json.Marshal(append([]Header{}, m.Headers...))
 	if err != nil {
 		return fmt.Errorf("encode the headers of %s: %w", m, err)
@@ -110,7 +114,7 @@ func (c *Consumer) insertParked(ctx context.Context, tx transaction, m *Message,
 	if m.Version > 0 {
 		version = &m.Version
 	}
-	return tx.exec(ctx, c.sql.park, c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, version, m.Type, int32(m.SchemaVersion),
+	return tx.exec(ctx, statement, c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, version, m.Type, int32(m.SchemaVersion),
 		instant(m.OccurredAt), optional(m.TenantID), optional(m.Traceparent), optional(m.Tracestate),
 		m.Topic, m.Partition, m.Offset, instant(m.Time), bytesOrNull(m.Key), bytesOrNull(m.Value),
 		string(headers), string(reason), text, int32(attempts))

@@ -31,6 +31,10 @@ type ParkedFilter struct {
 }
 
 const (
+	// whereUnresolved selects one parked event by its primary key. "is true" rules out the partial indexes, which look
+	// empty while the statistics are stale, and in which the lookup would read all of the consumer's events.
+	whereUnresolved = ` where consumer = $1 and event_id = $2::uuid and (resolved_at is null) is true`
+
 	parkedColumns = `event_id::text, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version, occurred_at, tenant_id, traceparent, tracestate,
   topic, kafka_partition, kafka_offset, record_time, key, value, headers::text, reason, error, attempts, parked_at, begun`
 
@@ -41,10 +45,15 @@ const (
 
 	// headSQL selects an aggregate's next parked event. An event without a version is next when all earlier arrivals are
 	// resolved; with $5, versions overtake it if it has failed. Events that are too old count only with $4.
-	headSQL = `select {parked} from {schema}parked_events where consumer = $1 and aggregate_type = $2 and aggregate_id = $3
-   and resolved_at is null and (reason <> 'too_old' or $4::boolean) order by {version} is null and seq = min(seq) over ()
-   and not ($5::boolean and reason in ('failed', 'crash')) desc, {version}, seq limit 1`
-	lockParkedSQL = `select {parked} from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is null for update`
+	headSQL = `with waiting as not materialized (
+  select event_id, aggregate_version, reason, seq from {schema}parked_events
+   where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 and resolved_at is null and (reason <> 'too_old' or $4::boolean)
+)
+select {parked} from {schema}parked_events where consumer = $1 and event_id = coalesce(
+  (select event_id from (select * from waiting order by seq limit 1) earliest
+    where {version} is null and not ($5::boolean and reason in ('failed', 'crash'))),
+  (select event_id from waiting order by {version}, seq limit 1))`
+	lockParkedSQL = `select {parked} from {schema}parked_events` + whereUnresolved + ` for update`
 )
 
 // args returns the arguments of filterSQL, and the limit.

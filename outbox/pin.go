@@ -75,14 +75,14 @@ func (p *serverPin) queryIdentity(ctx context.Context, tx transaction) (string, 
 	return scanText(tx.queryRow(ctx, "select "+p.column+" for update"))
 }
 
-// addIdentity appends the server's identity to the columns of the last query, which must have no FROM clause.
+// addIdentity makes the server's identity the first column of the last query, which must begin with SELECT.
 // It returns the column's destination.
 func (p *serverPin) addIdentity(queries []rowQuery) *string {
 	identity := new(string)
 	if p != nil && p.identity != "" {
 		last := &queries[len(queries)-1]
-		last.sql += ", " + p.column
-		last.dest = append(last.dest, identity)
+		last.sql = "select " + p.column + "," + strings.TrimPrefix(last.sql, "select")
+		last.dest = append([]any{identity}, last.dest...)
 	}
 	return identity
 }

@@ -28,8 +28,8 @@ var (
 // the outcome is unknown: do not commit the offset, wait, and call again.
 //
 // An error of h is returned after a few quick attempts, because a dependency of h may be down. The event is
-// parked if the error is Permanent, if PostgreSQL refuses its data (SQLSTATE classes 22, 23 and 54), or
-// after ConsumerOptions.RetryFor.
+// parked if the error is Permanent, if PostgreSQL refuses its data (SQLSTATE classes 22, 23 and 54), if h
+// ignores a failed statement, or after ConsumerOptions.RetryFor.
 //
 // Parked events that waited for the message are applied too, each in its own transaction.
 func (c *Consumer) Process(ctx context.Context, m Message, h Handler) (Result, error) {
@@ -156,6 +156,10 @@ func (d *delivery) attempt(ctx context.Context) (nextStep, error) {
 		return finish, d.park(ctx, reason, 0)
 	case reason != "" && cl.verdict != isParked:
 		return finish, d.park(ctx, reason, 0)
+	case c.isNewStale(d.message, &cl):
+		if err := d.keepStale(ctx); err != nil {
+			return finish, err
+		}
 	}
 	d.result.Outcome = outcome
 	d.result.Reason = reason
@@ -198,7 +202,7 @@ func (d *delivery) handleFailure(ctx context.Context, handlerErr error) (nextSte
 		quick = history.attempts < quickAttempts // each call makes one attempt
 	}
 	exhausted := c.hasExpired(history) || c.opt.MaxAttempts > 0 && history.attempts >= c.opt.MaxAttempts
-	if exhausted || isPermanent(handlerErr) || !quick && isDataError(handlerErr) {
+	if exhausted || isPermanent(handlerErr) || !quick && (isDataError(handlerErr) || isCaughtError(handlerErr)) {
 		return finish, d.park(ctx, Failed, history.attempts)
 	}
 	err := withWay(&Error{

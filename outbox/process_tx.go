@@ -56,6 +56,11 @@ func (c *Consumer) attemptInTx(ctx context.Context, tx transaction, m *Message, 
 	case reason != "" && cl.verdict != isParked:
 		// The savepoint releases the locks after errChanged.
 		err = transact(ctx, tx.savepoint, func(tx transaction) error { return c.park(ctx, tx, m, reason, r.Err, 0) })
+	case c.isNewStale(m, &cl):
+		err = c.keepStale(ctx, tx, m)
+	}
+	if err == nil && cl.needsCommit() && cl.othersSince != nil {
+		err = c.wakeFollowers(ctx, tx, m)
 	}
 	if err == nil && cl.needsCommit() && cl.wasParked() {
 		err = c.resolveParked(ctx, tx, m, outcome)

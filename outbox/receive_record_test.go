@@ -66,6 +66,40 @@ func TestReceiveRecordErrors(t *testing.T) {
 	}
 }
 
+func TestTombstoneHasNoRow(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const count = `select count(*)::text from receive_record('billing', 'orders', 0, 0, %s, now())`
+	for record, want := range map[string]string{
+		`'42', null, '{}', '{}'`:                   "0",
+		`'42', null, null, null`:                   "0",
+		`'42', null, '{id,tool}', '{NULL,kcat}'`:   "0",
+		`'42', null, '{id}', '{` + sampleID + `}'`: "1",
+	} {
+		b.expect(want, fmt.Sprintf(count, record))
+	}
+	for _, record := range []string{`null, null, '{}', '{}'`, `'42', '', '{}', '{}'`, `'42', null, '{id}', '{17}'`, `'42', null, '{id}', '{}'`} {
+		if err := b.try(fmt.Sprintf(count, record)); sqlState(err) != "22023" {
+			t.Errorf("%s: %v", record, err)
+		}
+	}
+}
+
+func TestTypeHeaders(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	c := sqlConsumer{Consumer: b.consumer(ConsumerOptions{})}
+	pairs := []string{"id", sampleID}
+	for _, name := range []string{"event-type", "ce_type", "type"} { // each takes precedence over those before it
+		pairs = append(pairs, name, name)
+		m := must(Parse(Record{Topic: "orders"}, headers(pairs...)))
+		row := must(c.receive(b.ctx, m, acceptEvent))[0]
+		if m.Type != name || row.Type != name {
+			t.Errorf("%q: %q in Go, %q in SQL", pairs, m.Type, row.Type)
+		}
+	}
+}
+
 // checkUpkeep takes a consumer in SQL through a failure, a failed retry, a fix, a sweep and a reset.
 func checkUpkeep(b *bench, schema string) {
 	b.Helper()
@@ -93,7 +127,8 @@ func checkUpkeep(b *bench, schema string) {
 	retry(refuseEvent, "{failed:1:2,gap:1:2}")
 	b.expect("2 true", c.sql.fill(`select attempts || ' ' || (next_attempt_at - now() between '15 minutes' and '25 minutes')
 		from {schema}parked_events where reason = 'failed'`))
-	b.exec(c.sql.fill(`update {schema}parked_events set next_attempt_at = now()`))
+	b.expect("2", c.sql.fill(`select sum(events)::text from {schema}consumer_failures`))
+	b.expect("1", c.sql.fill(`select {schema}retry_events('billing')::text`))
 	retry(acceptEvent, "{}")
 
 	deliver(c, aged, acceptEvent, "apply")
@@ -102,6 +137,10 @@ func checkUpkeep(b *bench, schema string) {
 	b.sweepBySQL(c.Consumer, day)
 	deliver(c, first, acceptEvent, "stale")
 	deliver(c, aged, acceptEvent, "gap too_old")
+	skipped := message("c", 1)
+	deliver(c, skipped, refuseEvent, "gap failed")
+	b.exec(c.sql.fill(`select {schema}skip_event('billing', $1::uuid, 'obsolete')`), skipped.ID.String())
+	deliver(c, skipped, acceptEvent, "duplicate")
 	b.exec(c.sql.fill(`select {schema}reset_consumer('billing')`))
 	deliver(c, first, acceptEvent, "apply")
 	deliver(c, aged, acceptEvent, "apply")
@@ -195,10 +234,10 @@ func TestRetryBesideDeliveries(t *testing.T) {
 	b.expect("0", `select count(*)::text from consumer_health`)
 }
 
-// runRecipe runs the first SQL block below a heading of the reference page.
-func (b *bench) runRecipe(heading string) {
+// runRecipe runs the first SQL block below a heading of a reference page.
+func (b *bench) runRecipe(page, heading string) {
 	b.Helper()
-	_, section, _ := strings.Cut(string(must(os.ReadFile("../docs/reference/consumer-sql.md"))), "## "+heading)
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../docs/reference/"+page))), "## "+heading)
 	_, block, found := strings.Cut(section, "```sql")
 	if !found {
 		b.Fatalf("the page has no SQL below %q", heading)
@@ -219,7 +258,7 @@ func TestRecipeForSwitching(t *testing.T) {
 				array['id', md5($1 || $3), 'aggregate_type', '"order"', $2, $3], from_beginning => true)`, key, header, version)
 		}
 	}
-	b.runRecipe("Switching from receive_event")
+	b.runRecipe("consumer-sql.md", "Switching from receive_event")
 	for key, header := range streams {
 		steps := [][2]string{{"2", "duplicate"}, {"4", "gap"}, {"3", "apply apply"}}
 		if header == "aggregateVersion" { // has no position yet
@@ -244,7 +283,7 @@ func TestRecipeForTooOld(t *testing.T) {
 		b.give(v, c, old("b", 0, 40*day), undated("c", now.Add(-40*day)), undated("d", now, Header{"walpost-replay", []byte("1")}))
 		b.expect("too_old 5", `select reason || ' ' || events from consumer_health`)
 
-		b.runRecipe("Releasing events parked as too_old")
+		b.runRecipe("consumer-sql.md", "Releasing events parked as too_old")
 		b.give(v, c, third)
 		if v.deliver == nil {
 			must(c.Retry(b.ctx, effect("billing")))

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	whereUnresolved = ` where consumer = $1 and event_id = $2::uuid and resolved_at is null`
-
 	markFailedSQL   = `update {schema}parked_events set reason = 'failed', error = $3, attempts = attempts + 1, begun = 0` + whereUnresolved
 	markCrashedSQL  = `update {schema}parked_events set reason = 'crash', error = $3` + whereUnresolved
 	markBegunSQL    = `update {schema}parked_events set begun = begun + 1` + whereUnresolved
@@ -167,6 +165,11 @@ func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEven
 	default:
 		result.Outcome = Applied
 		result.Attempts++
+	}
+	if cl.othersSince != nil && m.AggregateID != "" {
+		if err := c.wakeFollowers(ctx, tx, m); err != nil {
+			return 0, err
+		}
 	}
 	handlerErr, err := c.applyClaimed(ctx, tx, m, r.handler, result.Outcome, true)
 	switch {

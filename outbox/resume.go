@@ -28,7 +28,11 @@ func (c *Consumer) resume(ctx context.Context, h anyHandler, f ParkedFilter) (Re
 	if err := h.check(c); err != nil {
 		return report, err
 	}
-	aggregates, err := c.queryAggregates(ctx, "find parked events", listAggregatesSQL, f.args(c.opt.Name)...)
+	var aggregates []aggregateKey
+	err := c.inTx(ctx, "find parked events", func(tx transaction) (err error) {
+		aggregates, err = collectRows(ctx, tx, scanAggregate, c.sql.fill(listAggregatesSQL), f.args(c.opt.Name)...)
+		return err
+	})
 	if err != nil {
 		return report, err
 	}
@@ -46,15 +50,7 @@ type aggregateKey struct {
 	keyless  string // if set, the id of one event without a key, which stands for itself
 }
 
-func (c *Consumer) queryAggregates(ctx context.Context, action, template string, args ...any) ([]aggregateKey, error) {
-	scan := func(row scanner) (key aggregateKey, err error) {
-		err = row.Scan(&key.Type, &key.ID, &key.keyless)
-		return key, err
-	}
-	var keys []aggregateKey
-	err := c.inTx(ctx, action, func(tx transaction) (err error) {
-		keys, err = collectRows(ctx, tx, scan, c.sql.fill(template), args...)
-		return err
-	})
-	return keys, err
+func scanAggregate(row scanner) (key aggregateKey, err error) {
+	err = row.Scan(&key.Type, &key.ID, &key.keyless)
+	return key, err
 }

@@ -5,29 +5,40 @@ import (
 	"errors"
 )
 
-// takeDueSQL returns the aggregates whose first parked event is due, and has failed or is no longer blocked.
-// It postpones their next attempt by as long as they have been parked, so instances share the work.
-// A crashed event waits for an operator; if it has no version, versions overtake it. Each event without a key is taken by itself.
-const takeDueSQL = `with heads as (
-  select distinct on (aggregate_type, aggregate_id, keyless) event_id, aggregate_type, aggregate_id, {version} as aggregate_version,
-         reason, next_attempt_at, case aggregate_id when '' then event_id::text else '' end as keyless
-    from {schema}parked_events where consumer = $1 and resolved_at is null and reason <> 'too_old'
-   order by aggregate_type, aggregate_id, keyless,
-         {version} is null and seq = min(seq) over (partition by aggregate_type, aggregate_id) and reason <> 'crash' desc, {version}, seq
+// preferIndexesSQL keeps the planner from reading all parked events while its statistics are stale.
+const preferIndexesSQL = `select set_config(name, 'off', true) from unnest(array['jit', 'enable_seqscan', 'enable_bitmapscan', 'enable_sort']) name`
+
+// takeDueSQL returns the aggregates with an event that is due and not blocked, by the rule of the SQL function walpost_due.
+// It postpones those events by as long as they have been parked, so instances share the work.
+// A crashed event waits for an operator. Each event without a key is taken by itself.
+const takeDueSQL = `with ready as not materialized (
+  select event_id, reason, next_attempt_at from {schema}parked_events e
+   where consumer = $1 and resolved_at is null and next_attempt_at <= now()
+     and not case when {version} is null then aggregate_id <> '' and exists (
+           select from {schema}parked_events o
+            where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and o.resolved_at is null and o.reason <> 'too_old' and o.seq < e.seq offset 0)
+         else exists (
+           select from {schema}consumer_positions p
+            where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and p.version < e.aggregate_version - 1 offset 0)
+         end
 ), due as (
-  select event_id, keyless from heads h where next_attempt_at <= now()
-     and (reason = 'failed' or reason in ('gap', 'held') and (aggregate_version is null or exists (
-           select from {schema}consumer_positions p where p.consumer = $1 and p.aggregate_type = h.aggregate_type
-              and p.aggregate_id = h.aggregate_id and p.version >= h.aggregate_version - 1)))
-   limit 1000
+  (select event_id from ready where reason in ('gap', 'held') order by next_attempt_at desc)
+  union all
+  (select event_id from ready where reason = 'failed' order by next_attempt_at)
+  limit 1000
+), taken as (
+  update {schema}parked_events
+     set next_attempt_at = now() + least(greatest(now() - parked_at, interval '1 minute'), interval '1 hour')
+   where consumer = $1 and event_id = any (array(select event_id from due)) and (resolved_at is null) is true and next_attempt_at <= now()
+  returning aggregate_type, aggregate_id, event_id, seq
 )
-update {schema}parked_events p
-   set next_attempt_at = now() + least(greatest(now() - parked_at, interval '1 minute'), interval '1 hour')
-  from due where p.consumer = $1 and p.event_id = due.event_id and p.resolved_at is null and p.next_attempt_at <= now()
-returning p.aggregate_type, p.aggregate_id, due.keyless`
+select aggregate_type, aggregate_id, case aggregate_id when '' then event_id::text else '' end from taken group by 1, 2, 3 order by min(seq)`
 
 // Retry applies the parked events that are due: a minute after the handler failed, then at growing intervals of up to
 // an hour. Call it every few seconds, on any number of instances. Package outboxkafka does so by itself.
+// One call takes at most 1000 aggregates.
 func (c *Consumer) Retry(ctx context.Context, h Handler) (ResumeReport, error) {
 	return c.retry(ctx, h)
 }
@@ -40,7 +51,7 @@ func (c *Consumer) retry(ctx context.Context, h anyHandler) (ResumeReport, error
 	if err := c.checkPin(ctx); err != nil {
 		return report, err
 	}
-	due, err := c.queryAggregates(ctx, "find parked events that are due", takeDueSQL, c.opt.Name)
+	due, err := c.takeDue(ctx)
 	if isConflict(err) {
 		return report, nil // another instance has just taken them
 	}
@@ -53,4 +64,24 @@ func (c *Consumer) retry(ctx context.Context, h anyHandler) (ResumeReport, error
 		}
 	}
 	return report, err
+}
+
+// takeDue returns the aggregates that this instance is to retry, and postpones the events that are blocked.
+func (c *Consumer) takeDue(ctx context.Context) ([]aggregateKey, error) {
+	var due []aggregateKey
+	err := c.inTx(ctx, "find parked events that are due", func(tx transaction) error {
+		err := tx.exec(ctx, preferIndexesSQL)
+		if err != nil {
+			return err
+		}
+		due, err = collectRows(ctx, tx, scanAggregate, c.sql.fill(takeDueSQL), c.opt.Name)
+		if err != nil {
+			return err
+		}
+		return c.postponeBlocked(ctx, tx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return due, nil
 }

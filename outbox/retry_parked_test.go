@@ -47,21 +47,6 @@ func TestLongQueueIsReleasedInParts(t *testing.T) {
 	b.expect("0", applied+`retry_parked('billing')`)
 }
 
-// TestIdleRetrySkipsHeldEvents checks that the timer does not search an index for each event behind a failed one.
-func TestIdleRetrySkipsHeldEvents(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	c := sqlConsumer{Consumer: b.consumer(ConsumerOptions{})}
-	for range 50 {
-		must(c.receive(b.ctx, withHeaders(message("a", 0)), refuseEvent))
-	}
-	b.exec(`update parked_events set next_attempt_at = case reason when 'held' then now() else 'infinity' end`)
-	testkit.Exec(t, b.dsn, `do $$ begin
-		assert not exists (select from retry_parked('billing')), 'an event is due';
-		assert (select idx_scan < 10 from pg_stat_xact_user_tables where relid = 'parked_events'::regclass), 'too many index scans';
-	end $$`)
-}
-
 func TestSweepUnderAnotherSearchPath(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)

@@ -46,11 +46,13 @@ select exists (select from claimed), false, true`
   (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
   (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
       and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
-  coalesce((select reason from {schema}parked_events where consumer = $1 and event_id = $2::uuid and resolved_at is null), ''),
+  coalesce((select reason from {schema}parked_events` + whereUnresolved + `), ''),
   coalesce($5::timestamptz, '-infinity') < greatest(
       case when $6::float8 > 0 then clock_timestamp() - make_interval(secs => $6::float8) end,
-      (select case when $7::boolean then positions else floor end from {schema}consumer_floors where consumer = $1), '-infinity'),
-  current_setting('transaction_isolation') <> 'read committed'`
+      case when $7::boolean then f.positions else f.floor end, '-infinity'),
+  coalesce($5::timestamptz, '-infinity') < coalesce(f.floor, '-infinity'),
+  current_setting('transaction_isolation') <> 'read committed'
+  from (select) one left join {schema}consumer_floors f on f.consumer = $1`
 
 	// peekSQL precedes the columns of stateSQL with whether the id is stored.
 	peekSQL = `select exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),`

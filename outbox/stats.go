@@ -12,6 +12,7 @@ type Stats struct {
 	OldestGap time.Duration // the age of the oldest open version gap
 	Processed int64         // the planner's estimate of the rows in processed_events, for all consumers
 	Floor     time.Time     // zero if nothing was swept
+	Stale     int64         // the stale events of the last day that were never applied, as in the view consumer_failures
 }
 
 const statsSQL = `select
@@ -20,7 +21,9 @@ const statsSQL = `select
   coalesce((select extract(epoch from max(now() - parked_at))::float8 from {schema}parked_events
              where consumer = $1 and resolved_at is null and reason = 'gap'), 0),
   greatest((select reltuples from pg_class where oid = to_regclass($2)), 0)::bigint,
-  (select nullif(floor, '-infinity') from {schema}consumer_floors where consumer = $1)`
+  (select nullif(floor, '-infinity') from {schema}consumer_floors where consumer = $1),
+  (select count(*) from {schema}parked_events e where consumer = $1 and resolution = 'stale' and resolved_at > now() - interval '1 day'
+      and not exists (select from {schema}processed_events p where p.consumer = $1 and p.event_id = e.event_id offset 0))`
 
 // Stats queries the consumer's tables. It costs a scan of the parked events.
 func (c *Consumer) Stats(ctx context.Context) (Stats, error) {
@@ -29,7 +32,7 @@ func (c *Consumer) Stats(ctx context.Context) (Stats, error) {
 	var gapSeconds float64
 	var floor *time.Time
 	err := c.queryRow(ctx, "read the state of consumer "+c.opt.Name, statsSQL, []any{c.opt.Name, c.sql.fill("{schema}processed_events")},
-		&parked, &gapSeconds, &s.Processed, &floor)
+		&parked, &gapSeconds, &s.Processed, &floor, &s.Stale)
 	if err != nil {
 		return s, err
 	}

@@ -63,10 +63,14 @@ func TestFailuresAreBlamedAlike(t *testing.T) {
 		"permanent":           {handler: refuse, cause: io.EOF},
 		"invalid data":        {handler: statement("select 1/0")},
 		"deferred constraint": {handler: statement("insert into parts values (1, 2)")},
-		"hidden error": {outbox.ConsumerOptions{MaxAttempts: 1}, func(_ context.Context, run runFunc, _ outbox.Message) error {
+		"hidden error": {outbox.ConsumerOptions{}, func(_ context.Context, run runFunc, _ outbox.Message) error {
 			_ = run("select 1/0")
 			return nil
 		}, pgx.ErrTxCommitRollback},
+		"statement after a hidden error": {handler: func(ctx context.Context, run runFunc, m outbox.Message) error {
+			_ = run("select 1/0")
+			return apply(ctx, run, m)
+		}},
 		"time-out": {
 			outbox.ConsumerOptions{MaxAttempts: 1, HandlerTimeout: 50 * time.Millisecond}, statement("select pg_sleep(2)"), context.DeadlineExceeded,
 		},
@@ -177,6 +181,17 @@ func TestProcessTxSQL(t *testing.T) {
 			}
 		}
 		s.checkApplied(3)
+
+		tx, err := s.db.BeginTx(t.Context(), nil)
+		must.OK(t, err)
+		r, err := c.ProcessTxSQL(t.Context(), tx, message("a", 4), func(ctx context.Context, tx *sql.Tx, _ outbox.Message) error {
+			_, _ = tx.ExecContext(ctx, "select 1/0")
+			return nil
+		})
+		if err == nil {
+			t.Errorf("a hidden error had the outcome %s", r.Outcome)
+		}
+		must.OK(t, tx.Rollback())
 	})
 }
 

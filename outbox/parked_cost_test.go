@@ -1,0 +1,126 @@
+package outbox
+
+import (
+	"context"
+	"testing"
+
+	"github.com/walpost/walpost/outbox/internal/testkit"
+)
+
+// insertParkedRows begins a statement that continues with the aggregate's id, the version, the reason and the next attempt.
+const insertParkedRows = `insert into parked_events (consumer, event_id, aggregate_type, event_type, schema_version, topic,
+	kafka_partition, kafka_offset, parked_at, aggregate_id, aggregate_version, reason, next_attempt_at)
+select 'billing', gen_random_uuid(), 'order', 'moved', 1, 'orders', 0, 0, now() - interval '1 day', `
+
+// rowsRead returns how many rows of parked_events the work reads. The consumer runs inside one transaction,
+// whose statistics are exact, and which is rolled back.
+func (b *bench) rowsRead(work func(*Consumer)) int {
+	const read = `select seq_tup_read + idx_tup_fetch from pg_stat_xact_user_tables where relid = 'parked_events'::regclass`
+	tx := must(b.pool.Begin(b.ctx))
+	defer rollback(b.ctx, tx)
+	var before, after int
+	must(0, tx.QueryRow(b.ctx, read).Scan(&before))
+	work(must(NewConsumer(tx, b.consumer(ConsumerOptions{}).opt)))
+	must(0, tx.QueryRow(b.ctx, read).Scan(&after))
+	return after - before
+}
+
+// TestCostDoesNotGrowWithParkedEvents also runs with misleading statistics, as in the first minutes of an incident.
+func TestCostDoesNotGrowWithParkedEvents(t *testing.T) {
+	engines(t, func(b *bench, v variant) {
+		const singles = insertParkedRows + `n, 2, 'gap', now() from generate_series(1, 500) n;`
+		const queues = insertParkedRows + `'plain', null, 'failed', now() + interval '1 hour';` +
+			insertParkedRows + `'plain', null, 'held', now() from generate_series(1, 500);` +
+			insertParkedRows + `'versioned', 1, 'failed', now() + interval '1 hour';` +
+			insertParkedRows + `'versioned', n, 'gap', now() from generate_series(2, 500) n;`
+		const analyze = `analyze parked_events;`
+		b.exec(`alter table parked_events set (autovacuum_enabled = off)`)
+		for _, statistics := range []struct{ name, fill string }{
+			{"missing", singles + queues},
+			{"resolved", singles + `update parked_events set resolved_at = now();` + analyze + singles + queues},
+			{"outdated", singles + analyze + queues},
+			{"current", singles + queues + analyze},
+		} {
+			b.exec(`truncate parked_events;` + statistics.fill)
+			b.exec(`insert into consumer_positions select consumer, aggregate_type, aggregate_id, 0 from parked_events on conflict do nothing`)
+			b.tick(v, b.consumer(ConsumerOptions{}))
+			for work, rows := range b.measureParkedCosts(v) {
+				if rows > 50 {
+					b.Errorf("with %s statistics, %s reads %d rows each time", statistics.name, work, rows)
+				}
+			}
+		}
+	})
+}
+
+// measureParkedCosts returns how many rows each kind of work reads for one event or call.
+func (b *bench) measureParkedCosts(v variant) map[string]int {
+	const repeats = 10 // enough for PostgreSQL to consider generic plans
+	costs := map[string]int{}
+	for name, work := range map[string]func(*Consumer){
+		"an idle retry":     func(c *Consumer) { b.tick(v, c) },
+		"holding":           func(c *Consumer) { b.give(v, c, message("plain", 0)) },
+		"parking a version": func(c *Consumer) { b.give(v, c, message("versioned", 999)) },
+	} {
+		costs[name] = b.rowsRead(func(c *Consumer) {
+			for range repeats {
+				work(c)
+			}
+		}) / repeats
+	}
+	b.exec(`select retry_events('billing')`)
+	b.exec(`update parked_events set reason = 'crash' where seq - $1 in (select seq from parked_events where reason = 'failed')`, repeats)
+	costs["releasing"] = b.rowsRead(func(c *Consumer) { b.tick(v, c) }) / (2 * repeats)
+	return costs
+}
+
+// TestPostponedEventsContinue checks that each way of unblocking an aggregate reaches events that the timer has postponed.
+func TestPostponedEventsContinue(t *testing.T) {
+	engines(t, func(b *bench, v variant) {
+		c := b.consumer(ConsumerOptions{})
+		b.exec(`insert into consumer_positions select 'billing', 'order', n, 0 from generate_series(1, 200) n`)
+		b.exec(insertParkedRows + `n, 2, 'gap', now() from generate_series(1, 200) n`)
+		failed := map[string]Message{}
+		for _, aggregate := range []string{"1", "2", "3"} {
+			failed[aggregate] = message(aggregate, 1)
+			must(0, v.process(b, c, failed[aggregate], refuseEvent))
+		}
+		b.tick(v, c)
+		b.expect("0", `select count(*)::text from parked_events where next_attempt_at <= now()`)
+
+		must(0, c.Discard(b.ctx, failed["1"].ID, "obsolete"))
+		b.exec(`select skip_event('billing', $1, 'obsolete')`, failed["2"].ID)
+		ctx, stop := context.WithCancel(b.ctx)
+		defer stop()
+		interrupted := b.consumer(ConsumerOptions{Observe: func(Result) { stop() }})
+		if _, err := interrupted.Resume(ctx, effect("billing"), ParkedFilter{AggregateID: "3"}); err == nil {
+			b.Error("the release was not interrupted")
+		}
+		b.exec(`select continue_at(consumer, event_id) from parked_events where aggregate_id = '4'`)
+		b.give(inCallersTx, c, message("5", 1))
+		b.give(v, c, message("6", 1))
+		b.tick(v, c)
+		b.expect("12 22 31 32 42 51 52 61 62", effectsSQL)
+	})
+}
+
+// TestDeliveryBesidePostponing delivers a missing version while the timer has locked the event that waits for it.
+func TestDeliveryBesidePostponing(t *testing.T) {
+	engines(t, func(b *bench, v variant) {
+		b.exec(`insert into consumer_positions select 'billing', 'order', n, 0 from generate_series(1, 200) n`)
+		b.exec(insertParkedRows + `n, 2, 'gap', now() from generate_series(1, 200) n`)
+		timer := must(b.pool.Begin(b.ctx))
+		defer rollback(b.ctx, timer)
+		must(timer.Exec(b.ctx, `select retry_parked('billing')`))
+		applied := make(chan string, 1)
+		go func() { applied <- b.give(v, b.consumer(ConsumerOptions{}), message("1", 1)) }()
+		testkit.Await(b, "the delivery to wait or finish", func() bool {
+			const waiting = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+			return len(applied) > 0 || b.text(waiting) == "1"
+		})
+		must(0, timer.Commit(b.ctx))
+		if got := <-applied; got != "1 2" {
+			b.Errorf("applied %q", got)
+		}
+	})
+}

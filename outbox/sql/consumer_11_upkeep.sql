@@ -1,0 +1,85 @@
+-- sweep_consumer deletes the ids and the resolved parked events that are older than keep. It first raises the consumer's floor,
+-- so that a forgotten event is parked as too_old. An event without a time of its own is dated by its record, which a backfill
+-- or a snapshot renews: for such events, the outbox's retention must be set, and shorter than keep.
+create or replace procedure {schema}sweep_consumer(consumer text, keep interval) language plpgsql as $$
+#variable_conflict use_column
+declare
+  margin constant interval := '1 hour'; -- for clocks that differ, and for long transactions
+  cutoff constant timestamptz := now() - keep;
+begin
+  if coalesce(consumer, '') = '' or keep is null or cutoff + margin >= now() then
+    raise invalid_parameter_value using message = 'sweep_consumer needs a consumer''s name, and a keep of more than one hour',
+      hint = 'Keep ids for longer than the topic and the outbox keep events.';
+  end if;
+  if not {schema}walpost_is_known(consumer) then
+    raise warning 'consumer % is unknown, so there is nothing to sweep', quote_literal(consumer) using hint = 'Check the name.';
+  end if;
+  insert into {schema}consumer_floors as f (consumer, floor) values (sweep_consumer.consumer, cutoff + margin)
+  on conflict (consumer) do update set floor = greatest(f.floor, excluded.floor);
+  commit;
+  call {schema}walpost_sweep_table(pg_typeof(null::{schema}processed_events), 'processed_at', consumer, cutoff);
+  call {schema}walpost_sweep_table(pg_typeof(null::{schema}parked_events), 'resolved_at', consumer, cutoff);
+end $$;
+
+-- reset_consumer deletes all state of a consumer, including its floor, so that every event is applied again.
+-- The consumer's instances must be stopped.
+create or replace function {schema}reset_consumer(consumer text) returns void language plpgsql as $$
+#variable_conflict use_variable
+begin
+  perform {schema}walpost_check_call(consumer);
+  if not {schema}walpost_is_known(consumer) then
+    raise warning 'consumer % is unknown, so there is nothing to reset', quote_literal(consumer) using hint = 'Check the name.';
+  end if;
+  delete from {schema}parked_events t where t.consumer = consumer;
+  delete from {schema}processed_events t where t.consumer = consumer;
+  delete from {schema}consumer_positions t where t.consumer = consumer;
+  delete from {schema}consumer_floors t where t.consumer = consumer;
+  delete from {schema}consumer_starts t where t.consumer = consumer;
+  delete from {schema}consumer_groups t where t.consumer = consumer;
+end $$;
+
+-- The roles that may call receive_record may call this version's functions, of which some are its steps.
+do $$
+declare
+  statement text;
+begin
+  for statement in
+    select format('grant execute on function %s to %s', added.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_proc model join pg_proc added using (pronamespace), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
+     where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and added.proacl is not null
+       and added.proname in ('retry_events', 'skip_event', 'walpost_claim_head', 'walpost_due', 'walpost_heads', 'walpost_is_known',
+             'walpost_keep_stale', 'walpost_lock_parked', 'walpost_postpone_blocked', 'walpost_postpone_lock', 'walpost_retry_event')
+  loop
+    execute statement;
+  end loop;
+end $$;
+
+create index if not exists parked_events_stale_idx on {schema}parked_events (consumer, resolved_at) where resolution = 'stale';
+
+-- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
+-- last day that have not been applied since. It is created last, and so marks this version as complete.
+create or replace view {schema}consumer_failures as
+select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
+       (array_agg(event_id order by seq))[1] as example_id
+  from (select consumer, reason, event_type, error, parked_at, event_id, seq from {schema}parked_events where resolved_at is null
+        union all
+        select consumer, 'stale', event_type, 'its aggregate was already at this version or a later one', parked_at, event_id, seq
+          from {schema}parked_events e
+         where resolution = 'stale' and resolved_at > now() - interval '1 day'
+           and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
+       ) failures
+ group by consumer, reason, event_type, error;
+
+-- The roles that may read parked_events may read consumer_failures.
+do $$
+declare
+  reader text;
+begin
+  for reader in
+    select case grantee when 0 then 'public' else grantee::regrole::text end
+      from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
+     where reltype = pg_typeof(null::{schema}parked_events) and privilege_type = 'SELECT'
+  loop
+    execute format('grant select on %s to %s', pg_typeof(null::{schema}consumer_failures), reader);
+  end loop;
+end $$;
