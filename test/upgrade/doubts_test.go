@@ -65,15 +65,17 @@ var storedDoubts = map[string]doubtDecisions{
 	"dropped_before_backfill": {},
 }
 
-var lastRelease = release{commit: "2f246b02"}
+// sentenceMatcher is the last release that matched whole phrases of a doubt, so it is the strictest reader.
+var sentenceMatcher = release{commit: "2f246b02"}
 
 // TestStoredDoubts checks that each doubt leads to the same decisions, whichever release has stored it, and whatever
 // stands between its tokens.
 func TestStoredDoubts(t *testing.T) {
 	t.Parallel()
 	for writer, store := range map[string]func(*testing.T) string{
-		"upgrade": func(t *testing.T) string { return lastRelease.restoreFixture(t, "doubts") },
-		"current": storeCurrentDoubts,
+		"upgrade":      func(t *testing.T) string { return sentenceMatcher.restoreFixture(t, "doubts") },
+		"last release": func(t *testing.T) string { return storeDoubts(t, "testdata/"+lastRelease.commit+".doubts.txt") },
+		"current":      storeCurrentDoubts,
 	} {
 		t.Run(writer, func(t *testing.T) { wantDecisions(t, decideDoubts(t, store(t))) })
 		t.Run(writer+" with nonsense", func(t *testing.T) {
@@ -90,11 +92,11 @@ func TestStoredDoubts(t *testing.T) {
 	}
 }
 
-// TestDoubtsAfterRollback checks that the last release decides alike on each doubt that this version has stored.
+// TestDoubtsAfterRollback checks that an earlier release decides alike on each doubt that this version has stored.
 func TestDoubtsAfterRollback(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	program := lastRelease.buildFixture(t, "decide")
+	program := sentenceMatcher.buildFixture(t, "decide")
 	var got map[string]doubtDecisions
 	must.OK(t, json.Unmarshal(outputOf(t, program, storeCurrentDoubts(t), readback.Slot), &got))
 	wantDecisions(t, got)
@@ -111,10 +113,16 @@ func wantDecisions(t *testing.T, got map[string]doubtDecisions) {
 // keeps their texts up to date.
 func storeCurrentDoubts(t *testing.T) string {
 	t.Helper()
+	return storeDoubts(t, "../../internal/relay/backfill/testdata/doubts.golden", "../../internal/relay/snapshot/testdata/doubts.golden")
+}
+
+// storeDoubts returns the DSN of a database with a gap for each line of the files.
+func storeDoubts(t *testing.T, files ...string) string {
+	t.Helper()
 	const gapEnd = 0x9000
 	var doubts []byte
-	for _, pkg := range []string{"backfill", "snapshot"} {
-		golden, err := os.ReadFile("../../internal/relay/" + pkg + "/testdata/doubts.golden")
+	for _, file := range files {
+		golden, err := os.ReadFile(file)
 		must.OK(t, err)
 		doubts = append(doubts, golden...)
 	}
@@ -137,7 +145,7 @@ func storeCurrentDoubts(t *testing.T) string {
 	return dsn
 }
 
-// decideDoubts returns this version's decisions on the open gaps. testdata/decide does the same for the last release.
+// decideDoubts returns this version's decisions on the open gaps. testdata/decide does the same for sentenceMatcher.
 func decideDoubts(t *testing.T, dsn string) map[string]doubtDecisions {
 	t.Helper()
 	conn := testkit.Connect(t, dsn)

@@ -26,6 +26,21 @@ func (old release) build(t *testing.T, folder string) (walpost, app string) {
 	return walpost, app
 }
 
+// versionChange has the binaries that run one after the other.
+type versionChange struct{ first, second string }
+
+// versionChanges returns the upgrade from each release and the rollback to it, by the name of a subtest.
+func versionChanges(t *testing.T, olds ...release) map[string]versionChange {
+	t.Helper()
+	changes := map[string]versionChange{}
+	for _, old := range olds {
+		walpost, _ := old.build(t, t.TempDir())
+		changes[old.commit+"/upgrade"] = versionChange{walpost, today(t)}
+		changes[old.commit+"/rollback"] = versionChange{today(t), walpost}
+	}
+	return changes
+}
+
 // extract writes the release's files from git into a folder.
 func (old release) extract(t *testing.T, source string) {
 	t.Helper()

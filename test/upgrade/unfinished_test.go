@@ -15,8 +15,7 @@ import (
 func TestFromBinariesDuringTableReads(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	old, _ := release{commit: "2f246b02"}.build(t, t.TempDir())
-	for direction, binary := range map[string]struct{ first, second string }{"upgrade": {old, today(t)}, "rollback": {today(t), old}} {
+	for direction, binary := range versionChanges(t, release{commit: "2f246b02"}, lastRelease) {
 		t.Run(direction+"/snapshot", func(t *testing.T) {
 			s := newSite(t, false)
 			s.must(binary.first, s.owner, "init", "--create-table")
@@ -59,11 +58,12 @@ func (s *site) invoiceFlags() []string {
 	return []string{"--topic", "shop.<aggregate_type>", "--topics-map", "order=" + s.name, "--topics-map", "invoice=" + s.invoiceTopic()}
 }
 
-// writeWithInvoice writes the events from..to, and then one for invoiceTopic.
+// writeWithInvoice writes the events from..to, and then one for invoiceTopic, whose payload counts the invoices.
 func (s *site) writeWithInvoice(from, to int) {
 	s.write(from, to)
 	s.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		values (gen_random_uuid(), 'invoice', 'invoice-1', 'Sent', '1', now())`)
+		select gen_random_uuid(), 'invoice', 'invoice-1', 'Sent', to_json(count(*) + 1), now()
+		from outbox_events where aggregate_type = 'invoice'`)
 }
 
 // handOver kills the first binary's relay when it has published all events but the invoice, and lets the second

@@ -5,7 +5,7 @@
 //
 //	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'Test(FromBinaries|StoredState)/COMMIT' -update
 //
-// With -update, TestStoredDoubts and TestStoredParkedEvents write their own files too.
+// With -update, the tests that call restoreFixture write their own files too.
 package upgrade
 
 import (
@@ -40,7 +40,10 @@ var releases = []release{
 	{commit: "fdacea36", grants: true},
 	{commit: "370c253e", grants: true},
 	{commit: "2f246b02", grants: true},
+	lastRelease,
 }
+
+var lastRelease = release{commit: "9ad92851", grants: true}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
