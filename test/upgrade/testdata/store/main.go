@@ -1,5 +1,5 @@
 // Command store fills every table of the schema walpost, with every packed format. The tests build it
-// against the release whose state they keep.
+// against the last release.
 //
 //	store DSN write   creates and fills the tables
 //	store DSN read    prints what this release reads from them
@@ -94,12 +94,12 @@ func writeGaps() {
 		return gaps
 	}
 	filled := note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.SlotLost, Detail: "the server invalidated the slot", PublishedBefore: "300"})
-	check(store.Refilled(ctx, request(filled, checkpoint.Wanted{}), stored.BackfillSummary(5, 9)))
+	check(store.Refilled(ctx, request(filled, checkpoint.Wanted{}), stored.Summary{Events: 5, Rows: 9}.With(stored.OnDeclaration)))
 	givenUp := note(checkpoint.Gap{From: 0x300, To: 0x400, Reason: checkpoint.OldPrimary, Detail: "the old primary has more WAL"})
 	must(checkpoint.CloseGap(ctx, conn, slot, givenUp[0].ID, stored.GivenUp+"it's test data; 100%"))
 
 	doubted := note(checkpoint.Gap{From: 0x500, To: 0x600, Reason: checkpoint.KafkaLost, Detail: "orders/1 was truncated", Lost: map[checkpoint.Partition]int64{orders1: 1 << 39}})
-	check(store.RefillFailed(ctx, request(doubted, checkpoint.Wanted{All: true}), string(stored.Explain(stored.BackfillSummary(2, 3), `run "walpost recover --give-up REASON"`))))
+	check(store.RefillFailed(ctx, request(doubted, checkpoint.Wanted{All: true}), stored.Summary{Events: 2, Rows: 3}.With(`run "walpost recover --give-up REASON"`)))
 	request(note(checkpoint.Gap{
 		From: 0x700, Reason: checkpoint.SlotMissing, Detail: "the slot was dropped", PublishedBefore: "350",
 		Tables:  []string{stored.Table{Replaced: true, Name: readback.Table}.String()},
@@ -122,7 +122,7 @@ func writeQuarantine() {
 			Headers: []checkpoint.Header{{Name: "id", Value: fmt.Append(nil, "e", n)}},
 		}
 		if state != checkpoint.StateBehind {
-			q.Reason, q.Detail = "MESSAGE_TOO_LARGE", string(stored.Explain("the record is too large", "raise max.message.bytes"))
+			q.Reason, q.Detail = "MESSAGE_TOO_LARGE", stored.Explanation{Cause: "the record is too large", Hint: "raise max.message.bytes"}.Stored()
 		}
 		return q
 	}
@@ -165,7 +165,7 @@ func writeQuarantine() {
 	release("order-8")
 	check(store.Published(ctx, []int64{8}, ""))
 	release("order-9")
-	check(store.NotTried(ctx, []int64{9}, 0, string(stored.Explain("the topic is missing", "create it"))))
+	check(store.NotTried(ctx, []int64{9}, 0, stored.Explanation{Cause: "the topic is missing", Hint: "create it"}.Stored()))
 	release("order-10") // and the relay exits
 }
 
