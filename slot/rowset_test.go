@@ -37,9 +37,6 @@ func TestRowsAndOrder(t *testing.T) {
 		{name: "restarted_in_partitions", create: partitions, after: map[int]string{6: setval(105)}},
 		{name: "restarted_before_gap", after: map[int]string{3: setval(101)}},
 		{name: "only_published_numbers_repeat", after: map[int]string{5: setval(101), 8: setval(200)}},
-		{name: "set_back_and_repaired", after: map[int]string{4: setval(1), 6: setval(200)}},
-		{name: "set_back_a_little_and_continued", after: map[int]string{6: setval(97), 8: setval(107)}},
-		{name: "set_back_in_partitions", create: partitions, after: map[int]string{1: "update @ set seq = 5000; " + setval(5001), 5: setval(1), 6: setval(6000)}},
 		{name: "rewritten", after: map[int]string{6: "alter table @ alter n type bigint"}, known: ByNumber},
 		{name: "bulk_copy", after: map[int]string{6: "update @ set at = at - interval '2 hours' where n = 1; " + reload}, known: ByNumber},
 		{name: "dumped", after: map[int]string{9: reload}, dumped: true, known: ByNumber},
@@ -178,26 +175,6 @@ func TestRestartByAnOlderTransaction(t *testing.T) {
 	must.OK(t, err)
 	if got := strings.Join(c.ids(t, 10), " "); got != "migration before after" {
 		t.Errorf("rows %s", got)
-	}
-}
-
-// TestRollbackIsNoRestart checks that numbers still order the row of a slow transaction that follows a hole.
-func TestRollbackIsNoRestart(t *testing.T) {
-	t.Parallel()
-	dsn := testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t)
-	conn, slow := connect(t, dsn), connect(t, dsn)
-	exec(t, conn, "create table out (id text, seq serial, at timestamptz default now())")
-	for _, hole := range []int{1, 5000} {
-		first, second := fmt.Sprint("first", hole), fmt.Sprint("second", hole)
-		exec(t, slow, "begin", "select pg_current_xact_id()")
-		exec(t, conn, "insert into out select generate_series(1, 150)")
-		exec(t, conn, "insert into out values ('"+first+"')", "begin", fmt.Sprintf("insert into out select generate_series(1, %d)", hole), "rollback")
-		exec(t, slow, "insert into out values ('"+second+"')", "commit")
-		c, err := cursorOf(t, conn, "out", Selection{Any: []map[string]string{{"id": first}, {"id": second}}})
-		must.OK(t, err)
-		if got := strings.Join(c.ids(t, 10), " "); got != first+" "+second {
-			t.Errorf("rows %s", got)
-		}
 	}
 }
 

@@ -75,20 +75,11 @@ const numberRangeSQL = `select coalesce(min(%[2]s)::bigint, 0), coalesce(max(%[2
 
 // repeatedSQL checks all rows in a range of numbers. A restart shows as a duplicate, or as a row that is older than its
 // predecessor by more than a transaction lasts. A row that an operator has restored has a newer transaction, and is fine.
-//
-// A sequence that was set back to unused numbers, and repaired, leaves a hole. The row above the hole is older than all
-// the table's rows below it; the 100 numbers before the range usually refute that without a search. A slow transaction
-// after a rollback can look the same, so the hole must also be wide, or the row must be stored before its predecessor.
 const repeatedSQL = `
-select coalesce(bool_or(n = previous_n or at < previous_at - interval '1 day' and age >= previous_age
-                        or older_than_lower and n::numeric - previous_n > case when stored_earlier then 1 else 100 end
-                           and not exists (select from %[1]s where %[2]s < %[7]d and %[3]s < pairs.at)), false)
+select coalesce(bool_or(n = previous_n or at < previous_at - interval '1 day' and age >= previous_age), false)
   from (select %[2]s as n, lag(%[2]s) over numbers as previous_n, %[3]s as at, lag(%[3]s) over numbers as previous_at,
-               %[4]s as age, lag(%[4]s) over numbers as previous_age, ctid < lag(ctid) over numbers as stored_earlier,
-               %[3]s < min(%[3]s) over below and %[4]s > max(%[4]s) over below as older_than_lower
-          from %[1]s where %[2]s between %[7]d and %[6]d
-        window numbers as (order by %[2]s), below as (numbers rows between unbounded preceding and 1 preceding)) pairs
- where previous_n >= %[5]d`
+               %[4]s as age, lag(%[4]s) over numbers as previous_age
+          from %[1]s where %[2]s between %[5]d and %[6]d window numbers as (order by %[2]s)) pairs`
 
 // sequenceRestarted reports whether a restart of the sequence makes the rows' numbers unfit as their order. The evidence
 // may be among other rows. For a located set, the table is scanned only if the answer could matter.
@@ -108,8 +99,7 @@ func (r rowSet) sequenceRestarted(ctx context.Context, k keys) (restarted bool, 
 		least, greatest, possible, err = r.suspectRestart(ctx, k, number, at)
 	}
 	if err == nil && possible && least < greatest {
-		before := max(least, math.MinInt64+100) - 100
-		err = r.query(ctx, fmt.Sprintf(repeatedSQL, r.def.from(), number, at, pg.RowAge("xmin"), least, greatest, before), &restarted)
+		err = r.query(ctx, fmt.Sprintf(repeatedSQL, r.def.from(), number, at, pg.RowAge("xmin"), least, greatest), &restarted)
 	}
 	if err != nil || restarted {
 		return restarted, err
