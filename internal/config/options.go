@@ -232,7 +232,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "topics.lossy", Flag: "topics-lossy", Group: groupTopics,
-			Help: "topics whose compaction or retention of under an hour is intended, as names or patterns; status and the alerts report any other",
+			Help: "topics whose compaction or retention of under an hour is intended, as names or patterns; check, status and the alerts report any other",
 			at:   func(c *Config) any { return &c.Topics.Lossy },
 		},
 		{

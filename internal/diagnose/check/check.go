@@ -61,6 +61,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
 			Create: cfg.Topics.Create, BrokerCreates: brokerCreates, Placement: samplePlacement(ctx, kafka, cfg, &cluster),
 			Partitions: cfg.Topics.Partitions, ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,
+			Lossy: cfg.Topics.Lossy,
 		})
 	}
 	postgres.Wait()

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"path"
 	"slices"
 	"time"
 
@@ -53,18 +52,10 @@ func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *health.Fa
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	f.Topics, _ = kafka.TopicSettings(ctx, topics) // some services do not implement the request
-	f.AddLossyTopics(g.isLossy, func(topic string) bool { return slices.Contains(kept, topic) }, kafka.ToolFlags())
+	f.AddLossyTopics(g.Config.Topics.Lossy, func(topic string) bool { return slices.Contains(kept, topic) }, kafka.ToolFlags())
 	brokers, _ := kafka.BrokerCertificates(ctx)
 	f.NoteExpiry(health.Kafka, health.RenewBroker, brokers...)
 	if certificate, _ := kafka.Certificate(); certificate != nil { // the relay reports an invalid one
 		f.NoteExpiry(health.Kafka, health.RenewKafkaClient, certificate)
 	}
-}
-
-// isLossy reports whether topics.lossy lists a topic.
-func (g *Gatherer) isLossy(topic string) bool {
-	return slices.ContainsFunc(g.Config.Topics.Lossy, func(pattern string) bool {
-		matches, _ := path.Match(pattern, topic) // the configuration has checked the pattern
-		return matches
-	})
 }

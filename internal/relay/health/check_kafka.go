@@ -25,6 +25,7 @@ type CheckKafkaFacts struct {
 	TransactionalID, Group string   // their names
 	Sampled                bool     // the outbox could be read for its topics, or did not need to be
 	NotAllowed             []string // topics of outbox rows that topics.allow excludes
+	Lossy                  []string // topics.lossy
 
 	Placement map[string]*placement.Sample // by topic; nil for a topic that could not be read
 
@@ -264,6 +265,7 @@ func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic) {
 }
 
 func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure Severity) {
+	const ifIntended = " (if that is intended, list the topic in topics.lossy instead)"
 	name := shell.Quote(t.Name)
 	describe := c.tool("kafka-topics") + " --describe --topic " + name
 	alter := c.tool("kafka-configs") + " --alter --entity-type topics --entity-name " + name + " --add-config "
@@ -284,10 +286,12 @@ func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure S
 		item.add(Warn, seen+": a broker failure can lose events or stop delivery", "add replicas with kafka-reassign-partitions")
 	case t.Replicas >= 3 && minInSync == 1:
 		item.add(Warn, seen+": one replica can acknowledge an event alone", alter+"min.insync.replicas=2")
+	case mayDiscard(c.Lossy, t.Name):
+		item.pass("%s", seen)
 	case strings.Contains(t.Configs["cleanup.policy"], "compact"):
-		item.add(Warn, seen+": compaction keeps only the last event of each aggregate", alter+"cleanup.policy=delete")
+		item.add(Warn, seen+": compaction keeps only the last event of each aggregate"+ifIntended, alter+"cleanup.policy=delete")
 	case err == nil && (client.TopicSettings{Policy: t.Configs["cleanup.policy"], RetentionMillis: retention}).ExpiresSoon():
-		item.add(Warn, seen+": events are deleted in less than an hour", alter+weekOfRetention)
+		item.add(Warn, seen+": events are deleted in less than an hour"+ifIntended, alter+weekOfRetention)
 	default:
 		item.pass("%s", seen)
 	}

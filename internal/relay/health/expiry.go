@@ -3,6 +3,7 @@ package health
 import (
 	"crypto/x509"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -34,9 +35,18 @@ func (f *Facts) NoteExpiry(part Part, renew string, certificates ...*x509.Certif
 	}
 }
 
+// mayDiscard reports whether a topic's compaction or short retention is intended: it matches topics.lossy, or is an
+// internal topic such as that of Debezium's heartbeats.
+func mayDiscard(lossy []string, topic string) bool {
+	return strings.HasPrefix(topic, "__") || slices.ContainsFunc(lossy, func(pattern string) bool {
+		matches, _ := path.Match(pattern, topic) // the configuration has checked the pattern
+		return matches
+	})
+}
+
 // AddLossyTopics reports the Topics that discard events, unless that is intended. A topic that once kept its events is
 // a finding. One that never did is probably meant to be so, and is a note. toolFlags completes the command in the hint.
-func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, toolFlags string) {
+func (f *Facts) AddLossyTopics(lossy []string, keptEvents func(topic string) bool, toolFlags string) {
 	for _, rule := range []struct {
 		code      Code
 		applies   func(client.TopicSettings) bool
@@ -47,7 +57,7 @@ func (f *Facts) AddLossyTopics(intended, keptEvents func(topic string) bool, too
 	} {
 		switched := map[bool][]string{}
 		for _, topic := range slices.Sorted(maps.Keys(f.Topics)) {
-			if rule.applies(f.Topics[topic]) && !intended(topic) && !strings.HasPrefix(topic, "__") { // Debezium's heartbeats are no events
+			if rule.applies(f.Topics[topic]) && !mayDiscard(lossy, topic) {
 				switched[keptEvents(topic)] = append(switched[keptEvents(topic)], topic)
 			}
 		}

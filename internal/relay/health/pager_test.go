@@ -41,7 +41,7 @@ func TestIncidentAlerts(t *testing.T) {
 		return func(f *Facts) {
 			s := client.TopicSettings{Policy: policy, RetentionMillis: retention.Milliseconds()}
 			f.Topics = map[string]client.TopicSettings{"t": s, "declared": s, "forever": {Policy: "delete", RetentionMillis: -1}}
-			f.AddLossyTopics(func(name string) bool { return name == "declared" }, func(string) bool { return keptEvents }, "")
+			f.AddLossyTopics([]string{"declared"}, func(string) bool { return keptEvents }, "")
 		}
 	}
 	for name, c := range map[string]struct {
