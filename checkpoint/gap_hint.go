@@ -75,12 +75,13 @@ func (g Gap) Remedy() *problem.Remedy {
 		return problem.If("the table is an outbox", "add it to the configuration (%s) and restart walpost", shell.Flags("--table", g.tableNames())).
 			Or("for the alternative (--give-up%s), see docs/operator-commands.md#when-a-gap-closes", g.gapFlag())
 	case g.Messages:
-		again := problem.Do("compare Kafka with the application's data, have the application write the missing events again, and then close the gap: %q", giveUp)
+		again := problem.Do("compare Kafka with the application's data, and have the application write the missing events again")
 		if g.Reason == Upgraded {
 			again = problem.Do("nothing is missing if you stopped the application, %q then exited with code 0, "+
-				"and writes resumed only after the new cluster had the slot; then close the gap: %q", walpost.Drain, giveUp).Else("Otherwise, %s", again)
+				"and writes resumed only after the new cluster had the slot", walpost.Drain).Else("Otherwise, %s", again)
 		}
-		return again.Then("Logical messages are not stored in a table, so walpost cannot backfill them")
+		return again.Then("Then close the gap: %q", giveUp).
+			Then("Logical messages are not stored in a table, so walpost cannot backfill them")
 	case g.Polled:
 		return g.polledHint()
 	case g.Problem != "":

@@ -32,3 +32,16 @@ func TestHintNamesTableWithoutOID(t *testing.T) {
 		}
 	}
 }
+
+func TestNoGapGivesUpNext(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{checkpoint.SlotMissing, checkpoint.Upgraded, checkpoint.OldPrimary, checkpoint.TableUnknown, checkpoint.KafkaLost} {
+		for _, gap := range []checkpoint.Gap{{}, {Messages: true}, {Polled: true}} {
+			gap.Reason = reason
+			next := gap.Remedy().Next().String()
+			if next == "" || strings.Contains(next, "--give-up") {
+				t.Errorf("%s: the next step is %q", reason, next)
+			}
+		}
+	}
+}

@@ -82,7 +82,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	n, ok := s.numbers[def.OID]
 	none := withWay(&Error{
 		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server's count of deleted rows does not tell, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
-		Fix: problem.Do("compare with what the application knows, then %q", walpost.GiveUp),
+		Fix: problem.Do("compare with what the application knows").Then("then %q", walpost.GiveUp),
 	})
 	if !ok {
 		return none
@@ -138,7 +138,8 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	return withWay(&Error{
 		Kind: ErrTable, Text: fmt.Sprintf("column %s of %s lacks the numbers %s: rows were deleted before they were published, or an insert was rolled back, or the sequence has skipped them in a crash or a promotion",
 			n.column, def, strings.Join(list, ", ")),
-		Fix: problem.Do("compare with what the application knows: if it has deleted none of these rows, or they are not wanted, %q", walpost.GiveUp).
+		Fix: problem.Do("compare with what the application knows").
+			Or("if it has deleted none of these rows, or they are not wanted, %q", walpost.GiveUp).
 			Then("Cleanup leaves such holes, too, between rows that it keeps"),
 	})
 }

@@ -216,7 +216,8 @@ func (e *unsendableError) skipRemedy(what string, to pglogrepl.LSN) *problem.Rem
 			Then("%q then backfills the skipped events from the table", walpost.Recover)
 	case e.noTable && e.commit > 0:
 		return skip.Prefix("%s, ", wait).
-			Warn("the transaction's events are lost, so the application must write them again, and %q closes the gap", walpost.GiveUp)
+			Warn("the transaction's events are lost, so the application must write them again").
+			Then("%q then closes the gap", walpost.GiveUp)
 	case e.noTable:
 		return skip.Prefix("%s, ", wait).Then("a non-transactional message is not an event, so %q closes the gap", walpost.GiveUp)
 	case e.commit > 0:

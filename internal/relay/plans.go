@@ -167,7 +167,8 @@ func (e *unknownRelationError) Error() string {
 
 func (e *unknownRelationError) Remedy() *problem.Remedy {
 	return problem.If("it was not an outbox partition",
-		"stop walpost, skip this transaction with %q, start walpost, backfill with %q and close the gap with %q",
-		walpost.SlotSkipTo.With(e.commit+1), walpost.Recover, walpost.GiveUp).
+		"stop walpost, skip this transaction with %q, start walpost, and backfill with %q",
+		walpost.SlotSkipTo.With(e.commit+1), walpost.Recover).
+		Then("then close the gap with %q", walpost.GiveUp).
 		Then("Limit the publication to the outbox tables to prevent a recurrence")
 }

@@ -27,6 +27,7 @@ const (
 	summaryEnd      = " that it has"
 	unprovenUpTo    = "unproven up to WAL byte "
 	unprovenBecause = ", because "
+	giveUpFlag      = "--give-up"
 	// Unreported ends the cause of an unproven gap whose proof only waits for the end of a transaction.
 	Unreported = " is in a long transaction and has not reported its deletions yet"
 	// VoidDeclaration is in the doubt about a deletion that contradicts the operator's declaration.
@@ -79,16 +80,30 @@ func (e Explanation) Stored() string {
 	return e.Cause + separator + e.Hint
 }
 
-// Remedy returns the hint as a single step, in which the commands are values again.
+// Remedy returns the hint as steps. Giving up is never the next step, so the clause that offers it begins an alternative.
 func (e Explanation) Remedy() *problem.Remedy {
+	before, _, givesUp := strings.Cut(e.Hint, giveUpFlag)
+	if !givesUp {
+		return parseStep(e.Hint)
+	}
+	end := max(strings.LastIndex(before, separator), strings.LastIndex(before, ". "), strings.LastIndex(before, ", then "))
+	if end <= 0 {
+		return problem.Do("compare Kafka with the application's data").OrElse(parseStep(e.Hint))
+	}
+	alternative := strings.TrimLeft(e.Hint[end:], ";., ")
+	return parseStep(e.Hint[:end]).OrElse(parseStep(alternative))
+}
+
+// parseStep returns a text as a single step, in which the commands are values again.
+func parseStep(text string) *problem.Remedy {
 	var t problem.Text
 	from := 0
-	for _, quotes := range quotedCommand.FindAllStringIndex(e.Hint, -1) {
+	for _, quotes := range quotedCommand.FindAllStringIndex(text, -1) {
 		start, end := quotes[0]+1, quotes[1]-1
-		t = append(t, problem.Part{Words: e.Hint[from:start]}, problem.CodePart(e.Hint[start:end]))
+		t = append(t, problem.Part{Words: text[from:start]}, problem.CodePart(text[start:end]))
 		from = end
 	}
-	return problem.OneStep(problem.Step{Do: append(t, problem.Part{Words: e.Hint[from:]})})
+	return problem.OneStep(problem.Step{Do: append(t, problem.Part{Words: text[from:]})})
 }
 
 // GapDetail is a gap's detail: a sentence on its cause, optionally followed by its consequences.

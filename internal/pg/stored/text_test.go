@@ -50,12 +50,27 @@ func TestGapProblem(t *testing.T) {
 func TestStoredCommandsGetTheGapAndTheFlags(t *testing.T) {
 	t.Parallel()
 	p := ParseGapProblem(`why; "walpost recover --plan", "walpost recover --from TIME", "walpost recover". Or "walpost recover --give-up REASON"`)
-	equal(t, "together", p.RemedyFor(7, false).Next().String(),
+	equal(t, "together", p.RemedyFor(7, false).String(),
 		`"walpost recover --plan", "walpost recover --gap 7 --from TIME", "walpost recover". Or "walpost recover --give-up REASON --gap 7"`)
 	inSlot := func(c walpost.Command) walpost.Command { return c.For("--slot s") }
 	p = ParseGapProblem(`why; "walpost recover", "walpost recover --confirm REASON", "walpost newer"`)
 	equal(t, "separately", p.RemedyFor(7, true).With(inSlot).String(),
 		`"walpost recover --slot s --gap 7", "walpost recover --slot s --confirm REASON --gap 7", "walpost newer"`)
+}
+
+func TestGivingUpIsAnAlternative(t *testing.T) {
+	t.Parallel()
+	const giveUp = `"walpost recover --give-up REASON"`
+	for _, test := range []struct{ next, joint, alternative string }{
+		{`attach it: values ...; then "walpost recover"`, ". ", "If all were published: " + giveUp},
+		{`update them, then "walpost recover"`, "; ", "or, if nobody needs them, " + giveUp},
+		{"check the table", "; ", "if it is empty: " + giveUp + "; if not, name it"},
+		{"compare", ", ", "then " + giveUp},
+	} {
+		remedy := Explanation{Hint: test.next + test.joint + test.alternative}.Remedy()
+		equal(t, "next step", remedy.Next().String(), test.next)
+		equal(t, "alternative", remedy.After(remedy.Next()).String(), test.alternative)
+	}
 }
 
 func TestGapDetail(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -38,6 +39,23 @@ func TestDoubtsGolden(t *testing.T) {
 	must.OK(t, err)
 	if got != string(want) {
 		t.Errorf("run this test with -update, and then the shard upgrade; got:\n%s", got)
+	}
+}
+
+func TestNoStoredDoubtGivesUpNext(t *testing.T) {
+	t.Parallel()
+	doubts, err := os.ReadFile("testdata/doubts.golden")
+	must.OK(t, err)
+	for line := range strings.Lines(string(doubts)) {
+		name, text, _ := strings.Cut(line, ": ")
+		gap := checkpoint.Gap{ID: 7, Problem: text}
+		next := gap.Remedy().Next().String()
+		if next == "" || strings.Contains(next, "--give-up") {
+			t.Errorf("%s: the next step is %q", name, next)
+		}
+		if strings.Contains(text, "--give-up") && !strings.Contains(gap.Hint(), "--give-up REASON --gap 7") {
+			t.Errorf("%s: the hint lacks the alternative: %s", name, gap.Hint())
+		}
 	}
 }
 
