@@ -67,11 +67,12 @@ func (p *Postgres) IsSelected(schema, name string) bool {
 
 // findEntry returns the entry that names a table, or else a copy of the first pattern that matches.
 func findEntry(entries []Table, schema, name string) (entry Table, ok bool) {
+	reserved := schema == ownSchema || pg.IsDrillSchema(schema)
 	for i := range entries {
 		switch t := &entries[i]; {
 		case !t.Pattern && t.Schema == schema && t.Name == name:
 			return *t, true
-		case t.Pattern && !ok && schema != ownSchema && matchWildcards(t.Schema, schema) && matchWildcards(t.Name, name):
+		case t.Pattern && !ok && !reserved && matchWildcards(t.Schema, schema) && matchWildcards(t.Name, name):
 			entry, ok = *t, true
 			entry.Schema, entry.Name, entry.Pattern, entry.MatchedBy = schema, name, false, t
 		}

@@ -22,6 +22,8 @@ func TestTablePatterns(t *testing.T) {
 		{"public", "a.b.b", "*.a*b*b"},
 		{"public", "ab", ""},
 		{"walpost", "abb", ""},
+		{"walpost_drill_0123456789ab", "abb", ""},
+		{"walpost_drill_results", "abb", "*.a*b*b"},
 		{"x*", "y", `"x*".y`},
 		{"x1", "y", ""},
 		{"Shop 1", "Out.box", `Shop*."Out.box"`},

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/slot"
@@ -51,6 +52,9 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 		if table, ok = translator.Lookup(rel.Namespace, rel.Name); ok {
 			p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
 		}
+	}
+	if !ok && pg.IsDrillSchema(rel.Namespace) {
+		return nil, nil // a publication of all tables includes those of a drill
 	}
 	if former, err := slot.ParseTable(p.tables.gone[rel.OID]); !ok && err == nil {
 		if table, ok, err = p.adoptAs(ctx, rel, former); err != nil {

@@ -90,3 +90,23 @@ func TestDroppedCopy(t *testing.T) {
 		o.noneTwice("order", 20)
 	})
 }
+
+// TestDrillInPublicationOfAllTables checks that a drill's rows are neither published nor reported as a gap.
+func TestDrillInPublicationOfAllTables(t *testing.T) {
+	tier.Long(t, tier.Postgres)
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.statements(`drop publication PUB; create publication PUB for all tables`)
+	r := o.publishTen()
+	o.awaitClosed(o.usualDoubt()) // the gap of the recreated publication
+	o.exec(`create schema walpost_drill_0123456789ab`)
+	o.exec(`create table walpost_drill_0123456789ab.outbox_events as table outbox_events`)
+	o.insertMany("order", 11, 10, 3)
+	r.awaitPublished(20)
+	o.awaitConfirmed()
+	r.stop()
+	if query[bool](o, `select exists (select from walpost.gap where closed_at is null)`) {
+		t.Error("the drill's table opened a gap")
+	}
+	o.noneTwice("order", 20)
+}

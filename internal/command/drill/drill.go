@@ -17,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -103,7 +104,7 @@ var drills = [...]drill{
 
 // prefix begins every name in PostgreSQL, topicPrefix that of the topic.
 const (
-	prefix      = "walpost_drill_"
+	prefix      = pg.DrillPrefix
 	topicPrefix = "walpost.drill."
 )
 

@@ -328,3 +328,15 @@ func TestNoRight(t *testing.T) {
 func topicMatches(pattern string) *transform.Predicate {
 	return &transform.Predicate{Class: "TopicNameMatches", Options: map[string]string{"pattern": pattern}}
 }
+
+func TestListsSkipDrills(t *testing.T) {
+	t.Parallel()
+	selection, err := Compile(&connectorconfig.Spec{TableInclude: []string{`.*\.outbox_events`}})
+	must.OK(t, err)
+	for schema, want := range map[string]bool{"acme": true, "walpost_drill_0123456789ab": false} {
+		got := selection.Captured(slot.Table{Schema: schema, Name: "outbox_events"})
+		if got != want {
+			t.Errorf("%s: captured %t, want %t", schema, got, want)
+		}
+	}
+}

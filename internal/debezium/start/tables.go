@@ -115,7 +115,7 @@ const ownSchema = "walpost"
 func (s *Selection) Captured(t slot.Table) bool {
 	name := t.Schema + "." + t.Name
 	switch {
-	case t.Schema == ownSchema:
+	case t.Schema == ownSchema, pg.IsDrillSchema(t.Schema):
 		return false
 	case slices.ContainsFunc(s.signals, func(t string) bool { return strings.EqualFold(name, t) }): // whatever the lists say
 		return true
