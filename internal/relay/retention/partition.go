@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
@@ -23,6 +22,8 @@ type leaf struct {
 	Ours         bool   // we may drop it
 	File         string // changes when the heap is rewritten
 	Inserted     int64  // rows, according to the statistics
+	Deleted      int64  // likewise
+	Parent       string // quoted; empty unless it is a partition
 }
 
 func (l *leaf) quoted() string { return pg.QuoteQualified(l.Schema, l.Name) }
@@ -33,7 +34,9 @@ const leavesSQL = `
 select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_size')::int,
        p.relid <> $1::bigint::oid and coalesce(case when pg_get_expr(c.relpartbound, c.oid) ~ 'TO \(''\d{4}-\d\d-\d\d[ 0-9:.+-]*''\)$'
             then substring(pg_get_expr(c.relpartbound, c.oid) from 'TO \(''([^'']+)''\)$')::timestamptz end <= $2::timestamptz, false),
-       pg_has_role(c.relowner, 'usage'), c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0)
+       pg_has_role(c.relowner, 'usage'), c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
+       coalesce(pg_stat_get_tuples_deleted(c.oid), 0),
+       coalesce((select inhparent::regclass::text from pg_inherits where inhrelid = c.oid and c.relispartition), '')
   from (select $1::bigint::oid::regclass as relid where not $3 union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and $3) p
   join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace
  order by 1, 2`
@@ -55,73 +58,8 @@ func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err erro
 // write to the table have to wait, too.
 const lockTries = 10
 
-// drop drops a partition of which all rows may go. It locks the partition against writing while it
-// reads the rows.
-func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
-	t, l := &w.table, w.table.leaf
-	var gone Count
-	w.ledger.begin()
-	err = t.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) error {
-		if !w.Plan {
-			if _, err := tx.Exec(ctx, "lock table "+t.from()+" in exclusive mode"); err != nil {
-				return err
-			}
-		}
-		rows, err := tx.Query(ctx, "select "+t.id()+", coalesce("+t.Written+", now()), "+w.rule.fate(t)+", "+w.rule.unpublished()+" from "+t.from()+" t", w.at.cutoff)
-		if err != nil {
-			return err
-		}
-		var id, fate string
-		var written time.Time
-		var unpublished []bool
-		if _, err = pgx.ForEachRow(rows, []any{&id, &written, &fate, &unpublished}, func() error {
-			if fate != deletable {
-				return errStays
-			}
-			gone.add(1, written, written)
-			w.ledger.add([]byte(id), written, unpublished)
-			return nil
-		}); err != nil || w.Plan {
-			return err
-		}
-		var counted int64
-		if err := pg.InquireRow(ctx, tx.Conn(), "select coalesce(pg_stat_get_tuples_deleted($1::regclass), 0)", l.quoted()).Scan(&counted); err != nil {
-			return err
-		}
-		w.ledger.dropped(gone.Rows, counted)
-		if err := w.ledger.save(ctx, tx); err != nil {
-			return err
-		}
-		if err := checkpoint.NoteDropped(ctx, tx, w.ledger.table, l.quoted()); err != nil {
-			return err
-		}
-		if err := w.dropIn(ctx, tx); err != nil {
-			return err
-		}
-		return w.yieldToReaders(ctx)
-	})
-	switch {
-	case errors.Is(err, errStays), pg.IsLocked(err):
-		return false, nil // row by row
-	case err != nil:
-		return false, err
-	}
-	if !w.Plan {
-		w.ledger.committed()
-	}
-	w.result.Deleted.plus(gone)
-	w.result.Dropped = append(w.result.Dropped, l.Schema+"."+l.Name)
-	return true, nil
-}
-
-func (w *walk) dropIn(ctx context.Context, tx pgx.Tx) error {
-	return w.again(ctx, func() error {
-		return pgx.BeginFunc(ctx, tx, func(part pgx.Tx) error {
-			_, err := part.Exec(ctx, "drop table "+w.table.leaf.quoted())
-			return err
-		})
-	})
-}
+// lockPause is the time that writers get after a failed attempt.
+const lockPause = time.Second
 
 // again tries something until it gets its lock.
 func (s *Sweeper) again(ctx context.Context, do func() error) error {
@@ -130,13 +68,11 @@ func (s *Sweeper) again(ctx context.Context, do func() error) error {
 		if err == nil || try == lockTries || !pg.IsLocked(err) {
 			return err
 		}
-		if err := s.pause(ctx, 5*lockTimeout); err != nil {
+		if err := s.pause(ctx, lockPause); err != nil {
 			return err
 		}
 	}
 }
-
-var errStays = errors.New("the partition has a row that must be kept")
 
 // newestSQL gives the last range of a table that is partitioned by one time.
 const newestSQL = `

@@ -333,14 +333,17 @@ select coalesce((select run from walpost.replay where finished_at is null and ex
        coalesce((select min(pid) from pg_locks where locktype = 'advisory' and not granted and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
             and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
 
+func (s *Sweeper) ask() Live {
+	if s.Ask == nil {
+		return Live{}
+	}
+	return s.Ask()
+}
+
 // rowsInUse says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
 // for a Pause. A gap that is not among those that the rule knows needs them, too.
 // So do a topic that was deleted, and a relay that cannot tell yet.
-func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
-	var live Live
-	if s.Ask != nil { // first: a gap that the relay writes meanwhile is in the database then
-		live = s.Ask()
-	}
+func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64, live Live) (reads bool, err error) {
 	var run, begun string
 	var refills checkpoint.Gap
 	var waits int32 // a PID

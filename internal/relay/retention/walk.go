@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -111,8 +112,12 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 }
 
 // yieldToReaders returns errInUse if a reader needs the rows.
-func (w *walk) yieldToReaders(ctx context.Context) error {
-	reads, err := w.rowsInUse(ctx, w.result, w.gaps)
+func (w *walk) yieldToReaders(ctx context.Context) error { return w.checkReaders(ctx, w.ask()) }
+
+// checkReaders is yieldToReaders with an answer of Ask. That comes first, so that a gap which the relay records
+// meanwhile is in the database.
+func (w *walk) checkReaders(ctx context.Context, live Live) error {
+	reads, err := w.rowsInUse(ctx, w.result, w.gaps, live)
 	if err == nil && reads {
 		return errInUse
 	}
@@ -124,10 +129,11 @@ func (w *walk) sweepHeap(ctx context.Context, h *heap) error {
 	w.table.leaf = &h.leaf
 	whole := w.rule.blocked == "" && h.mayBeDropped(w.at)
 	if whole {
-		if dropped, err := w.drop(ctx); dropped || err != nil {
+		if dropped, err := w.dropWithRows(ctx); dropped || err != nil {
 			return err
 		}
 	}
+	before := w.result.Deleted.Rows
 	for l := range locations(h) {
 		if whole || l.changed || l.isDue(w.at) {
 			if err := w.visit(ctx, l); err != nil {
@@ -137,7 +143,10 @@ func (w *walk) sweepHeap(ctx context.Context, h *heap) error {
 		w.showProgress(l)
 	}
 	w.report(h)
-	return nil
+	if !whole || w.Plan || slices.ContainsFunc(h.spans, func(s span) bool { return !s.isEmpty() }) {
+		return nil
+	}
+	return w.dropEmptied(ctx, w.result.Deleted.Rows-before)
 }
 
 // visit applies the rule to a span. A span with a locked piece keeps its counts, and stays due.
