@@ -37,13 +37,13 @@ func RequireEventStatements(o RequireEventOptions) ([]string, error) {
 	}
 	first := g.outboxes[0]
 	if o.Remove {
-		return []string{g.block(first, "remove"), g.block(first, "prune")}, nil
+		return []string{g.block(first, "remove", "drop"), g.block(first, "prune")}, nil
 	}
 	var list []string
 	for _, outbox := range g.outboxes {
 		list = append(list, g.block(outbox, "check", "note"))
 	}
-	return append(list, g.block(first, "check", "guard"), g.block(first, "prune")), nil
+	return append(list, g.block(first, "check", "drop", "guard"), g.block(first, "prune")), nil
 }
 
 // eventGuard is a validated RequireEventOptions.
@@ -124,12 +124,11 @@ func (g *eventGuard) placeholders(outbox pgx.Identifier) *strings.Replacer {
 	setting := "walpost.event_" + key
 	function := slices.Clone(g.outboxes[0])
 	function[len(function)-1] = derivedName(function[len(function)-1], "_walpost_event")
+	arguments := quoteLiterals(append([]string{setting, g.mode}, names...)...)
 	return strings.NewReplacer(
 		"{table}", g.table.Sanitize(),
 		"{table name}", quoteLiterals(displayName(g.table)),
 		"{column names}", "array["+quoteLiterals(g.columns...)+"]::text[]",
-		"{old}", g.comparedRow("old"),
-		"{new}", g.comparedRow("new"),
 		"{outbox}", outbox.Sanitize(),
 		"{outbox name}", quoteLiterals(displayName(outbox)),
 		"{outbox names}", "array["+quoteLiterals(names...)+"]::regclass[]",
@@ -137,21 +136,9 @@ func (g *eventGuard) placeholders(outbox pgx.Identifier) *strings.Replacer {
 		"{function name}", quoteLiterals(displayName(function)+"()"),
 		"{note}", "walpost_event_"+key,
 		"{setting}", setting,
-		"{arguments}", quoteLiterals(append([]string{setting, g.mode}, names...)...),
+		"{arguments}", arguments,
+		"{arguments text}", quoteLiterals(arguments),
 	)
-}
-
-// comparedRow returns the guarded columns of the trigger's record old or new. The SQL compares these rows by the
-// function behind the operator *<>, because the dump of that operator between row constructors cannot be restored.
-func (g *eventGuard) comparedRow(record string) string {
-	if len(g.columns) == 0 {
-		return record + ".*"
-	}
-	var fields []string
-	for _, column := range g.columns {
-		fields = append(fields, record+"."+pgx.Identifier{column}.Sanitize())
-	}
-	return "row(" + strings.Join(fields, ", ") + ")"
 }
 
 var plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)

@@ -85,11 +85,14 @@ func TestRequireEventJudgesTransactions(t *testing.T) {
 		"begin; set local walpost.require_event = 'OFF'; CHANGE; commit",
 		"begin; set local walpost.require_event = warn; CHANGE; EVENT; commit",
 		"begin; set local session_replication_role = replica; CHANGE; commit",
+		"begin; set local check_function_bodies = false; select set_config('search_path', '', true); insert into public.orders values (3); commit",
 	} {
 		r.run("", script)
 	}
 	for _, script := range []string{
 		"EVENT; CHANGE",
+		"begin; set local check_function_bodies = false; insert into orders values (2); commit",
+		"begin; select set_config('search_path', '', true); insert into public.orders values (2); commit",
 		"begin; set local walpost.require_event = notice; CHANGE; commit",
 		"begin; CHANGE; savepoint s; EVENT; rollback to s; commit",
 		"begin; CHANGE; insert into events select 1 where false; commit",
@@ -103,6 +106,22 @@ func TestRequireEventJudgesTransactions(t *testing.T) {
 	r.require("", RequireEventOptions{Table: "orders"})
 	r.run("", "update orders set doc = doc")
 	r.run(noEvent, "update orders set old = 2")
+}
+
+func TestRequireEventAfterDroppingAColumn(t *testing.T) {
+	t.Parallel()
+	r := newGuardRig(t)
+	r.require("", RequireEventOptions{Table: "orders", Columns: []string{"id", "state", "doc", "old", "state"}})
+	r.run("2BP01", "alter table orders drop id")
+	r.run("", "alter table orders drop id cascade, drop doc cascade, add note text; update orders set note = 'unlisted'")
+	r.run(noEvent, "CHANGE")
+	r.run(noEvent, "update orders set old = 1")
+	r.run("", "begin; CHANGE; EVENT; commit")
+
+	r.require("", RequireEventOptions{Table: "orders", Columns: []string{"state", "note"}})
+	r.run("", "update orders set old = 1")
+	r.require("", RequireEventOptions{Table: "orders", Remove: true})
+	r.expect("0", guardObjects)
 }
 
 func TestRequireEventWarnsOncePerTransaction(t *testing.T) {

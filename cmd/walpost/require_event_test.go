@@ -69,6 +69,18 @@ func TestRequireEventCommandAndCheck(t *testing.T) {
 		run(0, "orders --warn")
 		check("repairing "+damage, "pass public.orders")
 	}
+	testkit.Exec(t, dsn, `alter table orders add total int, add "Note" text`)
+	for _, c := range []struct{ change, want string }{
+		{"alter table part disable trigger walpost_require_event_update_2", "fail"},
+		{"drop trigger walpost_require_event_update_3 on orders", "fail"},
+		{"comment on trigger walpost_require_event on orders is null", "pass"},
+		{"alter table orders drop total cascade, add total int", "fail"},
+		{"alter table orders drop state cascade; alter table orders rename total to amount", "pass"},
+	} {
+		run(0, "orders --columns state,total,Note")
+		testkit.Exec(t, dsn, c.change)
+		check(c.change, c.want+" public.orders")
+	}
 	run(0, "orders --remove")
 	check("--remove", "")
 }

@@ -48,6 +48,8 @@
   if (select bool_and(tgenabled in ('O', 'A')) is not true from pg_trigger
        where tgname = '{note}' and (tgrelid = {outbox name}::regclass or tgrelid in (select relid from pg_partition_tree({outbox name}))))
      or not exists (select from pg_trigger where tgname = '{note}' and tgrelid = {outbox name}::regclass) then
+    -- The WHEN condition notes the event and is never true, which saves a call. Earlier builds' triggers call the function.
     create or replace trigger {note} after insert on {outbox}
-      for each row execute function {function}('{setting}');
+      for each row when (pg_catalog.set_config('{setting}', 'on', true) is null)
+      execute function {function}('{setting}');
   end if;

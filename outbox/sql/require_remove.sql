@@ -3,5 +3,3 @@
                     and not exists (select from pg_trigger g where g.tgnargs > 1 and position(n.tgargs in g.tgargs) = 1)) then
     perform {table name}::regclass;
   end if;
-  drop trigger if exists walpost_require_event on {table};
-  drop trigger if exists walpost_require_event_update on {table};

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -147,4 +149,50 @@ func drawTransaction(random *rand.Rand, client int) (statements []string, correc
 		}
 	}
 	return append(statements, "commit"), now.announced || !now.changed
+}
+
+// TestRequireEventLetsADumpBeRestored reads the dump through a pipe. It then lacks the tables' sizes, and
+// pg_restore --jobs creates the parent's triggers before it has loaded the partitions.
+func TestRequireEventLetsADumpBeRestored(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	server := testkit.Postgres(t, 0)
+	run := func(tool string, args ...string) []byte {
+		path, err := server.Server.Tool(t.Context(), tool)
+		must.OK(t, err)
+		cmd := exec.CommandContext(t.Context(), path, args...)
+		cmd.Stderr = t.Output()
+		output, err := cmd.Output()
+		must.OK(t, err)
+		return output
+	}
+	source := server.NewDB(t)
+	testkit.Exec(t, source, `create table outbox_events (id int);
+		create table orders (id int primary key, status text, total int) partition by hash (id)`)
+	for i := range 12 {
+		testkit.Exec(t, source, fmt.Sprintf("create table orders_%d partition of orders for values with (modulus 12, remainder %[1]d)", i))
+	}
+	testkit.Exec(t, source, "insert into orders select generate_series(1, 12000)")
+	guard, err := outbox.RequireEventStatements(outbox.RequireEventOptions{Table: "orders", Columns: []string{"status", "total"}})
+	must.OK(t, err)
+	testkit.Exec(t, source, guard...)
+	dump := filepath.Join(t.TempDir(), "dump")
+	must.OK(t, os.WriteFile(dump, run("pg_dump", "--format=custom", source), 0o600))
+
+	target := server.NewDB(t)
+	conn := testkit.Connect(t, target)
+	for _, mode := range []string{"--jobs=4", "--data-only"} {
+		run("pg_restore", mode, "--dbname", target, dump)
+		var rows int
+		must.OK(t, conn.QueryRow(t.Context(), "select count(*) from orders").Scan(&rows))
+		if rows != 12000 {
+			t.Errorf("%s restored %d rows, want 12000", mode, rows)
+		}
+		for _, change := range []string{"insert into orders values (0)", "update orders set total = 1 where id = 1"} {
+			if _, err := conn.Exec(t.Context(), change); pg.SQLState(err) != "23000" {
+				t.Errorf("%q after %s: %v, want SQLSTATE 23000", change, mode, err)
+			}
+		}
+		testkit.ExecOn(t, conn, "truncate orders")
+	}
 }

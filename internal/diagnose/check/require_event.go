@@ -13,6 +13,7 @@ import (
 )
 
 // guardTriggersSQL returns the triggers of outbox.RequireEventStatements. One counts as enabled only if it is on every partition.
+// pg_get_triggerdef waits for a locked table, so it is called only for a guard that lacks the comment of a current one.
 const guardTriggersSQL = `
 select nspname, relname, tgname,
        array(select convert_from(decode(a, 'escape'), getdatabaseencoding())
@@ -20,19 +21,25 @@ select nspname, relname, tgname,
        array(select quote_ident(attname) from pg_depend join pg_attribute on attrelid = refobjid and attnum = refobjsubid
               where classid = 'pg_trigger'::regclass and objid = t.oid order by attnum),
        (with recursive family as (select t.oid, t.tgenabled union all select p.oid, p.tgenabled from family f join pg_trigger p on p.tgparentid = f.oid)
-        select bool_and(tgenabled in ('O', 'A')) from family)
+        select bool_and(tgenabled in ('O', 'A')) from family),
+       array(select quote_ident(attname) from pg_attribute
+              where attrelid = tgrelid and strpos(obj_description(t.oid, 'pg_trigger'), to_json(attname)::text) > 0 order by attnum),
+       case when tgname = 'walpost_require_event' and obj_description(t.oid, 'pg_trigger') is null
+            then pg_get_triggerdef(t.oid) !~ 'check_function_bodies' else false end
   from pg_trigger t join pg_class c on c.oid = tgrelid join pg_namespace n on n.oid = relnamespace
  where tgparentid = 0
-   and (tgname in ('walpost_require_event', 'walpost_require_event_update') and tgnargs > 2 or tgname ~ '^walpost_event_[0-9a-f]{12}$' and tgnargs = 1)
+   and (tgname ~ '^walpost_require_event(_update(_[0-9]+)?)?$' and tgnargs > 2 or tgname ~ '^walpost_event_[0-9a-f]{12}$' and tgnargs = 1)
  order by 1, 2, 3`
 
 // guardTrigger is a trigger on a guarded table, or the one on an outbox that notes events.
 type guardTrigger struct {
-	table   slot.Table
-	name    string
-	args    []string // the setting that connects both; on a guarded table, also the mode and the outboxes
-	columns []string
-	enabled bool
+	table    slot.Table
+	name     string
+	args     []string // the setting that connects both; on a guarded table, also the mode and the outboxes
+	columns  []string
+	enabled  bool
+	listed   []string // the columns in the trigger's comment that still exist
+	outdated bool     // it does not waive the restore of a dump
 }
 
 func (t guardTrigger) isNote() bool { return len(t.args) < 3 }
@@ -57,7 +64,7 @@ type guardTriggers []guardTrigger
 func (d *database) checkGuards(ctx context.Context) {
 	rows, _ := d.conn.Query(ctx, guardTriggersSQL) // CollectRows returns the error
 	triggers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t guardTrigger, err error) {
-		err = row.Scan(&t.table.Schema, &t.table.Name, &t.name, &t.args, &t.columns, &t.enabled)
+		err = row.Scan(&t.table.Schema, &t.table.Name, &t.name, &t.args, &t.columns, &t.enabled, &t.listed, &t.outdated)
 		return t, err
 	})
 	f := &d.facts.Guards
@@ -101,10 +108,25 @@ func (all guardTriggers) outboxesOf(guard guardTrigger, configured []slot.Table)
 }
 
 func (all guardTriggers) describe(guard guardTrigger, outboxes []slot.Table) health.CheckGuard {
-	update := all.find(guard.table, "walpost_require_event_update")
+	insert := all.find(guard.table, "walpost_require_event")
+	updates := slices.DeleteFunc(slices.Clone(all), func(t guardTrigger) bool {
+		return t.table != guard.table || !strings.HasPrefix(t.name, "walpost_require_event_update")
+	})
 	g := health.CheckGuard{
-		Table: guard.table.String(), Columns: update.columns, Warn: guard.args[1] == "warn",
-		Enabled: update.enabled && all.find(guard.table, "walpost_require_event").enabled,
+		Table:    guard.table.String(),
+		Warn:     guard.args[1] == "warn",
+		Enabled:  insert.enabled && len(updates) > 0,
+		Outdated: insert.outdated,
+	}
+	for _, update := range updates {
+		g.Columns = append(g.Columns, update.columns...)
+		g.Enabled = g.Enabled && update.enabled
+	}
+	for _, column := range insert.listed {
+		if !slices.Contains(g.Columns, column) {
+			g.Columns = append(g.Columns, column)
+			g.Enabled = false
+		}
 	}
 	for _, outbox := range outboxes {
 		if !all.find(outbox, guard.noteName()).enabled {

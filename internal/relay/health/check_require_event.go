@@ -20,7 +20,8 @@ type CheckGuard struct {
 	Table        string
 	Columns      []string // empty for all
 	Warn         bool
-	Enabled      bool   // both of its triggers exist and fire
+	Enabled      bool   // all of its triggers exist and fire
+	Outdated     bool   // an earlier build installed it
 	BrokenOutbox string // an outbox whose trigger is missing or disabled
 }
 
@@ -47,6 +48,9 @@ func (f CheckGuards) check(w *checkWriter) {
 		case g.BrokenOutbox != "":
 			item.advise(Fail, fmt.Sprintf("the trigger on outbox %s is missing or disabled, as after replacing that table, so a change to %s %s even with its event",
 				g.BrokenOutbox, target, effect), reinstall)
+		case g.Outdated:
+			item.advise(Warn, fmt.Sprintf("a change to %s without an event %s, but the guard is outdated: "+
+				"it can fire during pg_restore, and dropping one listed column leaves the others unguarded", target, effect), reinstall)
 		default:
 			item.pass("a change to %s without an event %s", target, effect)
 		}
