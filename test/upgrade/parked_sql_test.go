@@ -26,13 +26,17 @@ func TestStoredParkedEventsInSQL(t *testing.T) {
 func TestOldConsumersOnNewTables(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	conn := testkit.Connect(t, dsn)
-	_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
-	must.OK(t, err)
-	outputOf(t, release{commit: "2f246b02"}.buildFixture(t, "parked"), dsn)
-	finishInSQL(t, conn, "go")
-	finishInSQL(t, conn, "sql")
+	for _, commit := range []string{"2f246b02", "9ad92851"} {
+		t.Run(commit, func(t *testing.T) {
+			dsn := testkit.Postgres(t, 0).NewDB(t)
+			conn := testkit.Connect(t, dsn)
+			_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
+			must.OK(t, err)
+			outputOf(t, release{commit: commit}.buildFixture(t, "parked"), dsn)
+			finishInSQL(t, conn, "go")
+			finishInSQL(t, conn, "sql")
+		})
+	}
 }
 
 // finishInSQL retries what testdata/parked has left for a consumer, and delivers all events again.
