@@ -37,6 +37,13 @@ groups:
           summary: Consumer {{ $labels.consumer }} has waited over 15 minutes for an earlier version.
           description: The earlier event is parked, quarantined or lost. The table parked_events names the aggregate.
 
+      - alert: WalpostConsumerStaleEvents
+        expr: max by (cluster, namespace, job, consumer) (walpost_consumer_stale_events) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} has skipped new events as stale.
+          description: Check that the records' key is the aggregate's id. The view consumer_failures shows the events for a day.
+
       - alert: WalpostConsumerParkedEvents
         expr: max by (cluster, namespace, job, consumer, reason) (walpost_consumer_parked{reason=~"failed|crash|too_old"}) > 0
         for: 10m

@@ -69,6 +69,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="WalpostConsumerVersionGap", consumer="billing"}', value: 1}
 
+  - name: stale events alert only if they were never applied
+    interval: 1m
+    input_series:
+      - {series: 'walpost_consumer_stale_events{consumer="billing", instance="a"}', values: 0 24x5}
+      - {series: 'walpost_consumer_stale_events{consumer="billing", instance="b"}', values: 0 24x5}
+      - {series: 'walpost_consumer_stale_events{consumer="replaying"}', values: 0x6}
+      - {series: 'walpost_consumer_messages_total{consumer="replaying", outcome="stale"}', values: 0+100x6}
+    promql_expr_test:
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="WalpostConsumerStaleEvents", consumer="billing"}', value: 1}
+
   - name: a parked event alerts once, unless a retry applies it
     interval: 1m
     input_series:

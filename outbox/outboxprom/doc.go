@@ -19,6 +19,7 @@
 //	walpost_consumer_parked{consumer,reason}            parked events that are not resolved
 //	walpost_consumer_gap_open{consumer}                 those of them that wait for a version
 //	walpost_consumer_gap_oldest_seconds{consumer}       since when the oldest of them waits
+//	walpost_consumer_stale_events{consumer}             stale events of the last day that were never applied
 //	walpost_consumer_processed_rows{consumer}           rows of processed_events, as the planner estimates them
 //	walpost_consumer_dedup_floor_seconds{consumer}      up to which age events are known again; none while nothing was forgotten
 //	walpost_consumer_poll_errors_total{consumer}        failed polls of the tables

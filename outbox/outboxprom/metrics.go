@@ -17,7 +17,7 @@ type Metrics struct {
 	messages, attempts                   *prometheus.CounterVec
 	released, errors, pollErrors         *prometheus.CounterVec
 	seconds, age                         *prometheus.HistogramVec
-	parked                               *prometheus.GaugeVec
+	parked, stale                        *prometheus.GaugeVec
 	gapOpen, gapOldest, processed, floor *prometheus.GaugeVec
 	lag, blocked                         *prometheus.GaugeVec
 	lost                                 *prometheus.CounterVec
@@ -64,6 +64,7 @@ func newMetrics() *Metrics {
 		seconds:    histogram("process_seconds", "Time to process an event, including retries and waits.", 0.0005, 9),
 		age:        histogram("event_age_seconds", "Age of an event when it was applied.", 0.005, 12),
 		parked:     gauge("parked", "Unresolved parked events, by reason.", "reason"),
+		stale:      gauge("stale_events", "Events of the last day that were never applied, because their aggregate had passed their version."),
 		gapOpen:    gauge("gap_open", "Parked events that wait for an earlier version."),
 		gapOldest:  gauge("gap_oldest_seconds", "Time since the oldest event that waits for an earlier version was parked."),
 		processed:  gauge("processed_rows", "Estimated rows in processed_events, across all consumers."),
@@ -77,7 +78,7 @@ func newMetrics() *Metrics {
 
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.messages, m.attempts, m.released, m.errors, m.pollErrors, m.seconds, m.age,
+		m.messages, m.attempts, m.released, m.errors, m.pollErrors, m.seconds, m.age, m.stale,
 		m.parked, m.gapOpen, m.gapOldest, m.processed, m.floor, m.lag, m.blocked, m.lost,
 	}
 }
@@ -166,6 +167,7 @@ func (m *Metrics) poll(ctx context.Context, consumer string, s Stater, every tim
 	}
 	m.gapOpen.WithLabelValues(consumer).Set(float64(stats.Parked[outbox.Gap]))
 	m.gapOldest.WithLabelValues(consumer).Set(stats.OldestGap.Seconds())
+	m.stale.WithLabelValues(consumer).Set(float64(stats.Stale))
 	m.processed.WithLabelValues(consumer).Set(float64(stats.Processed))
 	if stats.Floor.IsZero() {
 		m.floor.DeleteLabelValues(consumer)
@@ -177,7 +179,7 @@ func (m *Metrics) poll(ctx context.Context, consumer string, s Stater, every tim
 // forget removes the series whose values are not known any more.
 func (m *Metrics) forget(consumer string) {
 	m.parked.DeletePartialMatch(prometheus.Labels{"consumer": consumer})
-	for _, g := range []*prometheus.GaugeVec{m.gapOpen, m.gapOldest, m.processed, m.floor} {
+	for _, g := range []*prometheus.GaugeVec{m.gapOpen, m.gapOldest, m.stale, m.processed, m.floor} {
 		g.DeleteLabelValues(consumer)
 	}
 }

@@ -95,7 +95,7 @@ func TestPoll(t *testing.T) {
 	t.Parallel()
 	reg, m := setup(t)
 	gauges := []string{
-		"walpost_consumer_parked", "walpost_consumer_gap_open", "walpost_consumer_gap_oldest_seconds",
+		"walpost_consumer_parked", "walpost_consumer_gap_open", "walpost_consumer_gap_oldest_seconds", "walpost_consumer_stale_events",
 		"walpost_consumer_processed_rows", "walpost_consumer_dedup_floor_seconds", "walpost_consumer_poll_errors_total",
 	}
 	check := func(want string) {
@@ -106,7 +106,7 @@ func TestPoll(t *testing.T) {
 	}
 	full := outbox.Stats{
 		Parked: map[outbox.Reason]int64{outbox.Gap: 2, outbox.Failed: 1}, OldestGap: 90 * time.Second,
-		Processed: 1234, Floor: instant.Add(-time.Hour),
+		Stale: 24, Processed: 1234, Floor: instant.Add(-time.Hour),
 	}
 	const values = `
 # HELP walpost_consumer_gap_oldest_seconds Time since the oldest event that waits for an earlier version was parked.
@@ -125,6 +125,9 @@ walpost_consumer_parked{consumer="billing",reason="too_old"} 0
 # HELP walpost_consumer_processed_rows Estimated rows in processed_events, across all consumers.
 # TYPE walpost_consumer_processed_rows gauge
 walpost_consumer_processed_rows{consumer="billing"} 1234
+# HELP walpost_consumer_stale_events Events of the last day that were never applied, because their aggregate had passed their version.
+# TYPE walpost_consumer_stale_events gauge
+walpost_consumer_stale_events{consumer="billing"} 24
 `
 	const floor = `
 # HELP walpost_consumer_dedup_floor_seconds Maximum age at which an event can be deduplicated; older events are refused.

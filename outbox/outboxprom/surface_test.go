@@ -26,6 +26,7 @@ var released = []string{
 	"walpost_consumer_process_seconds {consumer}",
 	"walpost_consumer_processed_rows {consumer}",
 	"walpost_consumer_released_total {consumer}",
+	"walpost_consumer_stale_events {consumer}",
 }
 
 func TestMetricsAreKept(t *testing.T) {
