@@ -1,7 +1,10 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"errors"
+	"os"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgerrcode"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -22,8 +26,14 @@ func TestStoredGuard(t *testing.T) {
 	t.Run("replace", func(t *testing.T) {
 		conn := migrateGuarded(t)
 		wantGuardedOrders(t, conn)
-		requireEvent(t, conn, guard)
+		env := append(os.Environ(), "WALPOST_DSN="+conn.Config().ConnString(), "WALPOST_SINK=stdout")
+		wantGuardFinding(t, env, "warn")
+		_, err := runner.Command(t.Context(), today(t), env, "require-event", "orders", "--columns", "status,total")
+		must.OK(t, err)
+		wantGuardFinding(t, env, "pass")
 		wantGuardedOrders(t, conn)
+		testkit.ExecOn(t, conn, "alter table orders drop status cascade")
+		wantGuardFinding(t, env, "pass")
 	})
 	t.Run("remove", func(t *testing.T) {
 		conn := migrateGuarded(t)
@@ -34,6 +44,19 @@ func TestStoredGuard(t *testing.T) {
 			testkit.ExecOn(t, conn, change)
 		}
 	})
+}
+
+// wantGuardFinding compares the severity with which "walpost check" reports the guard.
+func wantGuardFinding(t *testing.T, env []string, severity string) {
+	t.Helper()
+	type finding struct{ Code, Subject, Severity string }
+	var report struct{ Findings []finding }
+	result, _ := runner.Command(t.Context(), today(t), env, "check", "-o", "json") // other checks fail without a slot
+	must.OK(t, json.Unmarshal([]byte(result.Stdout), &report))
+	want := finding{"require_event", "public.orders", severity}
+	if !slices.Contains(report.Findings, want) {
+		t.Errorf("got %v, want %v among them", report.Findings, want)
+	}
 }
 
 // migrateGuarded restores the database of testdata/guarded, and upgrades the library's tables.
