@@ -11,7 +11,10 @@ import (
 func (r *Runner) retryParked(ctx context.Context) {
 	var last lastError
 	for sleep(ctx, r.retryEvery) {
-		_, err := r.processor.retry(ctx)
+		report, err := r.processor.retry(ctx)
+		for err == nil && report.Applied > 0 { // more may be due than one round takes
+			report, err = r.processor.retry(ctx)
+		}
 		if ctx.Err() == nil && last.update(err) {
 			r.log.WarnContext(ctx, "cannot check parked events", errorAttrs(err)...)
 		}
