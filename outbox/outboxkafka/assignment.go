@@ -4,19 +4,19 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/segmentio/kafka-go"
-
-	"github.com/walpost/walpost/outbox"
 )
 
-// assignment is a partition that this member owns for one generation.
+// assignment is a partition that this member owns for one generation and one database server.
 type assignment struct {
 	runner      *Runner
 	log         *slog.Logger
 	topic       string
 	partition   int
-	groupOffset int64 // at the start of the generation; negative if the group had none
+	groupOffset groupOffset // before the partition was opened
+	rewinding   atomic.Bool // the partition started below groupOffset, and no lost effect has been reported
 
 	mu         sync.Mutex
 	place      bookmarks
@@ -35,15 +35,13 @@ type dispatcher interface {
 	flush(intake context.Context)
 }
 
-func newAssignment(r *Runner, topic string, partition int, groupOffset int64) *assignment {
+func newAssignment(r *Runner, topic string, partition int) *assignment {
 	return &assignment{
-		runner:      r,
-		log:         r.log.With("topic", topic, "partition", partition),
-		topic:       topic,
-		partition:   partition,
-		groupOffset: groupOffset,
-		place:       bookmarks{finished: outbox.Bookmark{Next: max(groupOffset, 0)}},
-		begun:       map[int64]begunEvent{},
+		runner:    r,
+		log:       r.log.With("topic", topic, "partition", partition),
+		topic:     topic,
+		partition: partition,
+		begun:     map[int64]begunEvent{},
 	}
 }
 
@@ -69,6 +67,7 @@ func (a *assignment) run(ctx context.Context, to dispatcher, fetchBytes int64) {
 			if _, ok := a.open(ctx); !ok {
 				return
 			}
+			a.rewinding.Store(false)
 			a.finishBelow(b.next)
 		}
 		if ctx.Err() != nil {
@@ -83,50 +82,23 @@ func (a *assignment) run(ctx context.Context, to dispatcher, fetchBytes int64) {
 	}
 }
 
-// start loads the partition's bookmark and positions the fetcher. It returns false if ctx ends first.
-func (a *assignment) start(ctx context.Context, f *fetcher) bool {
-	var first, end int64
-	ok := a.retryRead(ctx, func() (err error) {
-		first, end, err = a.queryBounds(ctx)
-		f.next = a.groupOffset
-		if err == nil && a.groupOffset < 0 {
-			f.next, err = a.queryStart(ctx, first, end)
-		}
-		return err
-	})
-	if !ok {
-		return false
-	}
-	stored, ok := a.open(ctx)
-	if !ok {
-		return false
-	}
-	if a.groupOffset < 0 && stored.Next >= 0 && stored.Next < first {
-		a.reportLoss(ctx, stored.Next, first) // the group's offset has expired too
-	}
-	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
-	a.updateBookmarks(func(b *bookmarks) {
-		*b = bookmarks{opened: true, uncommitted: true, finished: stored, committed: stored, stored: stored}
-		b.finished.Next = f.next
-	})
-	return true
-}
-
-// open calls Consumer.OpenPartition until it succeeds. It returns false if ctx ends first.
-func (a *assignment) open(ctx context.Context) (outbox.Bookmark, bool) {
-	a.mu.Lock()
-	next := a.place.finished.Next
-	end := a.end
-	a.mu.Unlock()
+// retryBlocking calls step until it succeeds, and meanwhile reports the partitions as blocked. It returns false if ctx ends first.
+func retryBlocking(ctx context.Context, step func() error, blocked ...*assignment) bool {
 	for wait := newBackoff(); ctx.Err() == nil; sleep(ctx, wait.next()) {
-		a.beginAttempt(next)
-		stored, err := a.runner.consumer.OpenPartition(ctx, a.topic, int32(a.partition), end)
-		a.endAttempt(ctx, next, err)
+		offsets := make([]int64, len(blocked))
+		for i, a := range blocked {
+			offsets[i] = a.bookmarks().finished.Next
+			a.beginAttempt(offsets[i])
+		}
+		err := step()
+		for i, a := range blocked {
+			a.endAttempt(ctx, offsets[i], err)
+		}
 		if err == nil {
-			return stored, true
+			return true
 		}
 	}
-	return outbox.Bookmark{}, false
+	return false
 }
 
 // retryRead calls read until it succeeds, and reports its errors as the partition's. It returns false if ctx ends first.

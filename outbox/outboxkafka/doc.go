@@ -40,20 +40,23 @@
 //     several exits the event is parked until you resume it through [Runner.Consumer].
 //   - Records expire unread. The runner logs and counts them, even if the group's offsets have expired too.
 //     Publish them again with "walpost replay". After a crash, the count can include the last seconds' applied events.
+//   - The database is restored, or fails over to a lagging standby. The runner returns to the offsets that
+//     it has stored there, and applies the lost events again. docs/reference/go-runner.md has the limits.
 //   - A topic is recreated. The runner logs that, finishes what it has fetched, and reads the new topic from its start.
 //   - The consumer's tables grow. Set Options.Sweep.
 //
-// Consumer.SharedName turns off the crash guard, and the copy of the offsets in the database that reveals expired offsets.
+// Consumer.SharedName turns off the crash guard, and the copy of the offsets in the database that reveals
+// expired offsets and restores.
 //
 // # Monitoring
 //
 // Create the runner with [New] or [NewSQL]. [Runner.Partitions] serves health checks. Package outboxprom exports
-// the lag, the blocked time, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
+// the lag, the blocked time, missing topics, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
 //
 // # Kafka clients
 //
-// The runner uses kafka-go, with one connection for each partition. kafka-go cannot read the subscriptions of other clients,
-// so in a mixed group either nobody or only the other client gets partitions. To switch clients, stop all members first.
+// The runner uses kafka-go, with one connection for each partition. [OAuthBearer] adds logins by token.
+// A group with members of another client is not supported: to switch clients, stop all members first.
 //
 // Records of aborted Kafka transactions are read too, because an event is committed in PostgreSQL before it is published.
 package outboxkafka

@@ -40,7 +40,7 @@ func errorAttrs(err error) []any {
 }
 
 const (
-	loginHint     = "check the dialer's SASL mechanism, user and password"
+	loginHint     = "check the dialer's SASL mechanism, and its user and password or its token"
 	brokerLogHint = "see the broker's log"
 	oneClientHint = "use a separate group for each Kafka client library; to switch libraries, stop all members of the group first"
 )
@@ -74,13 +74,19 @@ func isLoginRateLimit(err error) bool {
 	return errors.Is(err, kafka.SASLAuthenticationFailed) && strings.Contains(err.Error(), "Too many connects")
 }
 
-// explainJoinError adds a hint if kafka-go cannot read the subscription of a member that uses another client.
-func explainJoinError(err error) error {
-	if !strings.Contains(err.Error(), "unable to read metadata for member") {
+// explainClosedConnection names the dialer's missing settings as a likely cause.
+// A broker that requires SASL or TLS closes the connection without a reason.
+func (r *Runner) explainClosedConnection(err error) error {
+	var unset []string
+	if r.opt.Dialer.SASLMechanism == nil {
+		unset = append(unset, "SASLMechanism")
+	}
+	if r.opt.Dialer.TLS == nil {
+		unset = append(unset, "TLS")
+	}
+	if !isClosedByPeer(err) || len(unset) == 0 {
 		return err
 	}
-	if text, cut := strings.CutSuffix(err.Error(), ": %!w(<nil>)"); cut { // kafka-go wraps the wrong error
-		err = errors.New(text)
-	}
-	return withWay(&outbox.Error{Text: "another member of the group uses a different Kafka client", HintText: oneClientHint, Err: err})
+	hint := "unless the broker is down, it probably requires a setting that Options.Dialer lacks: " + strings.Join(unset, " or ")
+	return withWay(&outbox.Error{Text: "the connection was closed", HintText: hint, Err: err})
 }

@@ -89,9 +89,9 @@ func (f *fetcher) fetchBatch(ctx context.Context) (batch, error) {
 		b.sample = sampleOf(&b.records[len(b.records)-1])
 		b.next = b.sample.offset + 1
 	} else if f.next < result.end {
-		b.next++ // a transaction marker, or a record batch that compaction has emptied
+		b.next, err = f.skipEmptyRange(ctx, result)
 	}
-	return b, nil
+	return b, err
 }
 
 // fetchRecords fetches from an offset, and waits as long as a quota demands.

@@ -5,46 +5,95 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol/consumer"
 )
 
-// errRevoked is the cause with which a handler's context ends.
-var errRevoked = errors.New("the event exceeded the drain timeout during a rebalance or shutdown")
+// reopenPause keeps the runner from spinning while a pool has connections to both the old and the new server.
+const reopenPause = 200 * time.Millisecond
 
-// runGeneration processes the assigned partitions until they are revoked, and then drains and commits them.
+// errRevoked is the cause with which a handler's context ends.
+var errRevoked = errors.New("the event exceeded the drain timeout during a rebalance, failover or shutdown")
+
+// runGeneration processes the assigned partitions until they are revoked, ctx ends, or the topics' partitions change.
+func (r *Runner) runGeneration(ctx context.Context, group *membership, partitions []consumer.TopicPartition) {
+	var names []string
+	for _, topic := range partitions {
+		for _, partition := range topic.Partitions {
+			names = append(names, fmt.Sprintf("%s/%d", topic.Topic, partition))
+		}
+	}
+	r.log.InfoContext(ctx, "partitions assigned", "partitions", names, "generation", group.generation)
+
+	assigned, revoke := context.WithCancelCause(ctx)
+	defer revoke(nil)
+	var watching sync.WaitGroup
+	watching.Go(func() { revoke(group.sendHeartbeats(assigned)) })
+	watching.Go(func() { revoke(r.watchTopics(assigned)) })
+	for assigned.Err() == nil {
+		r.runOnServer(assigned, group, r.newAssignments(partitions))
+		sleep(assigned, reopenPause)
+	}
+	watching.Wait()
+	r.setAssignments(nil)
+	r.log.InfoContext(ctx, "partitions released", "partitions", names, "generation", group.generation, "cause", context.Cause(assigned))
+}
+
+func (r *Runner) newAssignments(partitions []consumer.TopicPartition) []*assignment {
+	var assignments []*assignment
+	for _, topic := range partitions {
+		for _, partition := range topic.Partitions {
+			assignments = append(assignments, newAssignment(r, topic.Topic, int(partition)))
+		}
+	}
+	return assignments
+}
+
+// runOnServer processes the partitions until ctx ends or the database server changes, and then drains and closes them.
 // It has two contexts: when intake ends no further event begins, and handlers ends Drain later.
-func (r *Runner) runGeneration(ctx, assigned context.Context, gen *kafka.Generation) {
-	intake, stopIntake := context.WithCancel(assigned)
+func (r *Runner) runOnServer(ctx context.Context, group *membership, assignments []*assignment) {
+	intake, stopIntake := context.WithCancel(ctx)
 	defer stopIntake()
 	handlers, cancelHandlers := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancelHandlers(nil)
-
-	var assignments []*assignment
-	var names []string
-	for topic, partitions := range gen.Assignments {
-		for _, p := range partitions {
-			assignments = append(assignments, newAssignment(r, topic, p.ID, p.Offset))
-			names = append(names, fmt.Sprintf("%s/%d", topic, p.ID))
-		}
-	}
 	r.setAssignments(assignments)
-	r.log.InfoContext(ctx, "partitions assigned", "partitions", names, "generation", gen.ID)
+
+	var serverChanged atomic.Bool
+	onChange := func(cause error) {
+		serverChanged.Store(true)
+		stopIntake()
+		r.log.InfoContext(ctx, "reopening the partitions at their stored offsets", "cause", cause)
+	}
+	var unpin func()
+	pin := func() (err error) {
+		unpin, err = r.consumer.PinServer(intake, onChange)
+		return err
+	}
+	load := func() error { return group.loadOffsets(intake, assignments) }
+	if !retryBlocking(intake, load, assignments...) || !retryBlocking(intake, pin, assignments...) {
+		return
+	}
+	defer unpin()
 
 	var running sync.WaitGroup
 	r.startAssignments(intake, handlers, assignments, &running)
 	running.Go(func() { r.saveBookmarks(intake, assignments) })
-	r.commitUntilRebalance(intake, gen, assignments)
+	for sleep(intake, r.opt.CommitEvery) {
+		r.commitOffsets(ctx, group, assignments)
+	}
 
-	stopIntake()
 	drain := time.AfterFunc(r.opt.Drain, func() { cancelHandlers(errRevoked) })
 	r.awaitHandlers(&running, r.opt.Drain)
 	drain.Stop()
-	r.commitOffsets(ctx, gen, assignments)
-	r.closePartitions(ctx, assignments)
-	r.setAssignments(nil)
-	r.log.InfoContext(ctx, "partitions released", "partitions", names, "generation", gen.ID)
+	if !serverChanged.Load() {
+		r.commitOffsets(ctx, group, assignments)
+	}
+	// After a change, this only ends the crash guards, since the consumer refuses the bookmarks.
+	if err := r.closePartitions(ctx, assignments); err != nil && !serverChanged.Load() {
+		r.log.WarnContext(ctx, "cannot store offsets in the database", errorAttrs(err)...)
+	}
 }
 
 // startAssignments starts the goroutines that fetch and process the partitions.
@@ -59,23 +108,5 @@ func (r *Runner) startAssignments(intake, handlers context.Context, assignments 
 			to = pool.newQueue(a)
 		}
 		running.Go(func() { a.run(intake, to, r.opt.fetchBytes(len(assignments))) })
-	}
-}
-
-// commitUntilRebalance commits offsets until ctx ends or the topics' partitions change.
-func (r *Runner) commitUntilRebalance(ctx context.Context, gen *kafka.Generation, assignments []*assignment) {
-	commit := time.Tick(r.opt.CommitEvery)
-	watch := time.Tick(r.opt.WatchEvery)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-commit:
-			r.commitOffsets(ctx, gen, assignments)
-		case <-watch:
-			if r.refreshPartitionCounts(ctx) {
-				return
-			}
-		}
 	}
 }

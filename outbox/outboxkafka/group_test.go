@@ -168,14 +168,14 @@ func TestNewPartitions(t *testing.T) {
 	later := testkit.Unique("later")
 	m := r.start(Options{Topics: []string{r.topic, later}, WatchEvery: 50 * time.Millisecond})
 	testkit.Await(t, "the first partition", func() bool { return m.owned() == 1 })
-	if m.log.count("topics do not exist yet") != 1 {
+	if m.log.count("topics do not exist yet") != 1 || m.progress().MissingTopics != 1 {
 		t.Errorf("log:\n%s", m.log)
 	}
 	r.publish(event(0, "a", 1))
 	r.awaitEffects(1)
 	r.grow(2)
 	r.createTopic(later, 1)
-	testkit.Await(t, "three partitions", func() bool { return m.owned() == 3 })
+	testkit.Await(t, "three partitions", func() bool { return m.owned() == 3 && m.progress().MissingTopics == 0 })
 	other := *r
 	other.topic = later
 	other.publish(event(0, "c", 1))

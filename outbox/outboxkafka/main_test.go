@@ -182,6 +182,7 @@ func (r *rig) startOn(db outbox.Beginner, o Options) *member {
 		r.Fatal(err)
 	}
 	runner.retryEvery = 50 * time.Millisecond
+	runner.bookmarkEvery = 200 * time.Millisecond
 	runner.abandonAfter = cmp.Or(r.abandonAfter, runner.abandonAfter)
 	m.Runner = runner
 	ctx, cancel := context.WithCancel(context.Background())

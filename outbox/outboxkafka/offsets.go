@@ -3,19 +3,14 @@ package outboxkafka
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
-
-	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/outbox"
 )
 
-const (
-	// bookmarkInterval is the least time between two writes of a partition's bookmark.
-	bookmarkInterval = 5 * time.Second
-	// closeTimeout bounds how long the database can delay a rebalance or a shutdown.
-	closeTimeout = 3 * time.Second
-)
+// closeTimeout bounds how long the database can delay a rebalance or a shutdown.
+const closeTimeout = 3 * time.Second
 
 // bookmarks is a partition's place at its three stages. A bookmark is stored only after Kafka has
 // its offset; otherwise a recreated topic's sample could vouch for an offset in the old topic.
@@ -50,23 +45,24 @@ func (a *assignment) finishBelow(next int64) {
 
 // commitOffsets commits the offsets that have moved. After a failure the next call repeats
 // them, or else the next owner deduplicates their events.
-func (r *Runner) commitOffsets(ctx context.Context, gen *kafka.Generation, assignments []*assignment) {
-	offsets := map[string]map[int]int64{}
+func (r *Runner) commitOffsets(ctx context.Context, group *membership, assignments []*assignment) {
 	sent := map[*assignment]outbox.Bookmark{}
 	for _, a := range assignments {
 		if b := a.bookmarks(); b.uncommitted {
-			if offsets[a.topic] == nil {
-				offsets[a.topic] = map[int]int64{}
-			}
-			offsets[a.topic][a.partition] = b.finished.Next
 			sent[a] = b.finished
 		}
 	}
-	if err := gen.CommitOffsets(offsets); err != nil {
-		r.log.WarnContext(ctx, "cannot commit offsets", "err", err)
+	if len(sent) == 0 {
 		return
 	}
+	accepted, err := group.commit(ctx, sent)
+	if err != nil {
+		r.log.WarnContext(ctx, "cannot commit offsets", "err", err)
+	}
 	for a, committed := range sent {
+		if !slices.Contains(accepted[a.topic], a.partition) {
+			continue
+		}
 		a.updateBookmarks(func(b *bookmarks) {
 			b.committed = committed
 			b.uncommitted = b.finished != committed
@@ -84,7 +80,7 @@ func (r *Runner) saveBookmarks(ctx context.Context, assignments []*assignment) {
 			if place.committed == place.stored {
 				continue
 			}
-			wait = bookmarkInterval
+			wait = r.bookmarkEvery
 			err := r.consumer.SaveBookmark(ctx, place.committed)
 			if ctx.Err() == nil && last.update(err) {
 				r.log.WarnContext(ctx, "cannot store offsets in the database", errorAttrs(err)...)
@@ -98,7 +94,7 @@ func (r *Runner) saveBookmarks(ctx context.Context, assignments []*assignment) {
 }
 
 // closePartitions stores the last bookmarks, and tells the crash guard that the handlers have ended.
-func (r *Runner) closePartitions(ctx context.Context, assignments []*assignment) {
+func (r *Runner) closePartitions(ctx context.Context, assignments []*assignment) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	var failure error
@@ -107,7 +103,5 @@ func (r *Runner) closePartitions(ctx context.Context, assignments []*assignment)
 			failure = cmp.Or(failure, r.consumer.ClosePartition(ctx, b.committed))
 		}
 	}
-	if failure != nil {
-		r.log.WarnContext(ctx, "cannot store offsets in the database", errorAttrs(failure)...)
-	}
+	return failure
 }

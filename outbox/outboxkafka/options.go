@@ -27,6 +27,7 @@ type Options struct {
 	Consumer outbox.ConsumerOptions
 
 	// Dialer has the TLS, SASL and client id of all connections. The default is plain TCP. Its Resolver is not used.
+	// To log in with a token, see OAuthBearer.
 	Dialer *kafka.Dialer
 	// Start is where a partition is read from if the group has no offset: kafka.FirstOffset (the default), or
 	// kafka.LastOffset, which skips the records that are older than the group.
@@ -64,8 +65,9 @@ type Options struct {
 	// AnyID accepts event ids that are not UUIDs: see outbox.ParseOptions.
 	AnyID bool
 
-	// NotAnEvent is called for a record that outbox.Parse refuses, and returns nil to skip it. Without
-	// it, or while it returns an error, the record blocks its partition, or with Workers its key.
+	// NotAnEvent is called for a record that outbox.Parse refuses, and returns nil to skip it. While it returns
+	// an error, the record blocks its partition, or with Workers its key. Without it, every such record
+	// blocks, except that a tombstone (a key, a null value and no id) is skipped.
 	NotAnEvent func(ctx context.Context, record kafka.Message, why error) error
 
 	// Log defaults to slog.Default.
@@ -94,6 +96,9 @@ func (o *Options) setDefaults() {
 	o.RebalanceTimeout = cmp.Or(o.RebalanceTimeout, 30*time.Second)
 	o.WatchEvery = cmp.Or(o.WatchEvery, 30*time.Second)
 	o.SweepEvery = cmp.Or(o.SweepEvery, 6*time.Hour)
+	if len(o.Balancers) == 0 {
+		o.Balancers = []kafka.GroupBalancer{kafka.RangeGroupBalancer{}, kafka.RoundRobinGroupBalancer{}}
+	}
 	o.Dialer = cmp.Or(o.Dialer, &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true})
 	o.Log = cmp.Or(o.Log, slog.Default())
 	o.Consumer.Name = cmp.Or(o.Consumer.Name, o.Group)
@@ -129,6 +134,9 @@ func (o *Options) validate(hasHandler bool) error {
 	}
 	return o.Sweep.Check(o.Consumer)
 }
+
+// coordinatorTimeout bounds a request that the group's coordinator can answer at once.
+func (o *Options) coordinatorTimeout() time.Duration { return min(5*time.Second, o.SessionTimeout/2) }
 
 // fetchBytes returns the size of a fetch. Each partition holds two fetches at a time. With
 // workers they are smaller, which leaves most of MaxBytes to the queues of blocked keys.

@@ -55,7 +55,7 @@ func TestPanicLeavesTheLane(t *testing.T) {
 	}
 	runner.client = r.client
 	// The test runs the lane itself, so that it can survive the panic.
-	a := newAssignment(runner, r.topic, 0, 0)
+	a := newAssignment(runner, r.topic, 0)
 	var left atomic.Bool
 	go func() {
 		defer func() { left.Store(recover() == "bug") }()

@@ -42,10 +42,11 @@ func (p sqlProcessor) retry(ctx context.Context) (outbox.ResumeReport, error) {
 }
 
 // processRecords processes up to Batch of the records, and returns how many leading ones it finished.
-func (r *Runner) processRecords(ctx context.Context, records []kafka.Message) (int, error) {
+func (a *assignment) processRecords(ctx context.Context, records []kafka.Message) (int, error) {
+	r := a.runner
 	var ms []outbox.Message
 	for i := range min(len(records), r.opt.Batch) {
-		m, err := r.opt.parse(&records[i])
+		m, err := parse(&records[i], outbox.ParseOptions{AnyID: r.opt.AnyID})
 		if err != nil && i == 0 {
 			return r.skipNonEvent(ctx, records[0], err)
 		}
@@ -55,12 +56,16 @@ func (r *Runner) processRecords(ctx context.Context, records []kafka.Message) (i
 		ms = append(ms, m)
 	}
 	results, err := r.processor.process(ctx, ms)
+	a.reportLostEffects(ctx, results)
 	return len(results), err
 }
 
-// skipNonEvent returns 1 if the application lets the record be skipped.
+// skipNonEvent returns 1 if the application lets the record be skipped. By default only a tombstone is.
 func (r *Runner) skipNonEvent(ctx context.Context, record kafka.Message, why error) (int, error) {
 	if r.opt.NotAnEvent == nil {
+		if isTombstone(&record) {
+			return 1, nil
+		}
 		return 0, why
 	}
 	if err := r.opt.NotAnEvent(ctx, record, why); err != nil {
@@ -69,7 +74,13 @@ func (r *Runner) skipNonEvent(ctx context.Context, record kafka.Message, why err
 	return 1, nil
 }
 
-func (o *Options) parse(record *kafka.Message) (outbox.Message, error) {
+// isTombstone reports whether the record has a key, a null value and no id. AnyID refuses only a missing id.
+func isTombstone(record *kafka.Message) bool {
+	_, err := parse(record, outbox.ParseOptions{AnyID: true})
+	return record.Key != nil && record.Value == nil && err != nil
+}
+
+func parse(record *kafka.Message, o outbox.ParseOptions) (outbox.Message, error) {
 	headers := func(yield func(string, []byte) bool) {
 		for _, h := range record.Headers {
 			if !yield(h.Key, h.Value) {
@@ -80,5 +91,5 @@ func (o *Options) parse(record *kafka.Message) (outbox.Message, error) {
 	return outbox.ParseWith(outbox.Record{
 		Topic: record.Topic, Partition: int32(record.Partition), Offset: record.Offset,
 		Key: record.Key, Value: record.Value, Time: record.Time,
-	}, headers, outbox.ParseOptions{AnyID: o.AnyID})
+	}, headers, o)
 }

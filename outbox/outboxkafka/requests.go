@@ -72,16 +72,14 @@ func (a *assignment) listOffsets(ctx context.Context, requests ...kafka.OffsetRe
 type fetchResult struct {
 	records []kafka.Message
 	end     int64
+	batches []batchStart
 	// throttle is set instead of the other fields if a quota makes the client wait.
 	throttle time.Duration
 }
 
 // requestRecords sends one fetch request. It bypasses kafka.Client.Fetch, which reports a throttled answer as a missing topic.
 func (a *assignment) requestRecords(ctx context.Context, from, maxBytes int64) (fetchResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, longPoll+requestTimeout)
-	defer cancel()
-	client := a.runner.client
-	message, err := client.Transport.RoundTrip(ctx, client.Addr, &fetch.Request{
+	response, err := send[*fetch.Response](ctx, a.runner.client, longPoll+requestTimeout, &fetch.Request{
 		ReplicaID: -1, SessionID: -1, SessionEpoch: -1,
 		MaxWaitTime: int32(longPoll.Milliseconds()), MinBytes: 1, MaxBytes: int32(maxBytes),
 		Topics: []fetch.RequestTopic{{Topic: a.topic, Partitions: []fetch.RequestPartition{{
@@ -92,7 +90,7 @@ func (a *assignment) requestRecords(ctx context.Context, from, maxBytes int64) (
 	if err != nil {
 		return fetchResult{}, fmt.Errorf("fetch: %w", err)
 	}
-	switch response := message.(*fetch.Response); {
+	switch {
 	case response.ErrorCode != 0:
 		return fetchResult{}, kafka.Error(response.ErrorCode)
 	case len(response.Topics) > 0 && len(response.Topics[0].Partitions) > 0:
@@ -113,6 +111,9 @@ func (a *assignment) decodeRecords(p *fetch.ResponsePartition, from int64) (fetc
 	if !hasBatches && from < result.end {
 		// This happens when tiered storage is slow, and does not mean that the offset is empty.
 		return result, fmt.Errorf("the broker returned no records from offset %d, although the partition ends at %d", from, result.end)
+	}
+	if hasBatches {
+		result.batches = batchStarts(stream)
 	}
 	for hasBatches {
 		r, err := stream.ReadRecord()

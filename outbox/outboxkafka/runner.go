@@ -22,11 +22,13 @@ type Runner struct {
 	processor processor
 	client    *kafka.Client
 
-	retryEvery   time.Duration // the interval between checks for due parked events
-	abandonAfter time.Duration // how long to wait for a handler whose context has ended
+	retryEvery    time.Duration // the interval between checks for due parked events
+	bookmarkEvery time.Duration // the least time between two writes of a partition's bookmark
+	abandonAfter  time.Duration // how long to wait for a handler whose context has ended
 
 	running         atomic.Bool
-	lost            atomic.Int64   // records that were removed unread
+	lost            atomic.Int64 // records that were removed unread
+	missingTopics   atomic.Int64
 	partitionCounts map[string]int // by topic, as seen before the last join
 
 	mu          sync.Mutex
@@ -88,7 +90,10 @@ func newRunner(o Options, hasHandler bool) (*Runner, error) {
 	if err := o.validate(hasHandler); err != nil {
 		return nil, err
 	}
-	r := &Runner{opt: o, log: o.Log.With("group", o.Group), retryEvery: 10 * time.Second, abandonAfter: 10 * time.Second}
+	r := &Runner{
+		opt: o, log: o.Log.With("group", o.Group),
+		retryEvery: 10 * time.Second, bookmarkEvery: 5 * time.Second, abandonAfter: 10 * time.Second,
+	}
 	r.opt.Consumer.Progress = r.progress
 	return r, nil
 }

@@ -174,7 +174,7 @@ func TestRejectedGap(t *testing.T) {
 	if p := m.Partitions()[0]; !errors.Is(p.Err, outbox.ErrGap) {
 		t.Errorf("partition 0: %+v, want ErrGap", p)
 	}
-	message, err := new(Options).parse(&missing)
+	message, err := parse(&missing, outbox.ParseOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,16 +264,8 @@ func TestI7FetchBytes(t *testing.T) {
 // A member with another Kafka client in the group is named as the cause.
 func TestAnotherClientIsExplained(t *testing.T) {
 	t.Parallel()
-	other := errors.New("unable to read metadata for member, rdkafka-1: %!w(<nil>)") // as kafka-go 0.4.51 says it
-	for _, err := range []error{explainJoinError(other), (&Runner{}).refusal("join", kafka.InconsistentGroupProtocol)} {
-		if args := errorAttrs(err); len(args) != 4 || !strings.Contains(args[3].(string), "stop all members") {
-			t.Errorf("%v: %v", err, args)
-		}
-	}
-	if text := explainJoinError(other).Error(); strings.Contains(text, "%!") || !strings.Contains(text, "rdkafka-1") {
-		t.Errorf("the error says %q", text)
-	}
-	if explainJoinError(errDown) != errDown {
-		t.Error("any error is one of another client")
+	err := (&Runner{}).refusal("join", kafka.InconsistentGroupProtocol)
+	if args := errorAttrs(err); len(args) != 4 || !strings.Contains(args[3].(string), "stop all members") {
+		t.Errorf("%v: %v", err, args)
 	}
 }

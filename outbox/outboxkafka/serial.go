@@ -19,7 +19,7 @@ func (d serialDispatcher) dispatch(intake context.Context, records []kafka.Messa
 			return
 		}
 		d.beginAttempt(records[0].Offset)
-		finished, err := d.runner.processRecords(d.handlers, records)
+		finished, err := d.processRecords(d.handlers, records)
 		if finished > 0 {
 			d.finishBelow(records[finished-1].Offset + 1)
 			d.endAttempt(intake, records[0].Offset, nil)

@@ -50,7 +50,7 @@ func (r *Runner) Partitions() []Partition {
 func (r *Runner) progress() outbox.Progress {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	total := outbox.Progress{Lost: r.lost.Load(), Blocked: age(r.outside.since)}
+	total := outbox.Progress{Lost: r.lost.Load(), Blocked: age(r.outside.since), MissingTopics: int(r.missingTopics.Load())}
 	for _, a := range r.assignments {
 		p, blocked := a.status()
 		total.Lag += p.End - p.Next

@@ -1,31 +1,17 @@
 package outboxkafka
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
 )
 
-// newClient returns a client with the dialer's settings, and the function that closes its connections.
-func (r *Runner) newClient() (*kafka.Client, func()) {
-	d := r.opt.Dialer
-	dial := d.DialFunc
-	if dial == nil {
-		dial = (&net.Dialer{Timeout: d.Timeout, KeepAlive: d.KeepAlive, LocalAddr: d.LocalAddr, FallbackDelay: d.FallbackDelay}).DialContext
-	}
-	transport := &kafka.Transport{
-		Dial: dial, DialTimeout: cmp.Or(d.Timeout, 10*time.Second), ClientID: d.ClientID, TLS: d.TLS, SASL: d.SASLMechanism,
-		MetadataTTL: 2 * time.Second, MetadataTopics: r.opt.Topics,
-	}
-	return &kafka.Client{Addr: kafka.TCP(r.opt.Brokers...), Transport: transport}, transport.CloseIdleConnections
-}
+var errTopicsChanged = errors.New("the topics or their partitions have changed")
 
 // awaitTopics waits until at least one topic exists, and sets partitionCounts. Counting
 // before the join ensures that every change which the group's leader misses is noticed later.
@@ -40,7 +26,7 @@ func (r *Runner) awaitTopics(ctx context.Context) error {
 			return refusal
 		}
 		if r.noteJoinStep(err) {
-			r.log.WarnContext(ctx, "no broker is reachable", "err", err)
+			r.log.WarnContext(ctx, "no broker is reachable", errorAttrs(r.explainClosedConnection(err))...)
 		}
 		missing := slices.DeleteFunc(slices.Clone(r.opt.Topics), func(topic string) bool { return counts[topic] > 0 })
 		if err == nil && !slices.Equal(missing, reported) && len(missing) > 0 {
@@ -55,24 +41,48 @@ func (r *Runner) awaitTopics(ctx context.Context) error {
 	}
 }
 
-// countPartitions returns the number of partitions of each topic that exists.
+// countPartitions returns the number of partitions of each topic that exists, and notes how many topics do not.
 func (r *Runner) countPartitions(ctx context.Context, client *kafka.Client) (map[string]int, error) {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	response, err := client.Metadata(ctx, &kafka.MetadataRequest{Topics: r.opt.Topics})
+	byTopic, err := listPartitions(ctx, client, r.opt.Topics)
 	if err != nil {
 		return nil, err
 	}
 	counts := map[string]int{}
+	for topic, partitions := range byTopic {
+		counts[topic] = len(partitions)
+	}
+	r.missingTopics.Store(int64(len(r.opt.Topics) - len(counts)))
+	return counts, nil
+}
+
+// listPartitions returns the partitions of each topic that exists.
+func listPartitions(ctx context.Context, client *kafka.Client, topics []string) (map[string][]kafka.Partition, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	response, err := client.Metadata(ctx, &kafka.MetadataRequest{Topics: topics})
+	if err != nil {
+		return nil, err
+	}
+	byTopic := map[string][]kafka.Partition{}
 	for _, t := range response.Topics {
 		switch {
 		case t.Error == nil && len(t.Partitions) > 0:
-			counts[t.Name] = len(t.Partitions)
+			byTopic[t.Name] = t.Partitions
 		case t.Error != nil && !errors.Is(t.Error, kafka.UnknownTopicOrPartition):
 			return nil, fmt.Errorf("topic %q: %w", t.Name, t.Error)
 		}
 	}
-	return counts, nil
+	return byTopic, nil
+}
+
+// watchTopics waits until ctx ends or the topics' partitions change, and returns the reason.
+func (r *Runner) watchTopics(ctx context.Context) error {
+	for sleep(ctx, r.opt.WatchEvery) {
+		if r.refreshPartitionCounts(ctx) {
+			return errTopicsChanged
+		}
+	}
+	return ctx.Err()
 }
 
 // refreshPartitionCounts updates partitionCounts if a broker answers quickly, and reports whether they changed.
@@ -88,5 +98,5 @@ func (r *Runner) refreshPartitionCounts(ctx context.Context) bool {
 	return true
 }
 
-// existingTopics returns the topics to subscribe to. kafka-go assigns nothing while a subscribed topic is missing.
+// existingTopics returns the topics to subscribe to. If an older runner leads the group, it creates a missing one or assigns nothing.
 func (r *Runner) existingTopics() []string { return slices.Sorted(maps.Keys(r.partitionCounts)) }

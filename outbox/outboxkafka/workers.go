@@ -53,7 +53,7 @@ func (p *workerPool) work(intake, handlers context.Context) {
 	for t := p.take(intake); t != nil; t = p.take(intake) {
 		a := t.queue.assignment
 		a.beginAttempt(t.record.Offset)
-		_, err := p.runner.processRecords(handlers, []kafka.Message{t.record})
+		_, err := a.processRecords(handlers, []kafka.Message{t.record})
 		a.endAttempt(intake, t.record.Offset, err)
 		if err == nil {
 			p.finish(t)

@@ -47,6 +47,5 @@
 //   - Fetch returns a *protocol.RecordStream only if the response has batches: outbox/outboxkafka.TestAnswersWithoutRecords.
 //   - ListOffsets returns an offset found by time as a key of Offsets, and a negative key if there is none:
 //     outbox/outboxkafka.TestPartitionAddedLater, outbox/outboxkafka.TestStartAtTheEnd.
-//   - Generation.Start runs its function even after the generation has ended: TestKafkaGoStartsInEndedGeneration.
-//   - Another client's subscription fails with "unable to read metadata for member": TestKafkaGoRejectsNewerSubscriptions.
+//   - ConsumerGroup, which older runners use, reads version 0 of subscriptions and assignments: outbox/outboxkafka.TestGroupWithOlderRunner.
 package client

@@ -2,7 +2,6 @@ package client
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"strings"
@@ -178,47 +177,6 @@ func TestKafkaGoLoginError(t *testing.T) {
 		}
 		if got := ErrorText(err); got != codeTexts[kafka.SASLAuthenticationFailed]+": "+message {
 			t.Errorf("%q is reworded to %q", err, got)
-		}
-	})
-}
-
-// newConsumerGroup joins a group as package outboxkafka does.
-func newConsumerGroup(t *testing.T, cluster *kfake.Cluster) *kafka.ConsumerGroup {
-	group, err := kafka.NewConsumerGroup(kafka.ConsumerGroupConfig{
-		ID: "group", Brokers: cluster.ListenAddrs(), Topics: []string{"a"}, Dialer: &kafka.Dialer{DialFunc: fakekafka.Dial},
-	})
-	must.OK(t, err)
-	t.Cleanup(func() { must.OK(t, group.Close()) })
-	return group
-}
-
-func TestKafkaGoStartsInEndedGeneration(t *testing.T) {
-	withBroker(t, func(t *testing.T, cluster *kfake.Cluster, _ *Client) {
-		group := newConsumerGroup(t, cluster)
-		generation, err := group.Next(t.Context())
-		must.OK(t, err)
-		must.OK(t, group.Close())
-		generation.Start(func(ctx context.Context) { err = ctx.Err() })
-		synctest.Wait()
-		if !errors.Is(err, kafka.ErrGenerationEnded) {
-			t.Errorf("the function saw %v, want an ended generation", err)
-		}
-	})
-}
-
-func TestKafkaGoRejectsNewerSubscriptions(t *testing.T) {
-	withBroker(t, func(t *testing.T, cluster *kfake.Cluster, _ *Client) {
-		subscription := kmsg.ConsumerMemberMetadata{Version: 3, Topics: []string{"a"}}
-		respondWith(cluster, kmsg.JoinGroup, func(r *kmsg.JoinGroupResponse) {
-			r.Protocol = new("range")
-			r.MemberID = "ours"
-			r.LeaderID = "ours"
-			r.Members = []kmsg.JoinGroupResponseMember{{MemberID: "other", ProtocolMetadata: subscription.AppendTo(nil)}}
-		})
-		_, err := newConsumerGroup(t, cluster).Next(t.Context())
-		const want = "unable to read metadata for member, other: %!w(<nil>)" // outboxkafka matches both ends
-		if err == nil || err.Error() != want {
-			t.Errorf("got %v, want %s", err, want)
 		}
 	})
 }

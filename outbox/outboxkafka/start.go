@@ -1,0 +1,78 @@
+package outboxkafka
+
+import (
+	"context"
+	"slices"
+
+	"github.com/walpost/walpost/outbox"
+)
+
+// start positions the fetcher. It returns false if ctx ends first.
+//
+// A runner's offset says that effects were committed, but only the bookmark shows that the database still has them.
+// Any other offset is somebody's decision, and becomes the bookmark before a commit marks it as a runner's.
+func (a *assignment) start(ctx context.Context, f *fetcher) bool {
+	var first, end int64
+	ok := a.retryRead(ctx, func() (err error) {
+		first, end, err = a.queryBounds(ctx)
+		f.next = a.groupOffset.next
+		if err == nil && f.next < 0 {
+			f.next, err = a.queryStart(ctx, first, end)
+		}
+		return err
+	})
+	if !ok {
+		return false
+	}
+	stored, ok := a.open(ctx)
+	if !ok {
+		return false
+	}
+	switch {
+	case a.groupOffset.marked && stored.Next < 0:
+		a.log.WarnContext(ctx, "the database has no copy of the group's offset; continuing at that offset", "offset", f.next,
+			"hint", "if the database was restored or replaced, stop the group and reset its offsets")
+	case a.groupOffset.marked && stored.Next < f.next:
+		f.next = stored.Next
+		a.rewinding.Store(true)
+	case a.groupOffset.next < 0 && stored.Next >= 0 && stored.Next < first:
+		a.reportLoss(ctx, stored.Next, first) // the group's offset has expired too
+	}
+	if stored.Next != f.next {
+		stored.Next = f.next
+		save := func() error { return a.runner.consumer.SaveBookmark(ctx, stored) }
+		if !retryBlocking(ctx, save, a) {
+			return false
+		}
+	}
+	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
+	a.updateBookmarks(func(b *bookmarks) {
+		*b = bookmarks{opened: true, uncommitted: true, finished: stored, committed: stored, stored: stored}
+	})
+	return true
+}
+
+// open calls Consumer.OpenPartition until it succeeds. It returns false if ctx ends first.
+func (a *assignment) open(ctx context.Context) (stored outbox.Bookmark, ok bool) {
+	a.mu.Lock()
+	end := a.end
+	a.mu.Unlock()
+	open := func() (err error) {
+		stored, err = a.runner.consumer.OpenPartition(ctx, a.topic, int32(a.partition), end)
+		return err
+	}
+	ok = retryBlocking(ctx, open, a)
+	return stored, ok
+}
+
+// reportLostEffects warns once if an event below the group's offset was applied. A rewind after a crash finds only duplicates.
+func (a *assignment) reportLostEffects(ctx context.Context, results []outbox.Result) {
+	i := slices.IndexFunc(results, func(r outbox.Result) bool {
+		return r.Outcome == outbox.Applied && r.Message.Offset < a.groupOffset.next
+	})
+	if i >= 0 && a.rewinding.Swap(false) {
+		a.log.WarnContext(ctx, "the database has lost committed effects; applying their events again",
+			"from", results[i].Message.Offset, "to", a.groupOffset.next,
+			"hint", "this follows a restore or a failover; a handler's work outside its transaction is repeated")
+	}
+}

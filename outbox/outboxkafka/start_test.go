@@ -1,0 +1,122 @@
+package outboxkafka
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/walpost/walpost/outbox"
+	"github.com/walpost/walpost/outbox/internal/testkit"
+)
+
+const lostEffectsWarning = "has lost committed effects"
+
+func (r *rig) exec(statements string) {
+	r.Helper()
+	if err := r.db.Exec(r.Context(), statements); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// restore sets the database back to its state after a version of the only aggregate.
+func (r *rig) restore(version int) {
+	r.Helper()
+	r.exec(fmt.Sprintf(`delete from processed_events where event_id in (select event_id from effects where version > %[1]d);
+		delete from effects where version > %[1]d;
+		update consumer_positions set version = %[1]d;
+		update consumer_starts set next_offset = %[1]d`, version))
+}
+
+func (r *rig) awaitBookmark(next int) {
+	r.Helper()
+	testkit.Await(r.T, fmt.Sprint("a bookmark at ", next), func() bool {
+		return r.scalar("select count(*) from consumer_starts where next_offset = $1", next) == 1
+	})
+}
+
+// consumeTo runs a member until the group has committed an offset.
+func (r *rig) consumeTo(next int64, o Options) *member {
+	r.Helper()
+	m := r.start(o)
+	testkit.Await(r.T, fmt.Sprint("offset ", next), func() bool { return r.committed()[0] == next })
+	m.stop()
+	return m
+}
+
+func TestStartAtBookmark(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 6)...)
+	r.consumeTo(6, Options{})
+
+	r.exec("update consumer_starts set next_offset = 2") // as after a crash
+	r.publish(r.some(7, 7)...)
+	if m := r.consumeTo(7, Options{}); m.log.count(lostEffectsWarning) != 0 {
+		t.Errorf("duplicates caused a warning:\n%s", m.log)
+	}
+
+	r.restore(3)
+	r.publish(r.some(8, 8)...)
+	if m := r.consumeTo(8, Options{Workers: 2}); m.log.count(lostEffectsWarning) != 1 {
+		t.Errorf("want one warning:\n%s", m.log)
+	}
+	r.check(8)
+}
+
+func TestForwardResetIsRespected(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	o := Options{Consumer: outbox.ConsumerOptions{Dedup: outbox.ByID}}
+	r.publish(r.some(1, 2)...)
+	r.consumeTo(2, o)
+	r.publish(r.some(3, 6)...)
+	r.setOffsets(5)
+	// Only the reset itself can be stored, as if each process crashed after its first commit.
+	r.exec("alter table consumer_starts add check (next_offset <= 5)")
+	r.consumeTo(6, o)
+	r.publish(r.some(7, 7)...)
+	r.consumeTo(7, o)
+	if sum := r.scalar("select sum(version)::int from effects"); sum != 1+2+6+7 {
+		t.Errorf("the applied versions add up to %d; want versions 1, 2, 6 and 7", sum)
+	}
+}
+
+func TestNoRewindWithoutBookmark(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 3)...)
+	r.consumeTo(3, Options{})
+	r.exec("select reset_consumer(consumer) from consumer_groups")
+	r.publish(r.some(4, 4)...)
+	r.consumeTo(4, Options{})
+	r.check(4)
+}
+
+func TestRestoreWhileRunning(t *testing.T) {
+	t.Parallel()
+	for name, reveal := range map[string]func(*rig) (events int){
+		"the timer of an idle member finds other tables": func(r *rig) int {
+			r.exec("cluster consumer_starts using consumer_starts_pkey") // gives the table a new file
+			return 6
+		},
+		"a save finds another bookmark": func(r *rig) int {
+			r.publish(r.some(7, 7)...)
+			return 7
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := setup(t, 1)
+			r.publish(r.some(1, 6)...)
+			m := r.start(Options{})
+			r.awaitBookmark(6)
+			r.restore(3)
+			events := reveal(r)
+			r.awaitEffects(events)
+			m.stop()
+			r.check(events)
+			if m.log.count("partitions assigned") != 1 {
+				t.Errorf("reopening caused a rebalance:\n%s", m.log)
+			}
+		})
+	}
+}
