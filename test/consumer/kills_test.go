@@ -27,6 +27,8 @@ type child struct {
 	Brokers            []string
 	// Failing and Crashing are the aggregates whose handler returns an error or exits.
 	Failing, Crashing string
+	// Serial turns the workers off.
+	Serial bool
 }
 
 // serveIfChild runs the service until the process is killed, if this process is a child.
@@ -38,6 +40,9 @@ func serveIfChild(t *testing.T) {
 	must.OK(t, json.Unmarshal([]byte(os.Getenv(childVariable)), &c))
 	o := (&topic{name: c.Topic, brokers: c.Brokers}).options(16)
 	o.CommitEvery = time.Second
+	if c.Serial {
+		o.Workers = 0
+	}
 	openService(t, c.Driver, c.DSN).start(o, func(ctx context.Context, run runFunc, m outbox.Message) error {
 		switch m.AggregateID {
 		case c.Failing:
@@ -114,5 +119,27 @@ func TestCrashFarAfterABlockedEvent(t *testing.T) {
 	s.checkApplied(aggregates - 2)
 	if wrong := s.count("parked_events where (aggregate_id, reason) <> ('1200', 'crash')"); wrong != 0 || checkOffsets(s, k) != 0 {
 		t.Errorf("%d other events are parked; offsets %v", wrong, k.committed())
+	}
+}
+
+// TestCrashFarAfterTheBookmark checks that an event is parked although each process first rereads 3,000 duplicates.
+func TestCrashFarAfterTheBookmark(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	serveIfChild(t)
+	t.Parallel()
+	const aggregates = 3002
+	s := newService(t, native)
+	k := newTopic(t, 1)
+	k.publish(aggregates, 1, 1, nil)
+	c := child{Driver: native, DSN: s.dsn, Topic: k.name, Brokers: k.brokers, Crashing: "3000", Serial: true}
+	for crashes := 1; !c.runUntil(t, func() bool { return s.count("applied") == aggregates-1 }); crashes++ {
+		if crashes > 4 {
+			t.Fatal("the event is not parked after one unrecorded and three recorded crashes")
+		}
+		s.exec(`update consumer_starts set next_offset = 0`) // on a slow machine, the bookmark has moved
+	}
+	s.checkApplied(aggregates - 1)
+	if s.count("parked_events where (aggregate_id, reason) = ('3000', 'crash')") != 1 {
+		t.Error("the event is not parked as a crash")
 	}
 }

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"cmp"
 	"fmt"
 	"testing"
 	"time"
@@ -16,7 +15,7 @@ import (
 	"github.com/walpost/walpost/outbox/outboxkafka"
 )
 
-// topic is a topic on the shared broker. Its consumer group has the same name.
+// topic is a topic, by default on the shared broker. Its consumer group has the same name.
 type topic struct {
 	t          *testing.T
 	name       string
@@ -26,7 +25,11 @@ type topic struct {
 }
 
 func newTopic(t *testing.T, partitions int) *topic {
-	k := &topic{t: t, name: testkit.Unique("orders"), brokers: testkit.Kafka(t).Addr(), partitions: partitions}
+	return newTopicOn(t, testkit.Kafka(t).Addr(), partitions)
+}
+
+func newTopicOn(t *testing.T, brokers []string, partitions int) *topic {
+	k := &topic{t: t, name: testkit.Unique("orders"), brokers: brokers, partitions: partitions}
 	testkit.CreateTopic(t, k.brokers, k.name, partitions)
 	var err error
 	k.client, err = kgo.NewClient(kgo.SeedBrokers(k.brokers...), kgo.DefaultProduceTopic(k.name),
@@ -77,11 +80,20 @@ func (k *topic) expire() {
 	k.t.Helper()
 	groups, err := (&kmsg.DeleteGroupsRequest{Groups: []string{k.name}}).RequestWith(k.t.Context(), k.client)
 	must.OK(k.t, err)
+	if code := groups.Groups[0].ErrorCode; code != 0 {
+		k.t.Fatal(kafka.Error(code))
+	}
+	k.expireRecords()
+}
+
+// expireRecords deletes the records of partition 0.
+func (k *topic) expireRecords() {
+	k.t.Helper()
 	records, err := (&kmsg.DeleteRecordsRequest{TimeoutMillis: 10_000, Topics: []kmsg.DeleteRecordsRequestTopic{
 		{Topic: k.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}},
 	}}).RequestWith(k.t.Context(), k.client)
 	must.OK(k.t, err)
-	if code := cmp.Or(groups.Groups[0].ErrorCode, records.Topics[0].Partitions[0].ErrorCode); code != 0 {
+	if code := records.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		k.t.Fatal(kafka.Error(code))
 	}
 }
