@@ -30,6 +30,15 @@ groups:
           summary: Kafka removed records before consumer {{ $labels.consumer }} read them.
           description: Publish them again with "walpost replay". This alert ends after an hour, whether or not you do.
 
+      # A topic is often created with its first event, so this does not page.
+      - alert: WalpostConsumerMissingTopics
+        expr: max by (cluster, namespace, job, consumer) (walpost_consumer_missing_topics) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} subscribes to a topic that does not exist.
+          description: Its log names the topic. Correct the name, or create the topic.
+
       - alert: WalpostConsumerVersionGap
         expr: max by (cluster, namespace, job, consumer) (walpost_consumer_gap_oldest_seconds) > 900
         labels: {severity: ticket}

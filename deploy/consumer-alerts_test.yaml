@@ -55,6 +55,20 @@ tests:
         eval_time: 140m
         exp_samples: []
 
+  - name: a missing topic is a ticket after an hour
+    interval: 1m
+    input_series:
+      - {series: 'walpost_consumer_missing_topics{consumer="misspelled"}', values: 1x70}
+      - {series: 'walpost_consumer_missing_topics{consumer="early"}', values: 1x50 0x20}
+    promql_expr_test:
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 59m
+        exp_samples: []
+      - expr: count by (alertname, consumer, severity) (ALERTS{alertstate="firing"})
+        eval_time: 62m
+        exp_samples:
+          - {labels: '{alertname="WalpostConsumerMissingTopics", consumer="misspelled", severity="ticket"}', value: 1}
+
   - name: a version gap grows old
     interval: 1m
     input_series:

@@ -19,7 +19,7 @@ type Metrics struct {
 	seconds, age                         *prometheus.HistogramVec
 	parked, stale                        *prometheus.GaugeVec
 	gapOpen, gapOldest, processed, floor *prometheus.GaugeVec
-	lag, blocked                         *prometheus.GaugeVec
+	lag, blocked, missing                *prometheus.GaugeVec
 	lost                                 *prometheus.CounterVec
 	now                                  func() time.Time
 }
@@ -71,6 +71,7 @@ func newMetrics() *Metrics {
 		floor:      gauge("dedup_floor_seconds", "Maximum age at which an event can be deduplicated; older events are refused."),
 		lag:        gauge("lag_records", "Records from the first unfinished offset to the end, over this instance's partitions."),
 		blocked:    gauge("blocked_seconds", "Longest time for which one event has been running or failing, or the instance has been unable to read."),
+		missing:    gauge("missing_topics", "Topics of this instance that do not exist in Kafka."),
 		lost:       counter("lost_records_total", "Records that Kafka removed before they were read."),
 		now:        time.Now,
 	}
@@ -79,7 +80,7 @@ func newMetrics() *Metrics {
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.messages, m.attempts, m.released, m.errors, m.pollErrors, m.seconds, m.age, m.stale,
-		m.parked, m.gapOpen, m.gapOldest, m.processed, m.floor, m.lag, m.blocked, m.lost,
+		m.parked, m.gapOpen, m.gapOldest, m.processed, m.floor, m.lag, m.blocked, m.missing, m.lost,
 	}
 }
 
@@ -124,7 +125,7 @@ type Stater interface {
 // consumer is ConsumerOptions.Name. It costs a scan of what is parked.
 //
 // If s is an *outbox.Consumer with a Progress, as that of a runner is, Poll also updates the lag, the blocked
-// time and the lost records every second. These describe one instance, so call Poll on each.
+// time, the missing topics and the lost records every second. These describe one instance, so call Poll on each.
 func (m *Metrics) Poll(ctx context.Context, consumer string, s Stater, every time.Duration) error {
 	if consumer == "" || s == nil || every < 0 {
 		return withWay(&outbox.Error{Text: fmt.Sprintf("metrics: poll %q every %v", consumer, every), HintText: "pass the consumer, its name, and an interval of 0 or more"})

@@ -12,6 +12,7 @@ import (
 func (m *Metrics) followProgress(ctx context.Context, name string, c *outbox.Consumer, every time.Duration) {
 	defer m.lag.DeleteLabelValues(name)
 	defer m.blocked.DeleteLabelValues(name)
+	defer m.missing.DeleteLabelValues(name)
 	var counted int64
 	for {
 		p, ok := c.Progress()
@@ -20,6 +21,7 @@ func (m *Metrics) followProgress(ctx context.Context, name string, c *outbox.Con
 		}
 		m.lag.WithLabelValues(name).Set(float64(p.Lag))
 		m.blocked.WithLabelValues(name).Set(p.Blocked.Seconds())
+		m.missing.WithLabelValues(name).Set(float64(p.MissingTopics))
 		m.lost.WithLabelValues(name).Add(float64(max(p.Lost-counted, 0)))
 		counted = p.Lost
 		select {

@@ -20,7 +20,7 @@ func TestProgressWhileTheDatabaseHangs(t *testing.T) {
 		db := sql.OpenDB(hangingConnector{})
 		defer func() { _ = db.Close() }()
 		c, err := outbox.NewSQLConsumer(db, outbox.ConsumerOptions{Name: "billing", Progress: func() outbox.Progress {
-			return outbox.Progress{Lag: 502, Blocked: time.Since(began), Lost: 20}
+			return outbox.Progress{Lag: 502, Blocked: time.Since(began), Lost: 20, MissingTopics: 2}
 		}})
 		if err != nil {
 			t.Fatal(err)
@@ -30,12 +30,12 @@ func TestProgressWhileTheDatabaseHangs(t *testing.T) {
 		go func() { ended <- m.Poll(ctx, "billing", c, 0) }()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		got := [...]float64{testutil.ToFloat64(m.lag), testutil.ToFloat64(m.blocked), testutil.ToFloat64(m.lost)}
-		if got != [...]float64{502, 10, 20} {
-			t.Errorf("lag, blocked and lost: %v", got)
+		got := [...]float64{testutil.ToFloat64(m.lag), testutil.ToFloat64(m.blocked), testutil.ToFloat64(m.lost), testutil.ToFloat64(m.missing)}
+		if got != [...]float64{502, 10, 20, 2} {
+			t.Errorf("lag, blocked, lost and missing: %v", got)
 		}
 		stop()
-		if err := <-ended; err != nil || testutil.CollectAndCount(m.lag)+testutil.CollectAndCount(m.blocked) != 0 {
+		if err := <-ended; err != nil || testutil.CollectAndCount(m.lag)+testutil.CollectAndCount(m.blocked)+testutil.CollectAndCount(m.missing) != 0 {
 			t.Errorf("Poll returned %v, or left its gauges", err)
 		}
 	})

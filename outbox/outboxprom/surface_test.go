@@ -21,6 +21,7 @@ var released = []string{
 	"walpost_consumer_lag_records {consumer}",
 	"walpost_consumer_lost_records_total {consumer}",
 	"walpost_consumer_messages_total {consumer,outcome}",
+	"walpost_consumer_missing_topics {consumer}",
 	"walpost_consumer_parked {consumer,reason}",
 	"walpost_consumer_poll_errors_total {consumer}",
 	"walpost_consumer_process_seconds {consumer}",
