@@ -39,16 +39,50 @@ select t.schema, t.name, c.oid, c.relpersistence = 'p',
                       where relname = t.name::name and relnamespace = (select oid from pg_namespace where nspname = t.schema::name) limit 1) c
  order by t.place`
 
-// inspect reads the facts of the tables that still exist. Its number of queries grows only with the tables that
-// the publication lacks.
-func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
-	outbox := setOf(found.Outbox)
-	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
-	schemas, names := split(all)
+func readLayouts(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]layout, error) {
+	schemas, names := split(tables)
 	rows, _ := conn.Query(ctx, layoutsSQL, schemas, names)
 	layouts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[layout])
 	if err != nil {
 		return nil, pg.Describe(err)
+	}
+	return layouts, nil
+}
+
+// inspect returns the facts of the tables that still exist. A table that is dropped between two queries seems to lack its
+// columns or its entry in the publication, so a fault counts only if the table is unchanged afterwards. One transaction
+// would not do: PostgreSQL's catalog functions ignore its snapshot.
+func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+	for {
+		tables, err := o.readFacts(ctx, conn, p, found)
+		if err != nil {
+			return nil, err
+		}
+		var faulty []slot.Table
+		var before []layout
+		for _, t := range tables {
+			if !t.published || t.unfit != nil {
+				faulty = append(faulty, t.Table)
+				before = append(before, t.layout)
+			}
+		}
+		if len(faulty) == 0 {
+			return tables, nil
+		}
+		after, err := readLayouts(ctx, conn, faulty)
+		if err != nil || slices.Equal(before, after) {
+			return tables, err
+		}
+	}
+}
+
+// readFacts is one attempt of inspect. Its number of queries grows only with the tables that the publication lacks.
+func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+	outbox := setOf(found.Outbox)
+	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
+	layouts, err := readLayouts(ctx, conn, all)
+	if err != nil {
+		return nil, err
 	}
 	unfit := found.Unfit
 	if unfit == nil {
