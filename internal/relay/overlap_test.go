@@ -87,6 +87,27 @@ func TestSnapshotResumesOnlyWithItsSlotAndRecords(t *testing.T) {
 	}
 }
 
+// TestSnapshotStartsOverAfterLostRecords has a partition that has grown to its former length, so only the gap shows the loss.
+func TestSnapshotStartsOverAfterLostRecords(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.useKafka(newestRecords{})
+	progress := &stored.SnapshotProgress{SystemID: "s", KafkaCluster: "k", Start: 100, Bookmark: "b"}
+	progress.Partitions = []stored.SnapshotPartition{{Topic: "ours", End: 7}}
+	for reason, want := range map[string]bool{
+		checkpoint.KafkaLost:          false,
+		checkpoint.AnotherKafka:       false,
+		checkpoint.PublicationChanged: true,
+	} {
+		left := &checkpoint.Checkpoint{SnapshotProgress: progress.String(), Gaps: []checkpoint.Gap{{Reason: reason}}}
+		c, err := b.relay.current().openChunks(t.Context(), seeker{}, left)
+		must.OK(t, err)
+		if c.resumed != want {
+			t.Errorf("%s: resumed is %t, want %t", reason, c.resumed, want)
+		}
+	}
+}
+
 // TestResumedSnapshotScansEarlierStream: unread rows that a stream has published lie before the checkpoint's offsets.
 func TestResumedSnapshotScansEarlierStream(t *testing.T) {
 	t.Parallel()
