@@ -22,9 +22,10 @@ import (
 )
 
 // backfill runs the next due backfill in a term of its own, before the stream. If the relay is killed
-// meanwhile, the next one runs it again, and finds in Kafka what this one has sent.
+// meanwhile, the next one runs it again, and finds in Kafka what this one has sent. No backfill runs before a session has
+// compared the catalog, because it overwrites what the checkpoint knows of the publication.
 func (r *Relay) backfill(intake, delivery context.Context) error {
-	if len(r.backfills.Due()) == 0 {
+	if r.publication.current() == nil || len(r.backfills.Due()) == 0 {
 		return nil
 	}
 	streamed := r.current()
@@ -40,18 +41,13 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if !due {
 		return err
 	}
-	fingerprint, usable, err := r.fingerprintBeforeBackfill(intake)
-	if !usable {
-		return err
-	}
-	r.publication.keepUncompared(fingerprint)
 	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
 
 	t := r.nextTerm(nil)
 	if t.kind = fromGap; plan.WasPublished() {
 		t.kind = fromLoss
 	}
-	provenTo, err := t.runBackfill(intake, delivery, plan, deadline.Sub(r.now()))
+	provenTo, err := t.runBackfill(intake, delivery, streamed, plan, deadline.Sub(r.now()))
 	if t.pending() {
 		return err // the relay stops without waiting for these events
 	}
@@ -142,8 +138,8 @@ func (t *term) settleForBackfill(intake, delivery context.Context) error {
 }
 
 // runBackfill publishes the plan's rows, and closes its gaps or records why they stay open. provenTo is the
-// position up to which Kafka is then known to have every row, or zero.
-func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan, wait time.Duration) (provenTo pglogrepl.LSN, err error) {
+// position up to which Kafka is then known to have every row, or zero. streamed is the previous term.
+func (t *term) runBackfill(intake, delivery context.Context, streamed *term, plan backfill.Plan, wait time.Duration) (provenTo pglogrepl.LSN, err error) {
 	naming, stopNaming := t.status.whileNaming(intake)
 	rows, err := t.opt.Backfill.Open(naming, plan, wait)
 	stopNaming()
@@ -158,10 +154,14 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 		return 0, err
 	}
 	defer rows.Close(context.WithoutCancel(intake))
-	if plan.Gaps, err = t.sinceLastLook(intake, plan, rows); err != nil {
+	if err := t.noteSwaps(intake, rows); err != nil {
 		return 0, err
 	}
-	if err := t.refreshDropped(intake, plan.Gaps); err != nil {
+	if err := t.refreshTables(intake, plan.Gaps); err != nil {
+		return 0, err
+	}
+	postponed, err := streamed.tablesToPostpone(intake, plan.Gaps)
+	if err != nil {
 		return 0, err
 	}
 	end := rows.History().LSN
@@ -172,11 +172,16 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 	if err != nil {
 		return 0, t.backfillFailed(intake, plan.Gaps, err)
 	}
+	job.Postponed = postponed
 	var result backfill.Result
 	if len(job.Gaps) > 0 || slices.ContainsFunc(rows.Tables(), job.HasTable) {
 		if result, err = t.publishMissing(intake, delivery, rows, job); err != nil {
 			return 0, t.backfillFailed(intake, plan.Gaps, err)
 		}
+	}
+	if len(postponed) > 0 {
+		t.postpone(plan.Gaps, postponed)
+		return 0, nil
 	}
 	if err := t.recordFailures(intake, job, result); err != nil || len(job.Gaps) == 0 {
 		return 0, err
@@ -184,14 +189,16 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan,
 	return t.concludeBackfill(intake, job, result, end)
 }
 
-// refreshDropped adds the tables that were dropped between planning a backfill and taking its snapshot.
-func (t *term) refreshDropped(ctx context.Context, gaps []checkpoint.Gap) error {
+// refreshTables adds the dropped and swapped tables that were found after a backfill was planned.
+func (t *term) refreshTables(ctx context.Context, gaps []checkpoint.Gap) error {
 	if err := t.gaps.Reload(ctx); err != nil {
 		return err
 	}
 	for _, now := range t.gaps.Open() {
 		if i := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool { return g.ID == now.ID }); i >= 0 {
 			gaps[i].Dropped = now.Dropped
+			gaps[i].Replaced = now.Replaced
+			gaps[i].Others = now.Others
 		}
 	}
 	return nil
@@ -259,45 +266,33 @@ func (t *term) reportProgress(ctx context.Context) (stop func()) {
 	}
 }
 
-// sinceLastLook runs before a backfill overwrites the checkpoint's description of the publication, which alone
-// shows what changed while no relay ran. A partial backfill keeps that description for the next session. A
-// full one makes up for every change but one, a table swapped under an outbox's name, which it adds to a gap.
-func (t *term) sinceLastLook(ctx context.Context, plan backfill.Plan, rows backfill.Rows) ([]checkpoint.Gap, error) {
-	gaps := slices.Clone(plan.Gaps)
-	at := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool {
-		return t.publication.current() == nil || !plan.Partial() && g.Reason != checkpoint.PublicationChanged
+// noteSwaps adds the tables that had another name since the checkpoint to the requested gaps of all tables. If the stand-in
+// was published too, the comparison of the catalog finds no fault, but a backfill does not read the stand-in's rows.
+func (t *term) noteSwaps(ctx context.Context, rows backfill.Rows) error {
+	gaps := slices.DeleteFunc(t.gaps.Open(), func(g checkpoint.Gap) bool {
+		return !g.Requested || backfill.Limited(g) || g.Reason == checkpoint.PublicationChanged || g.Reason == checkpoint.KafkaLost
 	})
-	if at < 0 {
-		return gaps, nil
+	if len(gaps) == 0 {
+		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	stored, err := t.opt.Store.Load(call)
-	if err != nil || stored == nil || stored.Publication == "" || stored.SystemID != rows.History().SystemID {
-		return gaps, err
-	}
-	if plan.Partial() {
-		t.publication.keepUncompared(stored.Publication)
-		return gaps, nil
+	if err != nil || stored == nil || stored.SystemID != rows.History().SystemID {
+		return err
 	}
 	tables, err := rows.Replaced(ctx, stored.Publication, rows.Tables())
 	if err != nil || len(tables) == 0 {
-		return gaps, err
+		return err
 	}
-	more := gaps[at]
-	more.Lengthened, more.Tables = true, replacedIn(&slot.ReplacedError{Tables: tables}) // no new gap
-	if err := t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.NoteGap(ctx, more) }); err != nil {
-		return nil, err
-	}
-	for _, table := range tables {
-		gaps[at].Replaced = append(slices.Clip(gaps[at].Replaced), table.String())
-	}
-	for _, g := range t.gaps.Open() {
-		if g.ID == more.ID {
-			gaps[at].Others = g.Others
+	for _, gap := range gaps {
+		gap.Lengthened = true // no new gap
+		gap.Tables = replacedIn(&slot.ReplacedError{Tables: tables})
+		if err := t.opt.Store.NoteGap(call, gap); err != nil {
+			return err
 		}
 	}
-	return gaps, nil
+	return nil
 }
 
 // backfillFailed leaves the gaps to the operator if another attempt would fail alike. Otherwise it returns err.
@@ -351,7 +346,8 @@ func (s scheduling) QuarantineFull() bool {
 func (s scheduling) Passed(g checkpoint.Gap) bool {
 	stream, _ := s.confirmer.current()
 	t := s.current()
-	waits := s.opt.WaitOnLoss && g.HoldsTopics()
+	postponed, _ := t.isPostponed(g)
+	waits := postponed || s.opt.WaitOnLoss && g.HoldsTopics()
 	return stream != nil && !t.starting() && !waits && !s.awaitsVerdict(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g) || s.othersOvertake(g))
 }
 
@@ -365,11 +361,11 @@ func (s scheduling) othersOvertake(g checkpoint.Gap) bool {
 }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
-	if s.awaitsVerdict(g) {
+	t := s.current()
+	if _, waits := t.isPostponed(g); waits || s.awaitsVerdict(g) {
 		return true
 	}
-	t := s.current()
-	reached := max(t.tracker.Mark(), pglogrepl.LSN(t.taken.Load())) // a new term has no mark yet
+	reached := t.streamedTo()
 	if g.To > reached && followsReplaced(g, s.tables.entries(), s.publication.current(), t.nextTable.Load()) {
 		return true // only the stream has the events of the replaced table, which are older
 	}

@@ -75,7 +75,6 @@ func (s source) Open(context.Context, backfill.Plan, time.Duration) (backfill.Ro
 	return s(), nil
 }
 func (source) Small(context.Context, backfill.Selection) (bool, error)           { return true, nil }
-func (source) Fingerprint(context.Context) (string, error)                       { return "", nil }
 func (source) GrowingColumn(context.Context, string) (string, error)             { return "", nil }
 func (source) AwaitOlder(context.Context, string, time.Duration) (string, error) { return "", nil }
 

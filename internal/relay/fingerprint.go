@@ -1,31 +1,15 @@
 package relay
 
 import (
-	"context"
-	"errors"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
 )
 
-// Until a relay's first session, the monitor has no publication to compare with. A snapshot or backfill that runs before
-// it therefore saves a fingerprint with its checkpoints, and the first session of any relay compares that.
+// Until a relay's first session, the monitor has no publication to compare with. The initial snapshot runs before
+// it, and therefore saves a fingerprint with its checkpoints, and the first session of any relay compares that.
 //
 // The fingerprint is read just before the tables' snapshot, not within it. PostgreSQL takes the snapshot only after all
 // transactions that were open then have ended, so the snapshot has every row that an earlier change has hidden.
-
-// fingerprintBeforeBackfill returns the present fingerprint, or "" if the monitor already compares the publication.
-// If the publication is not usable, the backfill must wait: the next session reports or repairs that.
-func (p *parts) fingerprintBeforeBackfill(ctx context.Context) (fingerprint string, usable bool, err error) {
-	if p.publication.current() != nil {
-		return "", true, nil
-	}
-	fingerprint, err = p.opt.Backfill.Fingerprint(ctx)
-	if errors.Is(err, slot.ErrPublication) || errors.Is(err, slot.ErrTable) {
-		return "", false, nil
-	}
-	return fingerprint, err == nil, err
-}
 
 // initialFingerprint returns the fingerprint that the initial snapshot saves. stored may be nil.
 func initialFingerprint(rows Initial, stored *checkpoint.Checkpoint, streams, resumed bool) string {

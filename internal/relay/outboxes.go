@@ -99,11 +99,6 @@ func (o *outboxes) entries() []string {
 	return nil
 }
 
-// replaced says whether one of the published tables took the name of an older one.
-func replaced(entries []string, now *slot.Published) bool {
-	return now != nil && slices.ContainsFunc(now.Tables, func(t slot.PublishedTable) bool { return replacement(entries, t) })
-}
-
 // replacement says whether a table took the name of an older one.
 func replacement(entries []string, t slot.PublishedTable) bool {
 	return backfill.Replaces(entries, stored.Table{OID: t.OID, Name: t.String()})

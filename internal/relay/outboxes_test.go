@@ -45,10 +45,9 @@ func TestReplaced(t *testing.T) {
 		{[]string{"10 public.out"}, now(11), true},
 		{[]string{"10 public.out", "11 public.out"}, now(11), true},
 		{nil, now(10), false},
-		{[]string{"10 public.out"}, nil, false},
 	} {
-		if got := replaced(test.entries, test.now); got != test.want {
-			t.Errorf("replaced(%v, %+v) = %v", test.entries, test.now, got)
+		if got := replacement(test.entries, test.now.Tables[0]); got != test.want {
+			t.Errorf("replacement(%v, %+v) = %v", test.entries, test.now, got)
 		}
 	}
 }

@@ -71,6 +71,7 @@ type parts struct {
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
 	scanWhole    atomic.Bool // see restoredtable.go
+	postponed    sync.Map    // table names by gap id; see successors.go
 	judging      sync.Map    // the ids of backfilled gaps that await their verdict
 	census       quarantine.Census
 	recent       recent

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
@@ -32,8 +33,9 @@ type publication struct {
 	checkpointer *checkpointer
 	tables       *outboxes
 
-	recreated sync.Map      // the OIDs of tableCheck.recreated
-	mended    chan struct{} // a token when the publication is right again
+	recreated  sync.Map      // the OIDs of tableCheck.recreated
+	mended     chan struct{} // a token when the publication is right again
+	changesEnd atomic.Uint64 // all known changes of the catalog were committed before this LSN
 
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
@@ -73,6 +75,7 @@ func (d *description) get(key descriptionKey, build func() string) string {
 // and was not in between, or may not have been. What committed meanwhile is a gap; the
 // stream goes on. A change that lost nothing is only noted: a cleanup compares with it.
 func (p *publication) changed(change slot.PublicationChange) {
+	p.changesEnd.Store(uint64(change.After))
 	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)
 		return
@@ -148,9 +151,16 @@ func (p *publication) current() *slot.Published {
 	return p.expected
 }
 
-// expect takes the publication as the first session finds it. Where it changed since
-// the checkpoint was written, while no relay looked, what committed since is a gap.
-func (p *publication) expect(now *slot.Published, session *resume) {
+// compareCatalog runs before a session streams or gives way to a backfill. The first call records a gap for each change
+// since the checkpoint was written. The monitor finds the later changes.
+func (p *publication) compareCatalog(now *slot.Published, session *resume) {
+	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
+		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
+	}
+	if p.current() != nil {
+		return
+	}
+	p.changesEnd.Store(uint64(session.found.WALEnd))
 	check := p.checkAtStart(now, session)
 	p.noteTables(check)
 	if !session.continues() {

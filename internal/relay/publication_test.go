@@ -33,7 +33,7 @@ func TestI9NewTableHidesNoChange(t *testing.T) {
 		r := setup(t).relay
 		before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
 		now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: []slot.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
-		r.publication.expect(now, &resume{
+		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked)},
 		})
@@ -83,7 +83,7 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 		now := &slot.Published{Publication: publication, Tables: append(before.Tables, slot.PublishedTable{
 			Table: slot.Table{Schema: "public", Name: "b"}, OID: 12, Always: true, Made: 695,
 		})}
-		r.publication.expect(now, &resume{
+		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Info{CurrentLSN: 0x200, OldestXID: "690", NextXID: "700"})},
 		})

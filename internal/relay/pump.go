@@ -157,7 +157,6 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	defer cancel(nil)
 	defer context.AfterFunc(delivery, func() { cancel(context.Cause(delivery)) })()
 	if left != nil && left.SystemID == stream.History().SystemID {
-		p.tables.recall(left.Tables, p.opt.Translator.Lookup)
 		p.ownNames = p.ownNames || slot.MarkedOwnNames(left.Publication) // of rows that still wait
 	}
 	p.blocked.Store(true)

@@ -49,12 +49,12 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	prior := t.prior(r.stored)
 	t.took(max(found.Slot, prior.CheckpointStart(found)))
 	t.publication.awaitPassedAgain(r.stored, found)
-	if c := r.stored; c != nil && t.backfills.ComesFirst(c.Gaps) && !replaced(c.Tables, found.Published) {
+	if c := r.stored; c != nil && t.backfills.ComesFirst(c.Gaps) {
 		if slices.ContainsFunc(c.Gaps, continuity.OpenEnded) {
 			t.gapEnd = found.Slot
 		}
 		t.gaps.StreamBegan(found.Slot)
-		t.publication.expectBeforeBackfill(r)
+		t.publication.compareCatalog(found.Published, r)
 		return 0, false, backfill.ErrDue
 	}
 	r.fresh, r.alone = prior.SystemID == "", prior.Alone()

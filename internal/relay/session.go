@@ -62,7 +62,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 	defer r.confirmer.detach()
 
 	// If the relay is to stop, stream ends the session in good order.
-	if (left == nil || !replaced(left.Tables, stream.Published())) && errors.Is(r.checkGaps(intake), backfill.ErrDue) {
+	if errors.Is(r.checkGaps(intake), backfill.ErrDue) {
 		stream.Abort()
 		return backfill.ErrDue
 	}
@@ -79,9 +79,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	h, answer := stream.History(), session.answer
 	t.attached = true
-	if r.publication.current() == nil {
-		r.publication.expect(stream.Published(), session)
-	}
+	r.publication.compareCatalog(stream.Published(), session)
 	limit := h.LSN
 	if answer.Proof && t.pump.newest.End > 0 {
 		limit = t.pump.newest.End

@@ -47,14 +47,6 @@ func (r *resume) continues() bool {
 	return r.stored != nil && (r.stored.LSN > 0 || r.stored.Began > 0) && r.stored.SystemID == r.found.SystemID
 }
 
-// expectBeforeBackfill checks selected tables before a relay's first backfill, which overwrites what the checkpoint
-// knows of them.
-func (p *publication) expectBeforeBackfill(session *resume) {
-	if now := session.found.Published; p.current() == nil && p.checkAtStart(now, session).hasSeveral() {
-		p.expect(now, session)
-	}
-}
-
 // checkSelected records the gaps of single tables after a change that the monitor has found. It reports whether they
 // account for the whole change.
 func (p *publication) checkSelected(change slot.PublicationChange) bool {

@@ -50,7 +50,7 @@ func TestI9SelectedTableWithEarlierRows(t *testing.T) {
 	} {
 		r := setup(t).relay
 		r.opt.Selects = func(slot.Table) bool { return true }
-		r.publication.expect(&slot.Published{Publication: slot.Publication{Name: "p"}, Tables: []slot.PublishedTable{a, b}}, &resume{
+		r.publication.compareCatalog(&slot.Published{Publication: slot.Publication{Name: "p"}, Tables: []slot.PublishedTable{a, b}}, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900, Info: &slot.Info{OldestXID: "950", NextXID: "950"}},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Tables: []string{"11 public.a"}, Publication: c.mark},
 		})

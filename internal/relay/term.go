@@ -149,6 +149,11 @@ func (t *term) undelivered() error {
 // took notes that the stream has brought everything below lsn.
 func (t *term) took(lsn pglogrepl.LSN) { t.taken.Store(max(t.taken.Load(), uint64(lsn))) }
 
+// streamedTo returns the position below which the stream has brought everything. A new term has no mark yet.
+func (t *term) streamedTo() pglogrepl.LSN {
+	return max(t.tracker.Mark(), pglogrepl.LSN(t.taken.Load()))
+}
+
 // reached is called by the pump with the stream's position. It notices the end of the replay.
 func (t *term) reached(lsn pglogrepl.LSN) {
 	if t.replayed.Load() || t.kafka == nil || !t.started.Load() || uint64(lsn) < t.replayEnd.Load() {

@@ -163,3 +163,59 @@ func TestI9TenantDroppedBeforeItsBackfill(t *testing.T) {
 	o.awaitFailedGaps("tenant_b.outbox")
 	r.stop()
 }
+
+// TestI2TableRecreatedBeforeBackfill has a dropped table whose last events are only in the new slot. They must precede the
+// new table's rows, while the other tenant's rows of the gap must precede the stream.
+func TestI2TableRecreatedBeforeBackfill(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	for name, test := range map[string]struct {
+		others, recreated []string
+		publishedLate     bool
+	}{
+		"only table":     {nil, []string{"tenant_a"}, false},
+		"two tenants":    {[]string{"tenant_a"}, []string{"tenant_b", "tenant_c"}, false},
+		"published late": {[]string{"tenant_a"}, []string{"tenant_b"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newTenants(t, 0)
+			all := slices.Concat(test.others, test.recreated)
+			for _, schema := range all[1:] {
+				o.create(schema)
+			}
+			write := func(schemas []string) {
+				for _, schema := range schemas {
+					o.write(schema)
+				}
+			}
+			flags := o.own()
+			o.command(0, flags, "init")
+			r := o.relay(flags)
+			write(all)
+			o.arrived(r)
+			r.stop()
+			o.dropSlot()
+			write(test.others)
+			o.recoverAlone()
+			for _, schema := range test.recreated {
+				write(all)
+				o.exec("begin; drop schema " + schema + " cascade")
+				o.create(schema)
+				if test.publishedLate {
+					o.write(schema)
+				}
+				o.statements("alter publication PUB add table " + schema + ".outbox; commit")
+			}
+			write(all)
+			r = o.relay(flags)
+			o.awaitCount("order", o.events)
+			testkit.Await(t, "the doubt about the dropped table", func() bool {
+				return query[bool](o.outbox, `select bool_and(requested_at is null and problem <> '') is true from walpost.gap where closed_at is null`)
+			})
+			o.awaitConfirmed()
+			r.stop()
+			o.noRepeats("order", o.events)
+		})
+	}
+}

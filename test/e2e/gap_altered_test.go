@@ -186,13 +186,15 @@ func TestI9SwapTakenBackThenLost(t *testing.T) {
 	}
 	o.exec(strings.Replace(hint, "THAT_TABLE", "o2", 1))
 	o.awaitCount("order", 15)
-	o.must("recover", "--give-up", "its rows are copied")
+	for _, gap := range []string{"1", "2"} { // of the slot, and of the swap
+		o.must("recover", "--give-up", "its rows are copied", "--gap", gap)
+	}
 	r.awaitReady()
 	r.stop()
 }
 
-// TestI9AlteredBeforeARefillOfOneTopic: the publication leaves rows out while no relay runs. The next relay begins with the refill
-// of another topic, and finds that change all the same.
+// TestI9AlteredBeforeARefillOfOneTopic: the publication leaves rows out while no relay runs. The next relay finds that change
+// before the requested backfill of another topic.
 func TestI9AlteredBeforeARefillOfOneTopic(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
@@ -218,7 +220,7 @@ func TestI9AlteredBeforeARefillOfOneTopic(t *testing.T) {
 	testkit.Await(t, "the gap of the publication", func() bool {
 		return query[bool](o, `select exists (select from walpost.gap where reason = 'publication_changed')`)
 	})
-	o.must("recover", "--wait", "1m") // by itself the relay may ask only after a minute
+	o.awaitCount("order", 10)
 	o.awaitCount("doc", 4)
 	r.stop()
 }

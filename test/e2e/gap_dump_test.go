@@ -93,20 +93,21 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 	o.dropSlot()
 	o.exec(`delete from walpost.checkpoint`)
 	o.restore(old)
-	// Gaps whose positions the new server has not reached: one that was filled, and one that was not.
+	// Gaps whose positions the new server has not reached: one that was filled, and in one of the runs one that was not.
 	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at)
-		select $1, 'F00/0', 'F00/9', 'publication_changed', 'on the old server', closed from unnest(array[now(), null]) closed`, o.slot)
+		select $1, 'F00/0', 'F00/9', 'publication_changed', 'on the old server', closed from unnest(array[now(), null]) closed
+		 where closed is not null or $2`, o.slot, !lower)
 	o.start().wantExit(4, "does not exist", `"walpost recover" recreates it`)
 	if _, stderr, code := o.run("recover", "--wait", "1s"); code != 1 {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
 	r = o.start()
-	// The dump's gap closes, except on PostgreSQL 14. The old server's has no evidence, so it is backfilled and left to the operator.
-	testkit.Await(t, "both backfills", func() bool {
-		o.giveUpDoubted(o.usualDoubt())
-		return query[bool](o, `select count(*) = 1 and bool_and(from_lsn = 'F00/0' and problem like '% published from the table%') from walpost.gap where closed_at is null`)
-	})
-	o.must("recover", "--give-up", "compared by hand")
+	// The dump's gap closes, except on PostgreSQL 14. The old server's has no evidence, so a backfill of both leaves them to the operator.
+	doubt := o.usualDoubt()
+	if !lower && doubt == "" {
+		doubt = counterReset
+	}
+	o.awaitClosed(doubt)
 	r.awaitReady()
 	o.must("status")
 	// Until then the checkpoint has the old server's number of deleted rows, and the relay rightly leaves the next gap open.

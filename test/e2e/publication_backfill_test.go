@@ -85,3 +85,24 @@ func TestI9PublicationToggledWithoutCheckpoint(t *testing.T) {
 	o.createTopic("late")
 	r.awaitReason("gap")
 }
+
+// TestPublicationDroppedBeforeBackfill leaves WAL in the new slot that PostgreSQL cannot decode.
+func TestPublicationDroppedBeforeBackfill(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := afterTen(t, 0)
+	o.dropSlot()
+	o.insertMany("order", 11, 5, 3)
+	o.recoverAlone()
+	o.insertMany("order", 16, 5, 3)
+	o.statements("drop publication PUB")
+	o.insertMany("order", 21, 5, 3)
+	o.must("init")
+	r := o.start()
+	o.awaitCount("order", 25)
+	o.insertMany("order", 26, 5, 3)
+	o.awaitCount("order", 30)
+	o.awaitConfirmed()
+	r.stop()
+	o.noRepeats("order", 30)
+}

@@ -37,7 +37,6 @@ func (i source) Small(context.Context, backfill.Selection) (bool, error) {
 }
 func (source) GrowingColumn(context.Context, string) (string, error) { return "", nil }
 
-func (source) Fingerprint(context.Context) (string, error) { return published().Mark(), nil }
 func (source) AwaitOlder(_ context.Context, xid string, _ time.Duration) (string, error) {
 	return xid, nil
 }

@@ -26,6 +26,8 @@ type Selection struct {
 	OIDs   map[uint32]bool // the same tables, which may have been renamed
 	Topics map[string]bool
 	Unread map[string]*problem.Error // tables that are left out, with the reason
+	// Postponed are tables that are left to another backfill of the same gaps.
+	Postponed []string
 }
 
 // Limited reports whether a gap concerns only its own tables.
@@ -53,7 +55,10 @@ func selectTables(gaps ...checkpoint.Gap) Selection {
 // HasTable reports whether the table's rows are selected.
 func (s Selection) HasTable(table *slot.Definition) bool {
 	name := table.PublishedAs().String()
-	return s.Unread[name] == nil && (s.Tables == nil || s.Tables[name] || s.OIDs[table.OID])
+	if s.Unread[name] != nil || slices.Contains(s.Postponed, table.String()) {
+		return false
+	}
+	return s.Tables == nil || s.Tables[name] || s.OIDs[table.OID]
 }
 
 // HasTopic reports whether records of the topic are selected.

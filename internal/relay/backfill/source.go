@@ -18,8 +18,6 @@ import (
 type Source interface {
 	// Open takes a snapshot of the plan's rows, and locks only their tables. It returns ErrOlder if open transactions outlast wait.
 	Open(ctx context.Context, plan Plan, wait time.Duration) (Rows, error)
-	// Fingerprint describes the publication as it is now: see slot.ReadMark.
-	Fingerprint(context.Context) (string, error)
 	// Small reports whether the selected tables can be read within seconds.
 	Small(context.Context, Selection) (bool, error)
 	// AwaitOlder waits until all transactions older than xid have ended. An empty xid means those that are

@@ -68,18 +68,6 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 	return m, nil
 }
 
-// Fingerprint implements backfill.Source.
-func (r outboxSource) Fingerprint(ctx context.Context) (_ string, err error) {
-	at := r.Hosts.Config()
-	defer func() { r.Failed(at, err) }()
-	conn, err := pg.Connect(ctx, at, r.Application)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return r.readFingerprint(ctx, conn)
-}
-
 // former returns the tables that had the name of an outbox table before a dump.
 func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) (former []*slot.Definition, err error) {
 	gaps, err := checkpoint.OpenGaps(ctx, conn, r.Config.Postgres.Slot)
