@@ -71,6 +71,7 @@ func Guess(t config.Table, columns []Column) (*Proposal, error) {
 		return nil, err
 	}
 	g.guessTopic(topic)
+	g.nameKeyCandidates()
 	g.nameAlternatives()
 	g.placeRest()
 	return &g.Proposal, nil

@@ -1,8 +1,11 @@
 package mapping
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/config"
 )
 
 // guessID prefers what is known to be unique, and then UUIDs and the application's message ids, which a restore
@@ -57,5 +60,21 @@ func (g *guesser) guessKey() {
 	g.Table.Columns.OptionalKey = !key.NotNull
 	if !key.NotNull {
 		g.Why["aggregate_id"] += "; rows with NULL get no key, and have no order"
+	}
+}
+
+// reference matches a name that refers to something else, such as order_id or OrderId, but not paid.
+var reference = regexp.MustCompile(`(?i:[_ -](id|uuid|guid|key|ref|no|number))$|[a-z0-9](Id|ID|Uuid|UUID|Guid|Key|Ref|No|Number)$`)
+
+// nameKeyCandidates lists the columns that could be the missing key. Only the user knows which events need an order.
+func (g *guesser) nameKeyCandidates() {
+	var names []string
+	for _, c := range g.free {
+		if !c.Unique && !c.Counted && c.is(keyRole.kinds) && (c.is(kindUUID) || reference.MatchString(c.Name)) {
+			names = append(names, config.YAMLText(c.Name))
+		}
+	}
+	if g.Table.Columns.AggregateID == "" && len(names) > 0 {
+		g.Why["aggregate_id"] = "not guessed, so records have no key and events have no order; candidates: " + strings.Join(names, ", ")
 	}
 }

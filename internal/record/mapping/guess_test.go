@@ -137,3 +137,21 @@ func TestTableVariableReplacesAPartialMapping(t *testing.T) {
 		t.Errorf("tables %+v, warnings %+v", cfg.Postgres.Tables, cfg.Warnings)
 	}
 }
+
+func TestSeveralTablesWithoutTopicOrKey(t *testing.T) {
+	t.Parallel()
+	var proposals []*Proposal
+	for _, name := range []string{"billing", "shipping"} {
+		columns := columnsOf(t, "id uuid !u, order_id int8 !, CustomerId text, paid text, receipt_no text u, payload jsonb !")
+		p, err := Guess(config.Table{Schema: "public", Name: name}, columns)
+		must.OK(t, err)
+		if why := p.Why["aggregate_id"]; p.Table.Columns.AggregateID != "" || !strings.HasSuffix(why, ": order_id, CustomerId") {
+			t.Errorf("key %q: %s", p.Table.Columns.AggregateID, why)
+		}
+		proposals = append(proposals, p)
+	}
+	file := File(proposals, Topics(proposals, "", false)[0], nil)
+	if got := load(t, file).Topic; got != "outbox.event.<table>" {
+		t.Errorf("topic %q", got)
+	}
+}

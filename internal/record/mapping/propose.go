@@ -49,10 +49,15 @@ func Topics(tables []*Proposal, configured string, keep bool) []Topic {
 		topics = append(topics, Topic{Template: configured, Why: "as configured"})
 		changed = "; replaces " + config.YAMLText(configured) + ", for which a column is missing"
 	}
+	several := len(tables) > 1 || tables[0].Table.MatchedBy != nil
 	for _, p := range tables {
-		if p.Topic != "" {
+		misleads := several && p.Topic == fixedTopic(p.Table) // it is named after one of the tables
+		if p.Topic != "" && !misleads {
 			topics = append(topics, Topic{Template: p.Topic, Why: p.Why["topic"] + changed})
 		}
+	}
+	if several {
+		return append(topics, Topic{Template: "outbox.event.<table>", Why: "one topic for each table" + changed})
 	}
 	return append(topics, Topic{Template: fixedTopic(tables[0].Table), Why: "one topic for all tables" + changed})
 }
