@@ -239,6 +239,7 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkp
 			return nil, err
 		}
 		s.epoch, s.owner, s.claimedOn = claimed.Epoch, owner, claimed.Server
+		s.showClaim(ctx)
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return nil, err
 		}

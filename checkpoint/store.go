@@ -209,7 +209,16 @@ func (s *Store) connect(ctx context.Context) error {
 	s.conn, s.connConfig, s.lacking = conn, config, lacking
 	pg.OnData(conn, s.listener.Restart)
 	pg.KeepAlive(conn, &s.mu)
+	s.showClaim(ctx)
 	return nil
+}
+
+// showClaim takes pg.ClaimLock if the Store has claimed a slot's checkpoint. A failure is ignored: without the lock,
+// init warns of dropped tables instead of recording a gap.
+func (s *Store) showClaim(ctx context.Context) {
+	if s.epoch != 0 && !s.polls && !pg.IsPooled(s.connConfig) {
+		_ = bind("showClaim", args{"lock": pg.ClaimLock + s.slot}).exec(ctx, s.conn)
+	}
 }
 
 // configure applies the Store's settings to a direct connection, and returns the features that statements must do

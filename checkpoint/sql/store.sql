@@ -43,6 +43,10 @@ select set_config('statement_timeout', '0', true), set_config('idle_in_transacti
 -- readServer identifies the server. The result changes with a restart.
 select {{pg.Server()}};
 
+-- name: showClaim
+-- showClaim takes a shared lock that lasts as long as the session, and so outlives the tables.
+select pg_try_advisory_lock_shared(hashtextextended(@lock::text, 0));
+
 -- name: readClaim
 -- readClaim returns who claimed the checkpoint last.
 select owner, epoch from walpost.checkpoint where slot = @slot;

@@ -15,6 +15,10 @@ const AdvisoryLock = `l.locktype = 'advisory' and l.granted and l.objsubid = 1 a
 // SnapshotLock, followed by the slot's name, names the advisory lock that a relay holds during a snapshot or backfill.
 const SnapshotLock = "walpost snapshot "
 
+// ClaimLock, followed by the slot's name, names the advisory lock that a relay shares once it has claimed the
+// checkpoint. If walpost's tables are dropped, it shows that they existed.
+const ClaimLock = "walpost claim "
+
 // holderSQL finds the session that has an advisory lock. Every role may see which it is, but not always
 // the name of its application.
 const holderSQL = `
