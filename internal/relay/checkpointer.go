@@ -52,8 +52,10 @@ type checkpointer struct {
 	confirmLimit  atomic.Uint64                    // no position beyond it may be confirmed; or noLimit, or confirmNone
 	lastClaim     atomic.Pointer[continuity.Claim] // nil: this process has made none
 	historyHidden atomic.Bool                      // earlier relays left a checkpoint that this role may not read
-	noting        atomic.Bool                      // a loss is on its way from the sink to the gap book
-	hasPublished  bool                             // a relay has published from this slot; the supervisor's
+
+	unrecordedFrom atomic.Uint64 // see continuity.Prior.UnrecordedFrom
+	noting         atomic.Bool   // a loss is on its way from the sink to the gap book
+	hasPublished   bool          // a relay has published from this slot; the supervisor's
 
 	mu            sync.Mutex
 	topics        map[string]bool // written by this process, or found in a checkpoint

@@ -179,7 +179,7 @@ var errClaimedBetween = fmt.Errorf("another relay may have used the slot since t
 func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (stored *checkpoint.Checkpoint, later func(context.Context) error, err error) {
 	c := t.checkpointer
 	if c.disabled() {
-		t.withoutCheckpoint.Store(true)
+		t.startUnrecorded(h.LSN)
 		return before, nil, nil
 	}
 	switch stored, err = t.claimCheckpoint(ctx, h, cluster, before); {
@@ -219,7 +219,7 @@ func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster stri
 		if err := t.checkpointer.beginWithout(ctx, before, err); err != nil {
 			return nil, err
 		}
-		t.withoutCheckpoint.Store(true)
+		t.startUnrecorded(h.LSN)
 		return before, nil // we may still read what was left
 	}
 	if err != nil {
@@ -232,6 +232,12 @@ func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster stri
 	t.checkpointer.lastClaim.Store(&made)
 	t.checkpointer.historyHidden.Store(false)
 	return stored, nil
+}
+
+// startUnrecorded notes that the term starts at a position without a checkpoint.
+func (t *term) startUnrecorded(at pglogrepl.LSN) {
+	t.withoutCheckpoint.Store(true)
+	t.checkpointer.unrecordedFrom.Store(uint64(at))
 }
 
 func epochOf(c *checkpoint.Checkpoint) int64 {

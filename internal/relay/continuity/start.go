@@ -24,6 +24,8 @@ type Prior struct {
 	Last Transaction
 	// MaxConfirmed is the newest position that this process may have confirmed.
 	MaxConfirmed pglogrepl.LSN
+	// UnrecordedFrom is where this process last started to stream without a checkpoint, or zero.
+	UnrecordedFrom pglogrepl.LSN
 	// Claim is this process's latest claim of the checkpoint.
 	Claim Claim
 	// Restored says that the server went back in time, and nothing vouches for its slot.
@@ -132,6 +134,9 @@ func (b *Prior) Decide(found slot.Found) (Start, error) {
 		// Nothing was ever published from this slot, if it is the one that init created.
 		if c.Began == 0 || c.SystemID != found.SystemID || found.Slot <= c.Began || b.gapKnown(found) {
 			return own, nil
+		}
+		if b.UnrecordedFrom == c.Began && found.Slot <= b.MaxConfirmed && !b.Restored {
+			return own, nil // this process has read the whole slot, and got its privileges late
 		}
 		unused, err := found.Unused(c.SavedAt)
 		if err == nil && unused {

@@ -183,8 +183,8 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 		}
 		why += ": " + reason
 	}
-	if left.snapshot == checkpoint.SnapshotUnknown && !known {
-		// Without the checkpoint tables we do not know our own slot. One that was
+	if left.hasNoHistory() && !known {
+		// Without a history we do not know our own slot. One that was
 		// streamed from was made by a relay that had come to the stream.
 		var used bool
 		err := pg.InquireRow(ctx, conn, "select exists (select from pg_stat_replication_slots where slot_name = $1 and total_txns > 0)", name).Scan(&used)
@@ -224,6 +224,13 @@ type left struct {
 	*checkpoint.Checkpoint // nil: nothing
 	snapshot               checkpoint.Snapshot
 	forbidden              bool // walpost's tables exist, and the role may not read them
+}
+
+// hasNoHistory reports whether relays may have run without leaving a record: walpost's tables are unusable, or no
+// relay has used them since they were added.
+func (l left) hasNoHistory() bool {
+	unclaimed := l.Checkpoint == nil || l.Epoch == 0
+	return l.snapshot == checkpoint.SnapshotUnknown || l.snapshot == checkpoint.SnapshotNone && unclaimed
 }
 
 // owesSnapshot reports whether a snapshot is noted as owed and is still wanted. snapshot.mode=no_data
