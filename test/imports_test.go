@@ -103,7 +103,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium",
-		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "slot",
+		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "internal/source/setup", "slot",
 	},
 	"internal/command/verifycmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/record/mapping", "internal/relay/health",

@@ -27,17 +27,17 @@ func (n names) cursor() string { return n.slot + config.PollSuffix }
 
 // setUp makes what "walpost init" would make.
 func (d *demonstration) setUp(ctx context.Context) error {
-	opt := setup.Options{Slot: d.names.slot, Publication: d.names.slot, Checkpoint: true}
+	opt := setup.Desired{Slot: d.names.slot, Publication: d.names.slot, Checkpoint: true}
 	if d.opt.source == config.SourceMessage {
-		opt.Messages = true
+		opt.Source = setup.Messages
 	} else {
 		opt.CreateTables, opt.Tables = true, []slot.Table{d.table()}
 	}
-	run := setup.Run
 	if d.polls() {
-		opt.Slot, run = d.names.cursor(), setup.Poll
+		opt.Slot = d.names.cursor()
+		opt.Source = setup.Window
 	}
-	_, err := run(ctx, d.conn, opt)
+	_, err := setup.Install(ctx, d.conn, opt)
 	return err
 }
 

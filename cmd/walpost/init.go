@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
+	"github.com/walpost/walpost/slot"
 )
 
 // initFlags are those that only init has.
@@ -52,7 +55,7 @@ which also upgrades the tables of an earlier version.
 
 The role must own the outbox tables and have CREATE on the database; a new slot needs REPLICATION.
 Alternatively, give the output of --print to your DBA. With --source poll that script
-needs psql; for other tools, see docs/reference/polling-migrations.md.`,
+blocks writes while it builds indexes: see docs/reference/polling-migrations.md.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost init --grant-relay walpost_relay --grant-writer shop_app
   walpost init --create-table --payload json --print
@@ -96,7 +99,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		}
 	}
 	if f.consumerOnly {
-		return a.printSQL(setup.Options{}, setup.ConsumerSQL)
+		return a.printSQL("", true)
 	}
 	need := config.NeedPostgres
 	if f.print {
@@ -119,68 +122,94 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err := a.fitsConnector(cfg, f); err != nil {
 		return err
 	}
-	src := source.Of(cfg)
-	opt := src.SetupOptions(setup.Options{
+	opt := source.Of(cfg).Desired(setup.Desired{
 		RelayFlags: a.RelayFlags,
 		Slot:       cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Named()),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: outbox.CheckTable, Checkpoint: f.checkpoint,
 		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Topic:     cfg.Topic,
-		Messages:  cfg.Messages(),
 		Patterns:  cfg.Postgres.HasPatterns(),
-		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,
-		LaterSlot: outbox.BeginsWithSnapshot(cfg),
-		NoteOlder: outbox.SnapshotMode == "" && cfg.Origin("postgres.snapshot") == "default",
+		OlderRows: olderRows(cfg, outbox),
+		Confirm:   a.confirmWarning,
 		Relays:    f.relays,
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
 	})
 	opt.CheckByTrigger = f.checks == "trigger"
-	opt.NoSlot = opt.LaterSlot && outbox.SnapshotMode == "initial_only"
-	if f.print {
-		return a.printSQL(opt, src.InitSQL)
+	if a.Connector != nil {
+		opt.ConnectorUser = a.Connector.Database.User
 	}
-	result, granted, err := initcmd.Run(cmd.Context(), &a.App, cfg, opt, f.reason)
+	if f.print {
+		sql, warnings, err := setup.Script(opt)
+		if err != nil {
+			return command.WithExitCode(err)
+		}
+		for _, w := range warnings {
+			a.Warn(w.Text, w.Remedy())
+		}
+		return a.printSQL(sql, f.consumer)
+	}
+	result, err := initcmd.Run(cmd.Context(), &a.App, cfg, opt, f.reason)
 	if err != nil {
 		return err
 	}
-	return a.printSetup(result, granted, a.followUp(cfg))
+	return a.printSetup(result, a.followUp(cfg))
 }
 
-func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
-	sql, err := text(opt)
-	if err != nil {
-		return command.WithExitCode(err)
+// olderRows returns what the configuration does with the rows that precede a new slot or cursor.
+func olderRows(cfg *config.Config, outbox *tables.Outbox) setup.OlderRows {
+	switch {
+	case outbox.BeginsWithSnapshot(cfg) && outbox.SnapshotMode == "initial_only":
+		return setup.SnapshotOnly
+	case outbox.BeginsWithSnapshot(cfg):
+		return setup.SnapshotFirst
+	case outbox.SnapshotMode == "" && cfg.Origin("postgres.snapshot") == "default":
+		return setup.Ask
+	}
+	return setup.Skip
+}
+
+// confirmWarning prints a warning. On a terminal, it asks whether to go on.
+func (a *app) confirmWarning(warning *slot.Error) error {
+	a.Warn(warning.Text, warning.Remedy())
+	if a.JSON() || !cli.IsTerminal(a.stdin) || !cli.IsTerminal(a.Stderr) {
+		return nil
+	}
+	_, _ = fmt.Fprint(a.Stderr, "Continue? [y/N] ")
+	answer, _ := bufio.NewReader(a.stdin).ReadString('\n') // no answer means no
+	if slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
+		return nil
+	}
+	return &problem.Error{Code: cli.Decision, Text: "init was cancelled, and has created nothing", HintText: "follow the hint above, and run it again"}
+}
+
+// printSQL prints a script, and optionally that of a consumer after it.
+func (a *app) printSQL(sql string, withConsumer bool) error {
+	if withConsumer {
+		consumer, err := setup.ConsumerScript()
+		if err != nil {
+			return err
+		}
+		sql = strings.TrimPrefix(sql+"\n"+consumer, "\n")
 	}
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {
 			SQL string `json:"sql"`
 		}{sql})
 	}
-	_, err = fmt.Fprint(cli.Verbatim(a.Stdout), sql)
+	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), sql)
 	return err
 }
 
-func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string) error {
+func (a *app) printSetup(result *setup.Report, next string) error {
 	for _, g := range result.Gaps {
 		p := command.GapProblem(g)
 		a.Warn(p.Error(), problem.RemedyOf(p))
 	}
-	if result.Marked {
-		a.Warn("some rows are already marked and count as published. If walpost polled this table before, the rows that it had quarantined are marked but are not in Kafka",
-			problem.Do("no action is needed if another program set the marks. Otherwise delete no rows yet, "+
-				`and clear the marks from the oldest quarantined event on: see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`))
-	}
-	if result.MaybePolled {
-		a.Warn("the table already has rows with a tx. If walpost polled it before and its tables were dropped, events that were waiting or quarantined are not in Kafka",
-			problem.Do("no action is needed if the column was added in advance, or by an interrupted init. "+
-				`Otherwise delete no rows yet: see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`))
-	}
-	if result.CommentError != nil {
-		a.Warn("could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped: "+result.CommentError.Error(),
-			problem.Do("run this command again as the table's owner"))
+	for _, w := range result.Warnings {
+		a.Warn(w.Error(), w.Remedy())
 	}
 	if result.Older > 0 {
 		rows := "1 row is"
@@ -189,27 +218,27 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 		} else if result.Older > 1 {
 			rows = fmt.Sprintf("%d rows are", result.Older)
 		}
-		a.Warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", and will not be streamed",
+		a.Warn(rows+" older than the "+result.Items[len(result.Items)-1].Name+", and will not be streamed",
 			problem.Do("%s --snapshot initial also publishes the older rows", next))
 	}
-	result.Steps = append(result.Steps, granted...)
+	result.Items = append(result.Items, result.Grants...)
 	if a.JSON() {
 		var start *string
 		if result.StartLSN != "" {
 			start = &result.StartLSN
 		}
 		return cli.WriteJSON(a.Stdout, struct {
-			Steps    []setup.Step `json:"steps"`
+			Steps    []setup.Item `json:"steps"`
 			StartLSN *string      `json:"start_lsn"` // null when the slot was there
 			Gaps     []admin.Gap  `json:"gaps"`
 			Older    int          `json:"older_rows"` // 1001: more than 1000
 			Next     string       `json:"next"`
 			// Undecided means that next needs --snapshot initial or --snapshot none.
 			Undecided bool `json:"older_rows_undecided,omitempty"`
-		}{result.Steps, start, admin.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
+		}{result.Items, start, admin.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
 	}
 	table := cli.NewTable(a.Stdout)
-	for _, s := range result.Steps {
+	for _, s := range result.Items {
 		table.Row(string(s.State), s.Name, s.Object)
 		if s.Note != "" {
 			table.Row("", "", s.Note)

@@ -114,7 +114,7 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 
 // ConnectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication. Without a connector it does nothing.
-func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Desired) error {
 	if a.Connector == nil {
 		return nil
 	}
@@ -139,7 +139,8 @@ func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	if err != nil {
 		return err
 	}
+	opt.Connector = true
 	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
-	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = started.Adopted(), started.CheckTable, true, started.Failover
+	opt.Tables, opt.CheckTable, opt.WiderPublication, opt.Failover = started.Adopted(), started.CheckTable, true, started.Failover
 	return nil
 }

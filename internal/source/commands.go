@@ -28,13 +28,9 @@ type Commands interface {
 	// CheckBeforeCleanup refuses to delete rows from tables that the source was not created for.
 	CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error
 
-	// SetupOptions returns opt with the fields set that select the source in package setup.
-	SetupOptions(opt setup.Options) setup.Options
-	// Init creates what the source needs and the database lacks.
-	Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error)
-	// InitSQL returns the statements that Init would run in an empty database.
-	InitSQL(opt setup.Options) (string, error)
-	// WarningsAfterInit reports what Init leaves as it is although a relay will refuse it.
+	// Desired returns d with the fields set that select the source in package setup.
+	Desired(d setup.Desired) setup.Desired
+	// WarningsAfterInit reports what init leaves as it is although a relay will refuse it.
 	WarningsAfterInit(ctx context.Context, conn *pgx.Conn) []*problem.Error
 
 	// NoGapAnswer is what recover prints if no gap is open. It is empty if the caller must check the slot and its
@@ -105,28 +101,22 @@ func (s slotSource) CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tabl
 // CheckBeforeCleanup has nothing to check: a cursor names its table, and the cleanup finds the cursors by that name.
 func (cursorSource) CheckBeforeCleanup(context.Context, *pgx.Conn, []slot.Table) error { return nil }
 
-func (slotSource) SetupOptions(opt setup.Options) setup.Options { return opt }
-
-func (c cursorSource) SetupOptions(opt setup.Options) setup.Options {
-	opt.Polls, opt.Marks, opt.Shares = true, c.cfg.Postgres.MarkColumn, c.cfg.Postgres.Shares
-	return opt
-}
-
-func (slotSource) Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error) {
-	return setup.Run(ctx, at, opt)
-}
-
-func (cursorSource) Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error) {
-	result, err := setup.Poll(ctx, at, opt)
-	if err == nil && len(result.Gaps) > 0 {
-		result.Older = 0 // the gap's hint covers these rows; a snapshot would repeat published events and close no gap
+func (s slotSource) Desired(d setup.Desired) setup.Desired {
+	if s.cfg.Messages() {
+		d.Source = setup.Messages
 	}
-	return result, err
+	return d
 }
 
-func (slotSource) InitSQL(opt setup.Options) (string, error) { return setup.SQL(opt) }
-
-func (cursorSource) InitSQL(opt setup.Options) (string, error) { return setup.PollSQL(opt) }
+func (c cursorSource) Desired(d setup.Desired) setup.Desired {
+	d.Source = setup.Window
+	d.MarkColumn = c.cfg.Postgres.MarkColumn
+	d.Shares = c.cfg.Postgres.Shares
+	if d.MarkColumn != "" {
+		d.Source = setup.Marks
+	}
+	return d
+}
 
 func (slotSource) WarningsAfterInit(context.Context, *pgx.Conn) []*problem.Error { return nil }
 

@@ -102,9 +102,5 @@ func (slotSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot
 }
 
 func (c cursorSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
-	marks := c.cfg.Postgres.MarkColumn
-	if err := setup.CheckMarked(ctx, conn, tables[0], marks); err != nil {
-		return nil, err
-	}
-	return setup.MarkIndexWarnings(ctx, conn, tables[0], marks)
+	return setup.MarkIndexWarnings(ctx, conn, tables[0], c.cfg.Postgres.MarkColumn)
 }

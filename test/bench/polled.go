@@ -37,8 +37,8 @@ func (r *rig) polled(ctx context.Context, published, rows int, latency time.Dura
 	if err := r.exec(ctx, "truncate outbox_events"); err != nil && !strings.Contains(err.Error(), "append-only") {
 		return nil, err
 	}
-	opt := setup.Options{Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}
-	if _, err := setup.Poll(ctx, conf, opt); err != nil {
+	opt := setup.Desired{Source: setup.Window, Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}
+	if _, err := setup.Install(ctx, conf, opt); err != nil {
 		return nil, err
 	}
 	// Ids in order are written faster than random ones. The cursor is moved past these rows.

@@ -154,7 +154,7 @@ func (r *rig) prepare(ctx context.Context) error {
 		return err
 	}
 	const first = "bench_init" // setup makes all three
-	if _, err := setup.Run(ctx, conf, setup.Options{
+	if _, err := setup.Install(ctx, conf, setup.Desired{
 		Slot: first, Publication: publication, CreateTables: true, Checkpoint: true,
 		Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}},
 	}); err != nil {

@@ -4,6 +4,9 @@
 -- From PostgreSQL 19 on, replica is enough.
 -- This script upgrades the tables of an earlier version, and is safe to run again.
 
+-- Every publication FOR ALL TABLES also publishes walpost's tables, which can stop
+-- another connector or a subscriber. Prepare those first: see docs/reference/other-readers.md
+
 -- Avoid calling functions that other roles have created in schema public.
 set search_path = pg_catalog, pg_temp;
 

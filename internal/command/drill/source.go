@@ -27,9 +27,9 @@ func (a *arena) source() string {
 
 // makeSource makes publication and slot, or the cursor.
 func (a *arena) makeSource(ctx context.Context) error {
-	opt := setup.Options{Slot: a.source(), Publication: a.name, Tables: []slot.Table{{Schema: a.name, Name: "outbox_events"}}, Wait: 20 * time.Second}
+	opt := setup.Desired{Slot: a.source(), Publication: a.name, Tables: []slot.Table{{Schema: a.name, Name: "outbox_events"}}, Wait: 20 * time.Second}
 	if !a.opt.Polls {
-		_, err := setup.Run(ctx, a.opt.Conn, opt)
+		_, err := setup.Install(ctx, a.opt.Conn, opt)
 		return err
 	}
 	usable, err := mayDeleteCursors(ctx, a.conn)
@@ -42,7 +42,8 @@ func (a *arena) makeSource(ctx context.Context) error {
 			Fix:  problem.Do("%q creates it; run the drill with the role that ran init", walpost.InitPoll),
 		}
 	}
-	_, err = setup.Poll(ctx, a.opt.Conn, opt)
+	opt.Source = setup.Window
+	_, err = setup.Install(ctx, a.opt.Conn, opt)
 	return err
 }
 

@@ -26,32 +26,29 @@ import (
 // "walpost init" sets the database up, and warns of what will trouble a relay.
 
 // Run creates what opt names, and grants the privileges. reason is that of --copy.
-func Run(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
-	result, granted, err := initialize(ctx, a, cfg, opt, reason)
-	return result, granted, command.WithExitCode(err)
+func Run(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Desired, reason string) (*setup.Report, error) {
+	result, err := initialize(ctx, a, cfg, opt, reason)
+	return result, command.WithExitCode(err)
 }
 
 // inspectSpec is the session of each check before and after the set-up. Package setup opens its own connections.
 var inspectSpec = command.Spec{Purpose: "init", Server: command.Newest}
 
-func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Desired, reason string) (*setup.Report, error) {
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if opt.Patterns {
 		if err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { return addSelected(ctx, s, &opt) }); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
-		return nil, nil, err
-	}
-	if err := setup.CheckRoles(ctx, conn, opt); err != nil {
-		return nil, nil, a.NameServer(err, pg.Address(conn), nil)
+		return nil, err
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -64,7 +61,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			end, err := leaveToOriginal(ctx, a, cfg.ForShare(share), reason)
 			if err != nil {
 				ended(err)
-				return nil, nil, err
+				return nil, err
 			}
 			ends = append(ends, end)
 		}
@@ -72,19 +69,19 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	src := source.Of(cfg)
 	others := prepareSwitch(ctx, a, cfg, &opt)
 	opt.Progress = a.Note
-	result, err := src.Init(ctx, conn, opt)
-	ended(err)
-	if err != nil {
-		return nil, nil, a.NameServer(proposeMapping(ctx, a, cfg, opt.Tables, err), pg.Address(conn), nil)
+	result, err := setup.Install(ctx, conn, opt)
+	if result == nil {
+		ended(err)
+		return nil, a.NameServer(proposeMapping(ctx, a, cfg, opt.Tables, err), pg.Address(conn), nil)
 	}
+	ended(nil)
 	recordStart(ctx, a, cfg, others, result)
 	if opt.Switches && result.Older > 0 {
 		a.Note("the older rows need no snapshot, unless the new relay publishes to another Kafka cluster")
 		result.Older = 0
 	}
-	granted, err := setup.Grant(ctx, conn, opt)
-	if err != nil {
-		return nil, nil, a.NameServer(err, pg.Address(conn), nil)
+	if err != nil { // only the grants have failed
+		return nil, a.NameServer(err, pg.Address(conn), nil)
 	}
 	src.DescribeGaps(result.Gaps)
 	if opt.Copy {
@@ -104,10 +101,10 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			warnOfNarrowing(ctx, s)
 			result.Older = 0 // Debezium has published them, or run takes its snapshot
 		}
-		result.Undecided = opt.NoteOlder && !opt.Switches && awaitsFirstDecision(ctx, s)
+		result.Undecided = opt.OlderRows == setup.Ask && !opt.Switches && awaitsFirstDecision(ctx, s)
 		return nil
 	})
-	return result, granted, nil
+	return result, nil
 }
 
 // awaitsFirstDecision reports whether older rows are undecided and no relay has started. It is false if the checkpoint
@@ -122,7 +119,7 @@ func awaitsFirstDecision(ctx context.Context, s *command.Session) bool {
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
-func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, result *setup.Result) {
+func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Desired, result *setup.Report) {
 	warnOfColumns(ctx, s, opt.Tables)
 	warnings, err := setup.Review(ctx, s.Conn, opt, result)
 	for _, w := range slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)) {
@@ -134,7 +131,7 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, 
 	for _, w := range s.Source.WarningsAfterInit(ctx, s.Conn) {
 		s.Warn(w.Text, w.Remedy())
 	}
-	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
+	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Items, func(s setup.Item) bool { return s.Name == "publication" && s.State == setup.Created }) {
 		tellPublicationIsBack(ctx, s)
 	}
 }

@@ -17,8 +17,8 @@ var readersSpec = command.Spec{Purpose: "init", Server: command.Primary}
 
 // prepareSwitch returns the readers of the tables before the set-up, or nil, and sets opt.Switches. If it fails, the set-up
 // either reports the same cause or records a gap.
-func prepareSwitch(ctx context.Context, a *command.App, cfg *config.Config, opt *setup.Options) (g *readers.Group) {
-	if opt.Copy || opt.Marks != "" {
+func prepareSwitch(ctx context.Context, a *command.App, cfg *config.Config, opt *setup.Desired) (g *readers.Group) {
+	if opt.Copy || opt.Source == setup.Marks {
 		return nil
 	}
 	_ = a.Run(ctx, cfg, readersSpec, func(s *command.Session) (err error) {
@@ -34,8 +34,8 @@ func prepareSwitch(ctx context.Context, a *command.App, cfg *config.Config, opt 
 }
 
 // recordStart records where the slot or cursor begins, and names the readers that already serve the tables of a new one.
-func recordStart(ctx context.Context, a *command.App, cfg *config.Config, g *readers.Group, result *setup.Result) {
-	state := result.Steps[len(result.Steps)-1].State
+func recordStart(ctx context.Context, a *command.App, cfg *config.Config, g *readers.Group, result *setup.Report) {
+	state := result.Items[len(result.Items)-1].State
 	if g == nil || len(g.Others) == 0 || state == setup.Later {
 		return
 	}

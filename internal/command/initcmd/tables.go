@@ -15,7 +15,7 @@ import (
 
 // addSelected completes opt with the tables that patterns match, and with the change that adds them to an existing
 // publication. It only warns if no table exists yet, or if some tables are unfit: the relay adds or reports them later.
-func addSelected(ctx context.Context, s *command.Session, opt *setup.Options) error {
+func addSelected(ctx context.Context, s *command.Session, opt *setup.Desired) error {
 	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if errors.Is(err, tables.ErrNoTable) {
 		s.Warn(err.Error()+", so the relay will wait for the first one", problem.RemedyOf(err))

@@ -21,7 +21,7 @@ func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error 
 		if err != nil {
 			return err
 		}
-		opt := setup.Options{Tables: selected.Candidates, CheckTable: s.Outbox.CheckTable, CheckIDs: tablecheck.CheckIDs(cfg)}
+		opt := setup.Desired{Tables: selected.Candidates, CheckTable: s.Outbox.CheckTable, CheckIDs: tablecheck.CheckIDs(cfg)}
 		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
 			return err
 		}

@@ -459,11 +459,11 @@ func (r *recovering) replaceSlot(ctx context.Context, onlySlot bool) error {
 			return err
 		}
 	}
-	opt := setup.Options{
+	opt := r.Source.Desired(setup.Desired{
 		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: r.tables,
-		Failover: true, CheckTable: r.Outbox.CheckTable, Checkpoint: !onlySlot, OnlySlot: onlySlot, Messages: r.Config.Messages(),
+		Failover: true, CheckTable: r.Outbox.CheckTable, Checkpoint: !onlySlot, KeepPublication: onlySlot,
 		Wait: max(r.flags.Wait, slot.DefaultWait),
-	}
+	})
 	if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
 		return err
 	}
@@ -471,9 +471,9 @@ func (r *recovering) replaceSlot(ctx context.Context, onlySlot bool) error {
 	leftOut := set.In(tables.Unfit, tables.Refused).Names()
 	readable := slices.DeleteFunc(slices.Clone(opt.Tables), func(t slot.Table) bool { return slices.Contains(leftOut, t) })
 	if len(readable) < len(opt.Tables) { // the backfill reports the others, which may be in the publication
-		opt.Tables, opt.Wider = readable, true
+		opt.Tables, opt.WiderPublication = readable, true
 	}
-	result, err := setup.Run(ctx, r.given, opt)
+	result, err := setup.Install(ctx, r.given, opt)
 	if err != nil || result.StartLSN == "" { // Patroni may have created the slot meanwhile
 		return err
 	}

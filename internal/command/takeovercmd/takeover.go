@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -97,6 +98,7 @@ func await(ctx context.Context, release *takeover.Release) error {
 // Plan finds out what a takeover means. Tables with which the relay would not start are
 // found here too, by its own code, before Debezium is stopped for it.
 func Plan(ctx context.Context, a *command.App, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
+	asked.OtherReaders = setup.OtherReadersWarning
 	plan, err := takeover.Look(ctx, asked)
 	if err != nil || plan.Worst() == takeover.LevelDecision {
 		return plan, command.WithExitCode(a.NameServer(err, pg.Address(asked.Config), nil))

@@ -24,6 +24,9 @@ import (
 
 // Options of Look.
 type Options struct {
+	// OtherReaders returns init's warning about the readers of other slots, or nil. It is optional.
+	OtherReaders func(ctx context.Context, conn *pgx.Conn, slot string) (*slot.Error, error)
+
 	Config      *pgx.ConnConfig
 	Application string
 	Spec        *connectorconfig.Spec
@@ -87,6 +90,9 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 	}
 	if !p.Protection.Usable {
 		p.find(LevelFinding, p.Protection.Text, problem.Do("the first step sets them up; events that Debezium has published are deduplicated either way"))
+	}
+	if err := p.lookAtOtherReaders(ctx, conn, &opt); err != nil {
+		return nil, err
 	}
 	p.lookAtTransforms(opt.Spec)
 	if opt.Spec.FlushManual {

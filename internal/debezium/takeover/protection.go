@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -22,6 +23,12 @@ select to_regnamespace('walpost') is not null,
        and coalesce(has_schema_privilege(to_regnamespace('walpost')::oid, 'usage'), false),
        quote_ident(current_user)`
 
+// hiddenProtectionSQL replaces protectionSQL for a role without USAGE on the schema walpost, which cannot look up
+// names in it. The tables count as current until the role has its grants.
+const hiddenProtectionSQL = `
+select true, exists (select from pg_class where relnamespace = to_regnamespace('walpost') and relname = 'checkpoint'),
+       true, false, quote_ident(current_user)`
+
 const lostProtection = "in-flight events may be published twice if walpost is killed"
 
 // protect looks for the checkpoint tables.
@@ -29,7 +36,11 @@ func protect(ctx context.Context, conn *pgx.Conn, store *checkpoint.Store) (Prot
 	var p Protection
 	var schema, tables, current, rights bool
 	var role string
-	if err := conn.QueryRow(ctx, protectionSQL).Scan(&schema, &tables, &current, &rights, &role); err != nil {
+	err := conn.QueryRow(ctx, protectionSQL).Scan(&schema, &tables, &current, &rights, &role)
+	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+		err = conn.QueryRow(ctx, hiddenProtectionSQL).Scan(&schema, &tables, &current, &rights, &role)
+	}
+	if err != nil {
 		return p, pg.Describe(err)
 	}
 	switch {
@@ -55,4 +66,22 @@ func protect(ctx context.Context, conn *pgx.Conn, store *checkpoint.Store) (Prot
 	p.Had = c != nil && c.LSN > 0
 	p.Snapshot, err = store.Snapshot(ctx)
 	return p, err
+}
+
+// lookAtOtherReaders reports who else would receive the rows of the checkpoint tables. Once these are set up, that is
+// only a note, because nothing shows whether those readers were prepared.
+func (p *Plan) lookAtOtherReaders(ctx context.Context, conn *pgx.Conn, opt *Options) error {
+	if opt.OtherReaders == nil {
+		return nil
+	}
+	warning, err := opt.OtherReaders(ctx, conn, opt.Slot)
+	if err != nil || warning == nil {
+		return err
+	}
+	level := LevelFinding
+	if p.Protection.Usable {
+		level = LevelNote
+	}
+	p.find(level, warning.Text, warning.Remedy())
+	return nil
 }

@@ -34,7 +34,7 @@ type connectorChecks struct {
 }
 
 func (c ownChecks) checkColumns(ctx context.Context) (result health.CheckOutcome) {
-	err := setup.CheckTables(ctx, c.conn, setup.Options{Tables: c.tables, CheckIDs: tablecheck.CheckIDs(c.cfg), CheckTable: c.outbox.CheckTable})
+	err := setup.CheckTables(ctx, c.conn, setup.Desired{Tables: c.tables, CheckIDs: tablecheck.CheckIDs(c.cfg), CheckTable: c.outbox.CheckTable})
 	if err == nil {
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
 	}
@@ -60,7 +60,7 @@ func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome 
 		return outcome(err)
 	}
 	c.topics.matches = started.Topics
-	result := outcome(setup.CheckTables(ctx, c.conn, setup.Options{Tables: started.Adopted(), CheckTable: started.CheckTable}))
+	result := outcome(setup.CheckTables(ctx, c.conn, setup.Desired{Tables: started.Adopted(), CheckTable: started.CheckTable}))
 	for _, warning := range tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey) {
 		result.Warnings = append(result.Warnings, warning)
 	}

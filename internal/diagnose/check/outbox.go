@@ -25,7 +25,7 @@ func (d *database) checkTables(ctx context.Context) {
 		}
 	}
 	if err == nil {
-		err = setup.CheckTables(ctx, d.conn, setup.Options{Tables: d.tables})
+		err = setup.CheckTables(ctx, d.conn, setup.Desired{Tables: d.tables})
 	}
 	var warnings []*slot.Error
 	if err == nil {
@@ -61,9 +61,10 @@ select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
 func (d *database) checkPrivileges(ctx context.Context) {
 	f := &d.facts
 	owed, _ := checkpoint.Owed(ctx, d.conn, d.cfg.Postgres.Slot) // checkOwnTables reports a failure
-	opt := d.source.SetupOptions(setup.Options{
-		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: owed || d.outbox.BeginsWithSnapshot(d.cfg) && (d.info == nil || !d.info.Exists),
-	})
+	opt := d.source.Desired(setup.Desired{Tables: d.tables, Deletes: d.cfg.Retention.Published > 0})
+	if owed || d.outbox.BeginsWithSnapshot(d.cfg) && (d.info == nil || !d.info.Exists) {
+		opt.OlderRows = setup.SnapshotFirst
+	}
 	lacking, err := setup.Lacking(ctx, d.conn, opt)
 	if err == nil {
 		err = d.conn.QueryRow(ctx, mayCreateSQL).Scan(&f.MayInit)

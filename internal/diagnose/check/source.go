@@ -173,3 +173,11 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 		o.Err = stranger
 	}
 }
+
+func (d *database) checkOtherReaders(ctx context.Context) {
+	warning, err := setup.OtherReadersWarning(ctx, d.conn, d.cfg.Postgres.Slot)
+	d.facts.OtherReaders = err
+	if warning != nil {
+		d.facts.OtherReaders = warning
+	}
+}

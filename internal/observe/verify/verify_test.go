@@ -50,7 +50,7 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	dsn, name, table := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("verify"), slot.Table{Schema: "public", Name: "outbox_events"}
 	server, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	if _, err := setup.Run(t.Context(), server, setup.Options{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
+	if _, err := setup.Install(t.Context(), server, setup.Desired{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
 	outbox := tables.Own(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})

@@ -81,6 +81,8 @@ type CheckPostgresFacts struct {
 	Objects   []CheckObject // what the source consists of
 	OlderRows error         // rows from before the source await a decision
 	Guards    CheckGuards
+
+	OtherReaders error // other slots may receive the rows of walpost's tables
 }
 
 const (
@@ -118,6 +120,9 @@ func CheckPostgres(f CheckPostgresFacts) CheckReport {
 	w.item("client_certificate", "").certificate(f.ClientChain, f.Now, RenewClient)
 	f.checkServer(w)
 	f.checkOutbox(w)
+	if f.OtherReaders != nil {
+		w.item("other_readers", "").problem(Warn, f.OtherReaders)
+	}
 	f.checkObject(w.item("walpost_tables", ""), f.OwnTables)
 	for _, o := range f.Objects {
 		f.checkObject(w.item(string(o.Kind), o.Subject), o)

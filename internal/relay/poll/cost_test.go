@@ -82,7 +82,7 @@ func withAnyStatistics(t *testing.T, tables map[string]string, marks string, bac
 			t.Run(name+"/"+analyzed, func(t *testing.T) {
 				dsn := testkit.Postgres(t, costMajor).NewDB(t)
 				testkit.Exec(t, dsn, create, "insert into outbox_events (aggregate_version, published_at) select generate_series(1, 5000), now()")
-				initialise(t, dsn, setup.Options{Marks: marks})
+				initialise(t, dsn, setup.Desired{MarkColumn: marks})
 				if analyzed == "before" {
 					testkit.Exec(t, dsn, "vacuum analyze outbox_events")
 				}
@@ -155,7 +155,7 @@ func TestCostOfShare(t *testing.T) {
 	dsn := testkit.Postgres(t, costMajor).NewDB(t)
 	testkit.Exec(t, dsn, plainTable+unmarkedIndex, fmt.Sprintf(`insert into outbox_events (aggregate_id, aggregate_version)
 		select case n %% 5 when 0 then 'a' else 'b' end, n / 5 from generate_series(1, %d) n`, 5*rows))
-	initialise(t, dsn, setup.Options{Marks: "published_at", Shares: shares})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at", Shares: shares})
 	opt := options(t, dsn, "one")
 	opt.Marks = "published_at"
 	opt.Cursor = checkpoint.Shares(opt.Cursor, shares)[11] // that of aggregate a
@@ -172,7 +172,7 @@ func TestCostOfLateRow(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	dsn := testkit.Postgres(t, costMajor).NewDB(t)
 	testkit.Exec(t, dsn, plainTable, versionsSQL(1, 70_000))
-	initialise(t, dsn, setup.Options{})
+	initialise(t, dsn, setup.Desired{})
 	testkit.Exec(t, dsn, "insert into outbox_events (id, aggregate_version) values (0, 1)", versionsSQL(2, 3000))
 	wantCost(t, dsn, "the relay", cost{rows: 10_000, blocks: 500}, func(*pgx.Conn) {
 		r := read(open(t, options(t, dsn, "one")))

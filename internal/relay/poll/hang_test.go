@@ -129,7 +129,7 @@ var errStop = errors.New("the test ends it")
 func TestBackendHangs(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true}).DSN("postgres")
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	db := testkit.Connect(t, dsn)
 	for name, query := range map[string]string{"that of the cursor": "%window_end = %", "that of the table": "%pg_current_snapshot()%"} {
 		t.Run(name, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestNobodyReadsOn(t *testing.T) {
 			db := testkit.Connect(t, dsn)
 			testkit.ExecOn(t, db, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 				payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz)`)
-			initialise(t, dsn, setup.Options{Marks: marks})
+			initialise(t, dsn, setup.Desired{MarkColumn: marks})
 			const rows = 2000
 			testkit.ExecOn(t, db, `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 				select gen_random_uuid(), 'order', 'a', n, 'Changed', jsonb_build_object('x', repeat('x', 20000)), now() from generate_series(1, $1) n`, rows)
@@ -219,7 +219,7 @@ func TestMarkedTime(t *testing.T) {
 			if column == "created_at" {
 				testkit.ExecOn(t, db, "alter table outbox_events add created_at timestamptz default now()")
 			}
-			initialise(t, dsn, setup.Options{Marks: "published_at"})
+			initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 			testkit.ExecOn(t, db, insertSQL, "a", 1)
 			var written time.Time
 			must.OK(t, db.QueryRow(t.Context(), "select "+column+" from outbox_events").Scan(&written))
@@ -242,7 +242,7 @@ func TestPartitionIsBack(t *testing.T) {
 		event_type text, payload jsonb, occurred_at timestamptz, created_at timestamptz not null default now()) partition by list (aggregate_id)`)
 	testkit.ExecOn(t, db, "create table a partition of outbox_events for values in ('a')")
 	testkit.ExecOn(t, db, "create table others partition of outbox_events default")
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	r := read(open(t, options(t, dsn, "one")))
 	publish := func(want ...string) {
 		t.Helper()
@@ -279,7 +279,7 @@ func TestLongRow(t *testing.T) {
 			db := testkit.Connect(t, dsn)
 			testkit.ExecOn(t, db, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 				payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz, sure boolean default true, more text)`)
-			initialise(t, dsn, setup.Options{Marks: marks})
+			initialise(t, dsn, setup.Desired{MarkColumn: marks})
 			const size = 40 << 20
 			testkit.ExecOn(t, db, `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at, more)
 				select gen_random_uuid(), 'order', 'a', n, 'Changed', jsonb_build_object('é', repeat('ü', case n when 2 then $1 else 1 end / 2)), now(), 'end' from generate_series(1, 3) n`, size)

@@ -33,7 +33,7 @@ func TestRowsThatPrintLarge(t *testing.T) {
 				`create cast (amount as text) with function amount_text(amount)`,
 				`create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 					payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz, amount amount)`)
-			initialise(t, dsn, setup.Options{Marks: marks})
+			initialise(t, dsn, setup.Desired{MarkColumn: marks})
 			testkit.Exec(t, dsn, `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at, amount)
 				select gen_random_uuid(), 'order', 'a', n, 'Changed', ('[' || case n when 2 then repeat('1e131071,', 300) else '' end || '1]')::jsonb, now(), row(n::integer)::amount from generate_series(1, 6) n`)
 			opt := options(t, dsn, "one")

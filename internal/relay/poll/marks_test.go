@@ -24,7 +24,7 @@ func marked(t *testing.T) (db *pgx.Conn, opt poll.Options) {
 	db = testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 		payload jsonb, occurred_at timestamptz, published_at timestamptz, copied_at timestamptz)`)
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	opt = options(t, dsn, "one")
 	opt.Marks = "published_at"
 	return db, opt
@@ -40,8 +40,8 @@ func TestOneCursorForMarks(t *testing.T) {
 			t.Errorf("a second cursor for the same marks: %v, hint %q", err, problem.Hint(err))
 		}
 	}
-	second := setup.Options{Slot: "second.poll", Tables: []slot.Table{table}, Marks: "published_at"}
-	_, err := setup.Poll(t.Context(), opt.Config, second)
+	second := setup.Desired{Source: setup.Marks, Slot: "second.poll", Tables: []slot.Table{table}, MarkColumn: "published_at"}
+	_, err := setup.Install(t.Context(), opt.Config, second)
 	refused(err)
 
 	testkit.ExecOn(t, db, poll.CreateSQL("printed.poll", table, "published_at", "(select system_identifier::text from pg_control_system())"))
@@ -52,8 +52,8 @@ func TestOneCursorForMarks(t *testing.T) {
 	refused(err)
 	open(t, opt).Abort() // it goes on
 
-	second.Marks = "copied_at"
-	if _, err := setup.Poll(t.Context(), opt.Config, second); err != nil {
+	second.MarkColumn = "copied_at"
+	if _, err := setup.Install(t.Context(), opt.Config, second); err != nil {
 		t.Errorf("with marks of its own: %v", err)
 	}
 }
@@ -187,7 +187,7 @@ func TestMarksInPartitions(t *testing.T) {
 	testkit.ExecOn(t, db, `create table outbox_events (id bigserial, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 		payload jsonb, occurred_at timestamptz, published_at timestamptz) partition by list (published_at);
 		create table fresh partition of outbox_events for values in (null); create table old partition of outbox_events default`)
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	opt := options(t, dsn, "one")
 	opt.Marks = "published_at"
 	testkit.ExecOn(t, db, insertManySQL, 1, 2)

@@ -106,7 +106,7 @@ func TestSequenceGetsACache(t *testing.T) {
 		if err := r.ends(t); !errors.Is(err, slot.ErrClosed) {
 			t.Fatal(err)
 		}
-		_, initialised := setup.Poll(t.Context(), opt.Config, setup.Options{Slot: opt.Cursor, Tables: []slot.Table{table}, Marks: opt.Marks})
+		_, initialised := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []slot.Table{table}, MarkColumn: opt.Marks}))
 		sql, _, _ := strings.Cut(holds(t, "has a cache", append(refusals(t, db, opt), initialised)...), ";")
 		testkit.ExecOn(t, db, sql)
 		read(open(t, opt)).expect(t, "1")
@@ -168,10 +168,10 @@ func TestI9TablesOfWalpostDropped(t *testing.T) {
 		after := func(sql string, gap, warns bool) {
 			t.Helper()
 			testkit.ExecOn(t, db, sql)
-			result, err := setup.Poll(t.Context(), opt.Config, setup.Options{Slot: opt.Cursor, Tables: []slot.Table{table}, Marks: opt.Marks})
+			result, err := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []slot.Table{table}, MarkColumn: opt.Marks}))
 			must.OK(t, err)
-			if noted := len(result.Gaps) == 1 && result.Gaps[0].Reason == checkpoint.CheckpointMissing; noted != gap || result.Marked != warns {
-				t.Errorf("after %q: gaps %v, warning %v", sql, result.Gaps, result.Marked)
+			if noted := len(result.Gaps) == 1 && result.Gaps[0].Reason == checkpoint.CheckpointMissing; noted != gap || (len(result.Warnings) > 0) != warns {
+				t.Errorf("after %q: gaps %v, warning %v", sql, result.Gaps, result.Warnings)
 			}
 		}
 		marks := opt.Marks != ""

@@ -18,7 +18,7 @@ func TestReadOnlyByDefault(t *testing.T) {
 	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	dsn := primary.DSN("postgres")
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	testkit.ExecOn(t, db, "alter database postgres set default_transaction_read_only = on")

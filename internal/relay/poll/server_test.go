@@ -62,7 +62,7 @@ func TestPoolerLeadsElsewhere(t *testing.T) {
 	tier.Long(t, tier.Failover)
 	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
-	initialise(t, primary.DSN("postgres"), setup.Options{CreateTables: true})
+	initialise(t, primary.DSN("postgres"), setup.Desired{CreateTables: true})
 	standby, err := primary.Standby(t.Context(), pgserver.StandbyOptions{})
 	must.OK(t, err)
 	t.Cleanup(func() { _ = standby.Close() })
@@ -152,7 +152,7 @@ func TestFewMarksAtOnce(t *testing.T) {
 			if exists (select from walpost.poll_cursor where xmin = pg_current_xact_id()::xid) then raise 'the cursor is locked meanwhile'; end if;
 			return null; end $$`,
 		`create trigger few after update on outbox_events referencing new table as marked for each statement execute function count_marks()`)
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	db := testkit.Connect(t, dsn)
 	const rows = 1700
 	testkit.ExecOn(t, db, insertManySQL, 1, rows)
@@ -179,7 +179,7 @@ func TestMarksKeepUp(t *testing.T) {
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 		payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz)`)
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	const rows = 20_000
 	if _, err := testkit.Connect(t, dsn).Exec(t.Context(), insertManySQL, 1, rows); err != nil {
 		t.Fatal(err)
@@ -206,7 +206,7 @@ func TestWaitingSince(t *testing.T) {
 			db := testkit.Connect(t, dsn)
 			testkit.ExecOn(t, db, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint,
 				event_type text, payload jsonb, occurred_at timestamp, published_at timestamptz)`)
-			initialise(t, dsn, setup.Options{Marks: marks})
+			initialise(t, dsn, setup.Desired{MarkColumn: marks})
 			write := func(version int) {
 				t.Helper()
 				testkit.ExecOn(t, db, insertSQL, "a", version)
@@ -259,7 +259,7 @@ func TestBacklogWithoutTimes(t *testing.T) {
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint,
 		event_type text, payload jsonb, occurred_at timestamp, published_at timestamptz)`)
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	const rows = 2500
 	testkit.ExecOn(t, db, insertManySQL, 1, rows)
 	opt := options(t, dsn, "one")

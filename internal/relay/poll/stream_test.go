@@ -32,14 +32,23 @@ var table = slot.Table{Schema: "public", Name: "outbox_events"}
 func database(t *testing.T, major int) string {
 	t.Helper()
 	dsn := testkit.Postgres(t, major).NewDB(t)
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	return dsn
 }
 
-func initialise(t *testing.T, dsn string, opt setup.Options) {
+// polled selects the source by the mark column.
+func polled(d setup.Desired) setup.Desired {
+	d.Source = setup.Window
+	if d.MarkColumn != "" {
+		d.Source = setup.Marks
+	}
+	return d
+}
+
+func initialise(t *testing.T, dsn string, opt setup.Desired) {
 	t.Helper()
 	opt.Slot, opt.Tables = "walpost.poll", []slot.Table{table}
-	_, err := setup.Poll(t.Context(), config(t, dsn), opt)
+	_, err := setup.Install(t.Context(), config(t, dsn), polled(opt))
 	must.OK(t, err)
 }
 
@@ -398,7 +407,7 @@ func TestPartitions(t *testing.T) {
 		event_type text, payload jsonb, occurred_at timestamptz, created_at timestamptz not null default now()) partition by list (aggregate_id)`)
 	testkit.ExecOn(t, db, "create table a partition of outbox_events for values in ('a')")
 	testkit.ExecOn(t, db, "create table others partition of outbox_events default")
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	const rows = 5000 // one page has fewer
 	testkit.ExecOn(t, db, `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		select gen_random_uuid(), 'order', case when n % 3 = 0 then 'a' else 'b' end, n, 'Changed', '{}', now() from generate_series(1, $1) n`, rows)
@@ -441,7 +450,7 @@ func TestMarks(t *testing.T) {
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	testkit.ExecOn(t, db, "update outbox_events set published_at = now()")
 	testkit.ExecOn(t, db, insertSQL, "a", 2) // was there before walpost, and no relay has published it
-	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	opt := options(t, dsn, "one")
 	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, slot.ErrUnfit) || !strings.Contains(err.Error(), `created with --mark-column "published_at"`) {
 		t.Fatalf("without its marks the table is polled: %v", err)

@@ -105,7 +105,7 @@ func TestOlderRows(t *testing.T) {
 	testkit.ExecOn(t, db, `create table outbox_events (id serial, event_id uuid primary key, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text, payload jsonb, occurred_at timestamptz)`)
 	testkit.ExecOn(t, db, insertSQL, "old", 1)
 	testkit.ExecOn(t, db, insertSQL, "old", 2)
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	testkit.ExecOn(t, db, insertSQL, "new", 1)
 
 	opt := options(t, dsn, "one")
@@ -124,7 +124,7 @@ func TestOlderRows(t *testing.T) {
 	r.Abort()
 	testkit.ExecOn(t, db, "update walpost.checkpoint set lsn = '0/2'")
 	testkit.ExecOn(t, db, "delete from walpost.poll_cursor")
-	initialise(t, dsn, setup.Options{CreateTables: true})
+	initialise(t, dsn, setup.Desired{CreateTables: true})
 	testkit.ExecOn(t, db, insertSQL, "new", 2)
 	if e := read(open(t, options(t, dsn, "two"))).await(t); e.version != "2" || e.position <= last.position {
 		t.Errorf("got %v behind %v", e, last)
@@ -159,7 +159,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
-	printed, err := setup.PollSQL(setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}, CreateTables: true})
+	printed, _, err := setup.Script(setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []slot.Table{table}, CreateTables: true})
 	must.OK(t, err)
 	if _, err := db.Exec(t.Context(), "update walpost.checkpoint set lsn = '1/2', saved_at = '2026-01-02 03:04:05Z', ahead = 4611686018427387904"); err != nil { // as after a crash
 		t.Fatal(err)
@@ -189,7 +189,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 // initAgain is an init after which an error may be wanted.
 func initAgain(t *testing.T, dsn string) error {
 	t.Helper()
-	_, err := setup.Poll(t.Context(), config(t, dsn), setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}})
+	_, err := setup.Install(t.Context(), config(t, dsn), setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []slot.Table{table}})
 	return err
 }
 

@@ -44,7 +44,7 @@ func placeIn(t *testing.T, dsn string) *place {
 	p := &place{t: t, dsn: dsn, slot: testkit.Unique("retention")}
 	cfg, err := pg.ParseDSN(p.dsn)
 	must.OK(t, err)
-	if _, err := setup.Run(t.Context(), cfg, setup.Options{Slot: p.slot, Publication: p.slot, Tables: []slot.Table{outboxTable}, CreateTables: true, Checkpoint: true}); err != nil {
+	if _, err := setup.Install(t.Context(), cfg, setup.Desired{Slot: p.slot, Publication: p.slot, Tables: []slot.Table{outboxTable}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
 	p.conn = testkit.Connect(t, p.dsn)
@@ -378,7 +378,7 @@ func TestO9(t *testing.T) {
 	must.OK(t, err)
 	own, other := p.slot+".poll", p.slot+"_2.poll"
 	for _, name := range []string{own, other} {
-		if _, err := setup.Poll(t.Context(), cfg, setup.Options{Slot: name, Tables: []slot.Table{outboxTable}}); err != nil {
+		if _, err := setup.Install(t.Context(), cfg, setup.Desired{Source: setup.Window, Slot: name, Tables: []slot.Table{outboxTable}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,14 +16,14 @@ func TestRunUpgradesTheCheckpoint(t *testing.T) {
 		cfg := s.config(t, "app", pgserver.Superuser)
 		opt := options("orders")
 		opt.Checkpoint = true
-		if _, err := Run(t.Context(), cfg, opt); err != nil {
+		if _, err := Install(t.Context(), cfg, opt); err != nil {
 			t.Fatal(twoLines(err))
 		}
 		s.exec(t, "app", "alter table walpost.checkpoint drop column owner, drop column epoch, drop column snapshot", "drop function walpost.sign_operation cascade",
 			"delete from walpost.checkpoint",
 			"insert into walpost.checkpoint values ('orders', '7000', 1, '0/100', 'k')")
-		for _, state := range []State{Upgraded, Unchanged} {
-			r, err := Run(t.Context(), cfg, opt)
+		for _, state := range []Outcome{Upgraded, Unchanged} {
+			r, err := Install(t.Context(), cfg, opt)
 			if err != nil {
 				t.Fatal(twoLines(err))
 			}
@@ -33,15 +33,15 @@ func TestRunUpgradesTheCheckpoint(t *testing.T) {
 			}
 		}
 		s.exec(t, "app", "drop function walpost.sign_operation cascade")
-		for _, state := range []State{Upgraded, Unchanged} {
-			if r, err := Run(t.Context(), cfg, opt); err != nil || r.Steps[2].State != state {
+		for _, state := range []Outcome{Upgraded, Unchanged} {
+			if r, err := Install(t.Context(), cfg, opt); err != nil || r.Items[2].State != state {
 				t.Errorf("where an operator's log can be forged: %+v, %v; want %s", r, twoLines(err), state)
 			}
 		}
 		// As logical replication leaves them on the new server.
 		s.exec(t, "app", "insert into walpost.gap (id, slot, from_lsn, reason, detail) overriding system value values (7, 'orders', '0/1', 'slot_moved', '')")
-		for _, state := range []State{Upgraded, Unchanged} {
-			if r, err := Run(t.Context(), cfg, opt); err != nil || r.Steps[2].State != state {
+		for _, state := range []Outcome{Upgraded, Unchanged} {
+			if r, err := Install(t.Context(), cfg, opt); err != nil || r.Items[2].State != state {
 				t.Errorf("with numbers that the sequence does not know: %+v, %v; want %s", r, twoLines(err), state)
 			}
 		}
@@ -58,14 +58,14 @@ func TestRunMakesASlotAgain(t *testing.T) {
 		cfg := s.config(t, "app", pgserver.Superuser)
 		opt := options("again")
 		opt.Checkpoint = true
-		if _, err := Run(t.Context(), cfg, opt); err != nil {
+		if _, err := Install(t.Context(), cfg, opt); err != nil {
 			t.Fatal(twoLines(err))
 		}
 		s.exec(t, "app", "select pg_drop_replication_slot('again')",
 			"update walpost.checkpoint set lsn = next_lsn, kafka_cluster = 'k', producers = '{7/0}', saved_at = now() - interval '7 days'",
 			`insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, saved_at, tables)
 			 select 'walpost.poll', system_identifier, 1, '0/8', 'k', now(), array['public.outbox_events'::regclass::oid || ' public.outbox_events'] from walpost.checkpoint`)
-		if r, err := Run(t.Context(), cfg, opt); err != nil || len(r.Gaps) != 1 {
+		if r, err := Install(t.Context(), cfg, opt); err != nil || len(r.Gaps) != 1 {
 			t.Fatalf("%+v, %v", r, twoLines(err))
 		}
 		s.exec(t, "app", "do $$ begin assert (select producers = '{}' from walpost.checkpoint where slot = 'again'); end $$")
@@ -80,11 +80,11 @@ func TestRunAfterADrop(t *testing.T) {
 		cfg := s.config(t, "app", pgserver.Superuser)
 		opt := options("orders")
 		opt.Checkpoint = true
-		if _, err := Run(t.Context(), cfg, opt); err != nil {
+		if _, err := Install(t.Context(), cfg, opt); err != nil {
 			t.Fatal(twoLines(err))
 		}
 		s.exec(t, "app", "drop table outbox_events")
-		r, err := Run(t.Context(), cfg, opt)
+		r, err := Install(t.Context(), cfg, opt)
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}

@@ -1,15 +1,10 @@
-// Package setup makes what the relay needs in PostgreSQL: the outbox table with
-// its append-only guard, walpost's own tables, the publication, and then the slot.
+// Package setup installs what a relay needs in PostgreSQL: the outbox table, walpost's own tables, a publication and
+// a slot or else a polling cursor, and the grants.
 //
-// It looks at everything before it changes anything, refuses what is there but
-// does not fit, and leaves what fits alone: running it twice changes nothing.
-// Everything but the slot is made in one transaction; the slot comes last,
-// because pgoutput looks the publication up as of the WAL that it decodes (I6).
-// Run never alters an existing outbox table. walpost's own tables are upgraded. A slot from which no relay has
-// read, as Patroni makes it before there is a publication, is replaced.
+// Observe reads the State of a database. Plan compares it with what is Desired, and returns steps or a refusal
+// without any I/O. Apply runs the steps. Print writes the steps that were planned without a State, in which each
+// statement checks for itself. Review reports the risks of a finished installation.
 //
-// Poll does the same for a relay that polls, and needs no publication and no slot. It can add the column
-// and the indexes that polling needs.
-//
-// SQL gives the same statements as text, for an administrator with more rights.
+// What fits is left alone, so a run can be repeated. The publication comes first, because pgoutput looks it up as of
+// the WAL that it decodes (I6). A gap is recorded next, and only then the slot is created that would hide it (I9).
 package setup

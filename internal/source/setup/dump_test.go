@@ -17,8 +17,8 @@ func TestDumpWarning(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	cfg, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	opt := Options{Slot: testkit.Unique("dump"), Publication: "p", Tables: []slot.Table{{Schema: "public", Name: "box"}}, CreateTables: true, Checkpoint: true}
-	_, err = Run(t.Context(), cfg, opt)
+	opt := Desired{Slot: testkit.Unique("dump"), Publication: "p", Tables: []slot.Table{{Schema: "public", Name: "box"}}, CreateTables: true, Checkpoint: true}
+	_, err = Install(t.Context(), cfg, opt)
 	must.OK(t, err)
 	var readAll string
 	must.OK(t, conn.QueryRow(t.Context(), `select string_agg(format('select from %s', oid::regclass), '; ')

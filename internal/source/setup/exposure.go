@@ -2,13 +2,13 @@ package setup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -48,13 +48,13 @@ select coalesce(array_agg(distinct ` + granteeName + `), '{}'), coalesce(array_a
    and (nspname = 'walpost' or c.oid in (select to_regclass(t) from unnest($1::text[]) t union select relid from unnest($1::text[]) t, pg_partition_tree(to_regclass(t))))`
 
 // grantees are the roles that the operator has named, whose privileges need no mention.
-func (o *Options) grantees() []string {
-	return append(append([]string{}, o.Relays...), o.Writers...)
+func (d Desired) grantees() []string {
+	return append(append([]string{}, d.Relays...), d.Writers...)
 }
 
-// noteDefaultPrivileges says in the step of a table what has become of the default privileges.
-func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, opt Options, t slot.Table, s *Step) error {
-	rows, err := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), opt.grantees())
+// noteDefaultPrivileges says in the item of a table what has become of the default privileges.
+func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t slot.Table, s *Item) error {
+	rows, err := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), d.grantees())
 	if err != nil {
 		return err
 	}
@@ -84,12 +84,8 @@ func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, opt Options, t s
 	return nil
 }
 
-// exposure warns of tables that an open role can use; nil: there are none.
-func exposure(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Error, error) {
-	var roles, exposed []string
-	if err := conn.QueryRow(ctx, exposedSQL, tables.QuoteEach(opt.Tables), opt.grantees()).Scan(&roles, &exposed); err != nil || len(roles) == 0 {
-		return nil, err
-	}
+// exposureWarning names the tables that open roles can use.
+func exposureWarning(roles, exposed []string) *slot.Error {
 	from := " from " + strings.Join(roles, ", ")
 	outboxes := slices.DeleteFunc(slices.Clone(exposed), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
 	var where, revokes []string
@@ -104,5 +100,24 @@ func exposure(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Error, er
 		Text: "privileges on " + strings.Join(where, " and ") + " are granted to " + strings.Join(roles, ", ") +
 			": any client with such a role may be able to read events, or write events that reach Kafka",
 		HintText: "unless the application or the relay needs them: " + strings.Join(revokes, "; "),
-	}, nil
+	}
+}
+
+// cannotDumpSQL lists the owners of the database and of the outbox tables that cannot read all of the schema walpost.
+const cannotDumpSQL = `
+with owners (owner) as (
+  select datdba from pg_database where datname = current_database()
+  union select relowner from unnest($1::text[]) t join pg_class on oid = to_regclass(t))
+select array(
+  select distinct owner::regrole::text from owners, pg_class c join pg_namespace n on n.oid = relnamespace
+   where nspname = 'walpost' and relkind in ('r', 'S')
+     and not (has_schema_privilege(owner, n.oid, 'usage') and has_table_privilege(owner, c.oid, 'select'))
+   order by 1)`
+
+// dumpWarning leaves the grant for pg_dump to the operator, because the quarantine contains payloads.
+func dumpWarning(roles []string) *slot.Error {
+	grant := fmt.Sprintf("grant usage on schema walpost to %[1]s; grant select on all tables in schema walpost to %[1]s; "+
+		"grant select on all sequences in schema walpost to %[1]s", strings.Join(roles, ", "))
+	text := "pg_dump of this database fails as role " + strings.Join(roles, " or ") + ", which cannot read everything in the schema walpost"
+	return newError(slot.ErrDenied, text, "if that role takes backups, and may see the payloads of quarantined events: "+grant)
 }

@@ -16,7 +16,7 @@ func TestQuarantineOfACursor(t *testing.T) {
 	onServers(t, nil, func(t *testing.T, s setup) {
 		s.database(t, "app")
 		cfg := s.config(t, "app", pgserver.Superuser)
-		if _, err := Poll(t.Context(), cfg, options("walpost.poll")); err != nil {
+		if _, err := Install(t.Context(), cfg, pollOptions("walpost.poll")); err != nil {
 			t.Fatal(twoLines(err))
 		}
 		s.exec(t, "app",
@@ -42,11 +42,11 @@ func TestQuarantineOfACursor(t *testing.T) {
 			if err != nil || len(list) > 0 != (step.stranded != "") || len(list) > 0 && !strings.Contains(list[0].Hint(), step.stranded) {
 				t.Errorf("without a relay: %v, %v; want %q", list, err, step.stranded)
 			}
-			r, err := Run(t.Context(), cfg, opt)
+			r, err := Install(t.Context(), cfg, opt)
 			if err != nil {
 				t.Fatal(twoLines(err))
 			}
-			if note := r.Steps[len(r.Steps)-1].Note; !strings.Contains(note, step.note) {
+			if note := r.Items[len(r.Items)-1].Note; !strings.Contains(note, step.note) {
 				t.Errorf("%q does not say: %s", note, step.note)
 			}
 			var owner string
@@ -68,7 +68,7 @@ func TestCursorTakesQuarantine(t *testing.T) {
 		s.database(t, "app")
 		cfg := s.config(t, "app", pgserver.Superuser)
 		for _, name := range []string{"walpost.poll", "next.poll"} {
-			if _, err := Poll(t.Context(), cfg, options(name)); err != nil {
+			if _, err := Install(t.Context(), cfg, pollOptions(name)); err != nil {
 				t.Fatal(twoLines(err))
 			}
 		}
@@ -81,15 +81,15 @@ func TestCursorTakesQuarantine(t *testing.T) {
 		conn, err := pg.Connect(t.Context(), cfg, "walpost/test")
 		must.OK(t, err)
 		defer func() { _ = conn.Close(t.Context()) }()
-		opt := options("next.poll")
+		opt := pollOptions("next.poll")
 		if list, err := Stranded(t.Context(), conn, opt.Slot, opt.Tables); err != nil || len(list) != 2 || !strings.Contains(list[0].Hint(), `cursor "next.poll", run "walpost init"`) {
 			t.Errorf("without a relay: %v, %v", list, err)
 		}
-		r, err := Poll(t.Context(), cfg, opt)
+		r, err := Install(t.Context(), cfg, opt)
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}
-		if note := r.Steps[len(r.Steps)-1].Note; !strings.Contains(note, `from dropped cursor "walpost.poll"`) || !strings.Contains(note, `from dropped slot "dropped"`) {
+		if note := r.Items[len(r.Items)-1].Note; !strings.Contains(note, `from dropped cursor "walpost.poll"`) || !strings.Contains(note, `from dropped slot "dropped"`) {
 			t.Errorf("init says: %q", note)
 		}
 		var taken int

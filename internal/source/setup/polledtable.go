@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -19,18 +20,6 @@ import (
 type polledTable struct {
 	slot.Table
 	number string // the sequence column
-}
-
-func (t polledTable) quoted() string   { return pg.QuoteQualified(t.Schema, t.Name) }
-func (t polledTable) regclass() string { return pg.QuoteLiteral(t.quoted()) + "::regclass" }
-
-// doBlock returns a DO statement, with a quote that no name in its body can end.
-func doBlock(body string) string {
-	tag := "$walpost$"
-	for strings.Contains(body, tag) {
-		tag = strings.TrimSuffix(tag, "$") + "_$"
-	}
-	return "do " + tag + " " + body + " " + tag
 }
 
 // briefLockSQL changes a table's catalog entries if a query finds a row. Writers queue up after a session that waits for
@@ -57,10 +46,10 @@ const beforeAll = "3"
 
 // addColumnSQL adds the column tx without rewriting the table.
 func (t polledTable) addColumnSQL() string {
-	lacks := "select where not exists (select from pg_attribute where attrelid = " + t.regclass() + " and attname = 'tx')"
-	add := "alter table " + t.quoted() + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
-		"    alter table " + t.quoted() + " alter column tx set default pg_current_xact_id()"
-	return doBlock(fmt.Sprintf(briefLockSQL, t.quoted(), lacks, add))
+	lacks := "select where not exists (select from pg_attribute where attrelid = " + regclass(t.Table) + " and attname = 'tx')"
+	add := "alter table " + quoted(t.Table) + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
+		"    alter table " + quoted(t.Table) + " alter column tx set default pg_current_xact_id()"
+	return doBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), lacks, add))
 }
 
 // missingIndexesSQL lists the indexes that the table lacks, by the rules of poll.Columns.
@@ -71,7 +60,7 @@ func (t polledTable) missingIndexesSQL() string {
    where c.oid = %s and not exists (
          select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
           where i.indrelid = c.oid and a.attname = col and i.indisvalid and i.indpred is null
-            and (kind = 'index' or i.indisunique and i.indnkeyatts = 1))`, pg.QuoteLiteral(t.number), t.regclass())
+            and (kind = 'index' or i.indisunique and i.indnkeyatts = 1))`, pg.QuoteLiteral(t.number), regclass(t.Table))
 }
 
 // listBuildsSQL returns the statements that build the missing indexes concurrently, on the table or on each of its
@@ -103,37 +92,58 @@ func (t polledTable) addIndexesSQL() string {
     loop
       execute format('create %s on %s (%I)', missing.kind, missing.outbox, missing.col);
     end loop`
-	return doBlock(fmt.Sprintf(briefLockSQL, t.quoted(), t.missingIndexesSQL(), create))
+	return doBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), t.missingIndexesSQL(), create))
 }
 
-// plainScriptPage explains how to run the printed script without psql.
-const plainScriptPage = "docs/reference/polling-migrations.md"
+// migrationsPage explains how to prepare a table for the script.
+const migrationsPage = "docs/reference/polling-migrations.md"
 
-// refuseFilledSQL fails if addIndexesSQL would have to index rows.
-func (t polledTable) refuseFilledSQL() string {
-	return doBlock(`begin if exists (` + t.missingIndexesSQL() + `) and exists (select from ` + t.quoted() + `) then
-  raise exception 'the outbox already has rows, so this script would block writes while it builds indexes'
-    using errcode = 'object_in_use', hint = 'build them concurrently first: see ` + plainScriptPage + `';
-end if; end`)
+// concurrentSQL prepares an unpartitioned table by hand, without blocking its writers.
+const concurrentSQL = `
+  set lock_timeout = '1s';
+  alter table %[1]s add column if not exists tx xid8 not null default '3', alter column tx set default pg_current_xact_id();
+  reset lock_timeout;
+  create index concurrently on %[1]s (tx);
+  create unique index concurrently on %[1]s (seq);`
+
+// planTxColumn adds the column tx and the indexes to the step of a table. An existing table is indexed concurrently
+// beforehand, which plain SQL cannot do conditionally.
+func (p *planner) planTxColumn(t slot.Table, step *Step) {
+	table := polledTable{t, cmp.Or(p.polling.columns.Number, "seq")}
+	if p.tables[t].def == nil {
+		const why = "-- The transaction id tx identifies new rows, and the sequence column seq determines their order.\n"
+		step.sql = append(step.sql, why+table.addColumnSQL(), table.addIndexesSQL())
+	} else if !p.polling.columns.IsPrepared() {
+		step.State = Upgraded
+		p.add(Step{phase: preparing, run: table.upgrade})
+	}
+	if p.script {
+		const risk = "if the table has rows and lacks the indexes for polling, this script blocks writes and reads while it builds them"
+		const advice = "to avoid that, first run these one by one (for partitions, or if seq is unique, see " + migrationsPage + "):"
+		warning := newError(slot.ErrTable, risk, advice+fmt.Sprintf(strings.ReplaceAll(concurrentSQL, "\n ", ""), quoted(t)))
+		comment := "Warning: " + risk + ";\n" + advice + fmt.Sprintf(concurrentSQL, quoted(t))
+		p.add(Step{phase: preparing, Warning: warning, comment: comment})
+	}
 }
 
-// upgrade prepares a table that may be in use. Each step commits by itself.
-func (t polledTable) upgrade(ctx context.Context, conn *pgx.Conn, progress func(string)) error {
-	if err := t.awaitOtherBuilds(ctx, conn, progress); err != nil {
+// upgrade prepares a table that may be in use. Each statement commits by itself.
+func (t polledTable) upgrade(a *applier, ctx context.Context) error {
+	if err := a.reconnectWithoutTimeouts(ctx); err != nil {
+		return err
+	}
+	if err := t.awaitOtherBuilds(ctx, a.primary, a.Progress); err != nil {
 		return failed("check for index builds on "+t.String(), err)
 	}
-	if err := execWithoutTimeout(ctx, conn, t.addColumnSQL()); err != nil {
-		return rolledBack("add the column tx to "+t.String(), err)
+	if err := execWithoutTimeout(ctx, a.primary, t.addColumnSQL()); err != nil {
+		return a.rolledBack("add the column tx to "+t.String(), err)
 	}
+	a.committed = true
 	for range 2 { // the second pass covers partitions that were added during the first
-		if err := t.buildIndexes(ctx, conn, progress); err != nil {
+		if err := t.buildIndexes(ctx, a.primary, a.Progress); err != nil {
 			return err
 		}
 	}
-	if err := execWithoutTimeout(ctx, conn, t.addIndexesSQL()); err != nil {
-		return failed("attach the partitions' indexes to "+t.String(), err)
-	}
-	return nil
+	return failed("attach the partitions' indexes to "+t.String(), execWithoutTimeout(ctx, a.primary, t.addIndexesSQL()))
 }
 
 func (t polledTable) buildIndexes(ctx context.Context, conn *pgx.Conn, progress func(string)) error {
@@ -168,7 +178,7 @@ func (t polledTable) buildIndexes(ctx context.Context, conn *pgx.Conn, progress 
 // invalid until then, and must not be dropped.
 func (t polledTable) awaitOtherBuilds(ctx context.Context, conn *pgx.Conn, progress func(string)) error {
 	sql := fmt.Sprintf(`select coalesce(min(pid), 0) from pg_stat_progress_create_index join pg_locks using (pid)
- where datname = current_database() and (relation = %[1]s or pg_partition_root(relation) = %[1]s)`, t.regclass())
+ where datname = current_database() and (relation = %[1]s or pg_partition_root(relation) = %[1]s)`, regclass(t.Table))
 	for announced := 0; ; {
 		var pid int
 		if err := pg.InquireRow(ctx, conn, sql).Scan(&pid); err != nil || pid == 0 {
@@ -192,18 +202,39 @@ func execWithoutTimeout(ctx context.Context, conn *pgx.Conn, statement string) e
 	})
 }
 
-// connectForBuilds opens a connection without the role's timeouts. A concurrent build cannot use SET LOCAL, and a pooler
-// would pass SET on to the application, so they are startup parameters. A pooler may refuse those.
-func connectForBuilds(ctx context.Context, cfg *pgx.ConnConfig, application string, version int) (*pgx.Conn, error) {
-	unlimited := cfg.Copy()
-	unlimited.RuntimeParams["statement_timeout"] = "0"
-	unlimited.RuntimeParams["lock_timeout"] = "0"
-	unlimited.RuntimeParams["default_transaction_read_only"] = "off"
-	if version >= 170000 {
-		unlimited.RuntimeParams["transaction_timeout"] = "0"
+// polledComment is the line in the comment of the column tx which says that the table has had a cursor. It outlives the
+// schema walpost. Later releases must recognize it.
+const polledComment = "Polled by walpost."
+
+// readCommentSQL returns the comment of the column tx.
+func (t polledTable) readCommentSQL() string {
+	return "(select col_description(attrelid, attnum) from pg_attribute where attrelid = " + regclass(t.Table) + " and attname = 'tx')"
+}
+
+// hasCommentSQL is true if the column tx has the polledComment.
+func (t polledTable) hasCommentSQL() string {
+	return "strpos(coalesce(" + t.readCommentSQL() + ", ''), '" + polledComment + "') > 0"
+}
+
+// addCommentSQL appends the polledComment to the user's own comment. Its lock lets writers pass.
+func (t polledTable) addCommentSQL() string {
+	return doBlock("walpost", "begin if not "+t.hasCommentSQL()+" then\n"+
+		"  execute format('comment on column %s.tx is %L', "+regclass(t.Table)+", concat_ws(chr(10),\n"+
+		"    "+t.readCommentSQL()+", '"+polledComment+"'));\nend if; end")
+}
+
+// planTxComment adds the polledComment. Only the table's owner may set it, and relays work without it.
+func (p *planner) planTxComment() {
+	statement := polledTable{Table: p.Tables[0]}.addCommentSQL()
+	if p.script {
+		p.add(Step{phase: creating, comment: "This comment lets init report a gap if walpost's tables are dropped.", sql: []string{statement}})
+		return
 	}
-	if conn, err := pg.Connect(ctx, unlimited, application); err == nil {
-		return conn, nil
-	}
-	return pg.Connect(ctx, cfg, application)
+	p.add(Step{phase: finishing, run: func(a *applier, ctx context.Context) error {
+		if err := execWithoutTimeout(ctx, a.primary, statement); err != nil {
+			const text = "could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped"
+			a.step.Warning = &slot.Error{Kind: slot.ErrTable, Text: text, Err: err, HintText: "run this command again as the table's owner"}
+		}
+		return nil
+	}})
 }

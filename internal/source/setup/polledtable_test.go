@@ -2,7 +2,6 @@ package setup
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -25,14 +24,14 @@ create table rest partition of ` + polledName + ` default partition by list (n);
 create table two partition of rest default`
 )
 
-var polledOptions = Options{Slot: "walpost.poll", Tables: []slot.Table{{Schema: "public", Name: strings.Trim(polledName, `"`)}}}
+var polledOptions = Desired{Source: Window, Slot: "walpost.poll", Tables: []slot.Table{{Schema: "public", Name: strings.Trim(polledName, `"`)}}}
 
-func initPoll(t *testing.T, dsn string) (*Result, error) {
+func initPoll(t *testing.T, dsn string) (*Report, error) {
 	cfg, err := pg.ParseDSN(pg.Pooled(dsn))
 	if err != nil {
 		return nil, err
 	}
-	return Poll(t.Context(), cfg, polledOptions)
+	return Install(t.Context(), cfg, polledOptions)
 }
 
 func selectOne[T any](t *testing.T, db *pgx.Conn, sql string) (value T) {
@@ -47,31 +46,17 @@ func TestPollLetsWritersPass(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		table   string
-		printed bool
 		indexes int
 	}{
-		"plain":               {plainSQL, false, 2},
-		"partitioned":         {nestedSQL, false, 8},
-		"plain printed":       {plainSQL, true, 2},
-		"partitioned printed": {nestedSQL, true, 8},
+		"plain":       {plainSQL, 2},
+		"partitioned": {nestedSQL, 8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if _, err := exec.LookPath("psql"); tc.printed && err != nil {
-				t.Skip(err)
-			}
 			dsn := testkit.Postgres(t, 0).NewDB(t)
-			script, err := PollSQL(polledOptions)
-			must.OK(t, err)
 			run := func() error {
-				if !tc.printed {
-					_, err := initPoll(t, dsn)
-					return err
-				}
-				cmd := exec.CommandContext(t.Context(), "psql", "-Xq", dsn)
-				cmd.Stdin = strings.NewReader(script)
-				cmd.Stderr = t.Output()
-				return cmd.Run()
+				_, err := initPoll(t, dsn)
+				return err
 			}
 			db := testkit.Connect(t, dsn)
 			writer := testkit.Connect(t, dsn)
@@ -113,54 +98,36 @@ func TestPollLetsWritersPass(t *testing.T) {
 	}
 }
 
-func TestCreateTableScriptRefusesToIndexRows(t *testing.T) {
+// TestPollScriptIsPlainSQL sends the script to a filled table: whole, trimmed, and after the concurrent statements
+// of the manual and of its own warning.
+func TestPollScriptIsPlainSQL(t *testing.T) {
 	t.Parallel()
-	db := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
-	testkit.ExecOn(t, db, "create table filled (seq bigserial); insert into filled default values")
-	script, err := PollSQL(Options{Slot: "walpost.poll", Tables: []slot.Table{{Schema: "public", Name: "filled"}}, CreateTables: true})
+	page, err := os.ReadFile("../../../" + migrationsPage)
 	must.OK(t, err)
-	if _, err := db.Exec(t.Context(), script); pg.SQLState(err) != pgerrcode.ObjectInUse {
-		t.Errorf("got %v", err)
-	}
-}
-
-// TestPollScriptWithoutPsql follows the manual's steps with a driver.
-func TestPollScriptWithoutPsql(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../" + plainScriptPage)
+	_, manual, _ := strings.Cut(string(page), "```sql\n")
+	manual, _, _ = strings.Cut(manual, "```")
+	script, warnings, err := Script(Desired{Source: Window, Slot: "walpost.poll", Tables: outboxEvents})
 	must.OK(t, err)
-	_, preparation, _ := strings.Cut(string(page), "```sql\n")
-	preparation, _, _ = strings.Cut(preparation, "```")
-	table := slot.Table{Schema: "public", Name: "outbox_events"}
-	script, err := PollSQL(Options{Slot: "walpost.poll", Tables: []slot.Table{table}})
-	must.OK(t, err)
-	_, script, _ = strings.Cut(script, "\nbegin;")
-	script = "begin;" + script
-
-	for name, filled := range map[string]bool{"empty": false, "filled": true} {
+	_, hint, _ := strings.Cut(warnings[0].Hint(), "): ")
+	for name, statements := range map[string][]string{
+		"whole":   {script},
+		"trimmed": {script[strings.Index(script, "\nbegin;"):]},
+		"manual":  append(strings.Split(manual, ";"), script),
+		"hint":    append(strings.Split(hint, ";"), script),
+	} {
 		t.Run(name, func(t *testing.T) {
 			db := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
-			testkit.ExecOn(t, db, "create table outbox_events (seq bigserial)")
-			if filled {
-				testkit.ExecOn(t, db, "insert into outbox_events default values")
-				if _, err := db.Exec(t.Context(), script); pg.SQLState(err) != pgerrcode.ObjectInUse {
-					t.Fatalf("before the preparation: %v", err)
-				}
-				testkit.ExecOn(t, db, "rollback")
-				for statement := range strings.Lines(preparation) {
-					testkit.ExecOn(t, db, statement)
-				}
+			const insert = "insert into outbox_events default values"
+			testkit.ExecOn(t, db, "create table outbox_events (seq bigserial); "+insert)
+			for _, statement := range append(statements, insert, script) { // the second script is an upgrade
+				testkit.ExecOn(t, db, statement)
 			}
-			testkit.ExecOn(t, db, script)
-			testkit.ExecOn(t, db, "insert into outbox_events default values")
-			testkit.ExecOn(t, db, script) // as for an upgrade
-			has, err := lacking(t.Context(), db, table, "")
+			has, err := polledColumns(t.Context(), db, outboxEvents[0], "")
 			must.OK(t, err)
-			if !has.IsPrepared() {
-				t.Errorf("the table has %+v", has)
-			}
-			if n := selectOne[int](t, db, "select count(*) from outbox_events where tx > '3'"); n != 1 {
-				t.Errorf("%d rows count as new, want 1", n)
+			indexes := selectOne[int](t, db, "select count(*) from pg_indexes where tablename = 'outbox_events'")
+			newRows := selectOne[int](t, db, "select count(*) from outbox_events where tx > '3'")
+			if !has.IsPrepared() || indexes != 2 || newRows != 1 {
+				t.Errorf("the table has %+v, %d indexes and %d new rows", has, indexes, newRows)
 			}
 		})
 	}
@@ -176,7 +143,7 @@ func TestI9CommentProvesPolling(t *testing.T) {
 		testkit.ExecOn(t, db, sql)
 		result, err := initPoll(t, dsn)
 		must.OK(t, err)
-		if len(result.Gaps) != gaps || result.MaybePolled != warns || result.CommentError != nil {
+		if len(result.Gaps) != gaps || (len(result.Warnings) > 0) != warns {
 			t.Errorf("after %q: %+v", sql, result)
 		}
 	}
@@ -194,7 +161,7 @@ func TestI9CommentProvesPolling(t *testing.T) {
 		"grant create on database "+pg.QuoteIdent(database)+" to "+role+"; grant select on "+polledName+" to "+role)
 	result, err := initPoll(t, server.DSNAs(database, role, "x"))
 	must.OK(t, err)
-	if pg.SQLState(result.CommentError) != pgerrcode.InsufficientPrivilege {
+	if len(result.Warnings) != 2 || pg.SQLState(result.Warnings[1]) != pgerrcode.InsufficientPrivilege {
 		t.Errorf("as a role that does not own the table: %+v", result)
 	}
 }

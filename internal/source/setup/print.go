@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,168 +11,188 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// newest stands for a server with everything that a statement can ask for.
-const newest = 180000
-
-// localLockTimeout limits how long a running relay waits behind an upgrade of its tables.
-const localLockTimeout = "set local lock_timeout = '5s';"
-
-// SQL is everything that Run would do in a database that has none of it, and what Grant would do.
-func SQL(opt Options) (string, error) {
-	if err := opt.check(); err != nil {
-		return "", err
+// Script returns the SQL that installs d in a database of any state, and the warnings about running it.
+func Script(d Desired) (sql string, warnings []*slot.Error, err error) {
+	steps, err := Plan(d, nil)
+	if err != nil {
+		return "", nil, err
 	}
-	for _, t := range opt.Tables {
-		if !opt.CreateTables {
-			break
-		}
-		if err := checkCreated(opt, t); err != nil {
-			return "", err
+	for _, s := range steps {
+		if s.Warning != nil {
+			warnings = append(warnings, s.Warning)
 		}
 	}
-	var b strings.Builder
-	line := func(s string) { b.WriteString(s + "\n") }
-	if opt.Messages {
-		line("-- Sets up walpost to publish logical messages (PostgreSQL 14 or later). Run this script in")
-		line("-- the application's database, as a role with the CREATE privilege on it.")
-	} else {
-		line("-- Sets up walpost. Run this script in the outbox database as the owner of")
-		line("-- the outbox tables, who also needs the CREATE privilege on the database.")
-	}
-	line("-- wal_level must be logical: alter system set wal_level = logical, and restart.")
-	line("-- From PostgreSQL 19 on, replica is enough.")
-	line("-- This script upgrades the tables of an earlier version, and is safe to run again.")
-	line("")
-	line("-- Avoid calling functions that other roles have created in schema public.")
-	line(pg.SafePath + ";")
-	line("")
-	line("begin;")
-	if opt.CreateTables || opt.Checkpoint {
-		line("")
-		line(createSchema + ";")
-		line("-- If the schema already exists, check that no untrusted role owns objects or triggers in it.")
-		line(checkSchemaOwners + ";")
-	}
-	if opt.CreateTables {
-		guard, err := createGuard()
-		if err != nil {
-			return "", err
-		}
-		line(guard + ";")
-		for _, t := range opt.Tables {
-			line("")
-			statements, err := tableStatements(t, opt)
-			if err != nil {
-				return "", err
-			}
-			name := pg.QuoteLiteral(pg.QuoteQualified(t.Schema, t.Name))
-			line(unless("select where to_regclass("+name+") is not null", statements...) + ";")
-		}
-	}
-	publication := "select from pg_publication where pubname = " + pg.QuoteLiteral(opt.Publication)
-	line("")
-	line(unless(publication, publicationStatement(opt.Publication, opt.Tables)) + ";")
-	if opt.Checkpoint {
-		line("")
-		line("-- The relay's state, which lets the next relay resume without duplicates.")
-		line(localLockTimeout)
-		for _, statement := range checkpoint.Upgrade() {
-			line(statement + ";")
-		}
-		if !opt.NoSlot {
-			line(checkpoint.BeginSQL(opt.Slot) + " on conflict do nothing;")
-		}
-		if opt.LaterSlot && !opt.NoSlot {
-			line("-- The relay publishes a snapshot of the existing rows first, which needs one more free slot.")
-			line(owedSQL(opt.Slot) + ";")
-		}
-	}
-	line("")
-	line("commit;")
-	line("")
-	if opt.NoSlot {
-		line("-- snapshot.mode=initial_only needs no permanent slot, only a free one during the snapshot.")
-		line("")
-	} else if opt.LaterSlot && !opt.Checkpoint {
-		line("-- The relay creates the slot after the snapshot of the existing rows")
-		line("-- (--snapshot initial). It temporarily needs one more free slot.")
-		line("")
-	} else {
-		line("-- Create the slot after the publication, in a separate transaction, as a role")
-		line("-- with REPLICATION. This waits for open transactions, and the slot retains WAL")
-		line("-- from then on. The slot is not created if the publication is missing.")
-		if opt.Messages {
-			line("-- Messages written before the slot exists are not published.")
-		} else if !opt.LaterSlot {
-			line("-- To publish rows that are older than the slot: walpost run --snapshot initial")
-		}
-		// Where another database has a slot of that name, the statement fails, and the server says why.
-		statement := "select case when exists (" + publication + ")\n  and not exists (select from pg_replication_slots where slot_name = " + pg.QuoteLiteral(opt.Slot) +
-			" and database = current_database())\n  then (" + slot.CreateSQL(opt.Slot, opt.Failover, newest) + ") end as slot_begins_at"
-		if opt.Failover {
-			line("-- Before PostgreSQL 17 leave out the last argument, failover.")
-		}
-		line(statement + ";")
-		if opt.Checkpoint {
-			line("-- Record the slot's start position, so that the first relay can detect a recreated slot.")
-			line(checkpoint.BeganSQL(opt.Slot) + ";")
-		}
-		line("")
-	}
-	connections := "10"
-	if opt.LaterSlot {
-		connections = "12"
-	}
-	line("-- An administrator creates the relay's role. On a managed service, grant the provider's")
-	line("-- replication role instead of REPLICATION.")
-	line("--   create role walpost_relay login replication connection limit " + connections + " password '...';")
-	line("-- A role with REPLICATION can read every table in the cluster through its own slot, and drop")
-	line("-- any slot: protect this password like a superuser's. Give the role one line in pg_hba.conf,")
-	line("-- and set sslmode=verify-full for the relay, so that only this server receives the password.")
-	if opt.Messages {
-		line("-- Every role that can connect may write events, until a superuser revokes EXECUTE on the")
-		line("-- functions pg_logical_emit_message from PUBLIC.")
-	}
-	printGrants(opt, line)
-	line("")
-	line(pg.OwnPath + ";")
-	if err := printConsumer(opt, line); err != nil {
-		return "", err
-	}
-	return b.String(), nil
+	return Print(steps), warnings, nil
 }
 
-// ConsumerSQL is only what a consumer needs in its own database.
-func ConsumerSQL(Options) (string, error) {
-	var b strings.Builder
-	err := printConsumer(Options{Consumer: true}, func(s string) { b.WriteString(s + "\n") })
-	return strings.TrimPrefix(b.String(), "\n"), err
+// commentLines continues a comment after each line break, including one in a name.
+var commentLines = strings.NewReplacer("\n", "\n-- ", "\r", "\n-- ")
+
+// Print returns steps as plain SQL, with one paragraph for each.
+func Print(steps []Step) string {
+	var paragraphs []string
+	for _, s := range steps {
+		var text strings.Builder
+		if s.comment != "" {
+			text.WriteString("-- " + commentLines.Replace(s.comment) + "\n")
+		}
+		for _, statement := range s.sql {
+			text.WriteString(statement + ";\n")
+		}
+		if text.Len() > 0 {
+			paragraphs = append(paragraphs, text.String())
+		}
+	}
+	return strings.Join(paragraphs, "\n")
 }
 
-// printConsumer adds the tables of a consumer, where they are asked for.
-func printConsumer(opt Options, line func(string)) error {
-	if !opt.Consumer {
+const (
+	slotHeading = `Sets up walpost. Run this script in the outbox database as the owner of
+the outbox tables, who also needs the CREATE privilege on the database.` + walHeading
+	messagesHeading = `Sets up walpost to publish logical messages (PostgreSQL 14 or later). Run this script in
+the application's database, as a role with the CREATE privilege on it.` + walHeading
+	walHeading = `
+wal_level must be logical: alter system set wal_level = logical, and restart.
+From PostgreSQL 19 on, replica is enough.
+This script upgrades the tables of an earlier version, and is safe to run again.`
+	pollingHeading = `Sets up walpost to poll an outbox. Run this script in the outbox database as the
+owner of the table, who also needs the CREATE privilege on the database.
+It upgrades the tables of an earlier version, and is safe to run again.
+PostgreSQL 13 needs different syntax: on that version, run init without --print.`
+)
+
+var headings = map[Source]string{Slot: slotHeading, Messages: messagesHeading, Window: pollingHeading, Marks: pollingHeading}
+
+// checkOwnersSQL fails as pg.CheckSchemaOwners does.
+const checkOwnersSQL = `-- If the schema already exists, check that no untrusted role owns objects or triggers in it.
+do $walpost$ declare it record; begin
+for it in ` + pg.SchemaOwners + ` loop
+  raise exception '%', it.wrong using errcode = 'insufficient_privilege', hint = it.way;
+end loop; end $walpost$`
+
+// planScriptStart adds what Connect and Apply otherwise provide: a safe search path, the transaction, and the check
+// of the schema's owners.
+func (p *planner) planScriptStart() error {
+	p.CreateTables = p.CreateTables && p.Source != Marks // marks need an existing table
+	p.add(Step{phase: preparing, comment: headings[p.Source]})
+	p.add(Step{phase: creating, sql: []string{"begin"}})
+	p.add(Step{phase: finishing, sql: []string{"commit"}})
+	const why = "Avoid calling functions that other roles have created in schema public."
+	if p.polls() { // a pooler would pass a session's setting on to the application
+		p.add(Step{phase: creating, comment: why, sql: []string{"set local search_path = pg_catalog, pg_temp"}})
+	} else {
+		p.add(Step{phase: preparing, comment: why, sql: []string{pg.SafePath}})
+	}
+	if !p.CreateTables && !p.hasOwnTables() {
 		return nil
 	}
-	tables, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Consumption})
+	schema := append(p.needSchema(), checkOwnersSQL)
+	guard, err := p.needGuard()
+	p.add(Step{phase: creating, sql: append(schema, guard...)})
+	return err
+}
+
+// createSlotSQL creates a missing slot. It fails if another database has a slot of that name.
+const createSlotSQL = `select case when exists (%s)
+  and not exists (select from pg_replication_slots where slot_name = %s and database = current_database())
+  then (%s) end as slot_begins_at`
+
+// scriptSlot returns the comment and the statements that stand for applier.addSlot in a script.
+func (d Desired) scriptSlot() (comment string, sql []string) {
+	comment = "Create the slot after the publication, in a separate transaction, as a role\n" +
+		"with REPLICATION. This waits for open transactions, and the slot retains WAL\n" +
+		"from then on. The slot is not created if the publication is missing."
+	switch {
+	case d.OlderRows == SnapshotOnly:
+		return "snapshot.mode=initial_only needs no permanent slot, only a free one during the snapshot.", nil
+	case d.OlderRows == SnapshotFirst && !d.Checkpoint:
+		return "The relay creates the slot after the snapshot of the existing rows\n" +
+			"(--snapshot initial). It temporarily needs one more free slot.", nil
+	case d.Source == Messages:
+		comment += "\nMessages written before the slot exists are not published."
+	case d.OlderRows != SnapshotFirst:
+		comment += "\nTo publish rows that are older than the slot: walpost run --snapshot initial"
+	}
+	if d.Failover {
+		comment += "\nBefore PostgreSQL 17 leave out the last argument, failover."
+	}
+	const newestVersion = 180000
+	create := slot.CreateSQL(d.Slot, d.Failover, newestVersion)
+	sql = []string{fmt.Sprintf(createSlotSQL, d.findPublicationSQL(), pg.QuoteLiteral(d.Slot), create)}
+	if d.Checkpoint {
+		const why = "-- Record the slot's start position, so that the first relay can detect a recreated slot.\n"
+		sql = append(sql, why+checkpoint.BeganSQL(d.Slot))
+	}
+	return comment, sql
+}
+
+// oweSnapshotSQL changes nothing once the slot exists or a relay has run.
+const oweSnapshotSQL = `-- The relay publishes a snapshot of the existing rows first, which needs one more free slot.
+update walpost.checkpoint set snapshot = 'begun' where slot = %s and epoch = 0 and next_lsn is null
+  and not exists (select from pg_replication_slots where slot_name = slot)`
+
+// scriptCheckpoint returns the statements that begin a slot's checkpoint in a script's transaction.
+func (d Desired) scriptCheckpoint() []string {
+	switch {
+	case d.polls() || d.OlderRows == SnapshotOnly:
+		return nil
+	case d.OlderRows == SnapshotFirst:
+		return []string{beginCheckpointSQL(d.Slot), fmt.Sprintf(oweSnapshotSQL, pg.QuoteLiteral(d.Slot))}
+	}
+	return []string{beginCheckpointSQL(d.Slot)}
+}
+
+var cursorComments = map[Source]string{
+	Window: `The polling cursor. Rows committed from here on are published. To publish existing rows:
+walpost run --source poll --snapshot initial`,
+	Marks: `The polling cursor. Marked rows count as published. If walpost's tables were dropped,
+rows that were quarantined are marked but not in Kafka: clear their marks.`,
+}
+
+const (
+	pollingRoleComment = `An administrator creates the relay's role. It needs neither REPLICATION nor CREATE:
+  create role walpost_relay login password '...';`
+	slotRoleComment = `An administrator creates the relay's role. On a managed service, grant the provider's
+replication role instead of REPLICATION.
+  create role walpost_relay login replication connection limit %d password '...';
+A role with REPLICATION can read every table in the cluster through its own slot, and drop
+any slot: protect this password like a superuser's. Give the role one line in pg_hba.conf,
+and set sslmode=verify-full for the relay, so that only this server receives the password.`
+)
+
+// rolesComment describes the roles that a script leaves to an administrator.
+func (d Desired) rolesComment() string {
+	comment := fmt.Sprintf(slotRoleComment, 10)
+	switch {
+	case d.polls():
+		comment = pollingRoleComment
+	case d.Source == Messages:
+		comment += "\nEvery role that can connect may write events, until a superuser revokes EXECUTE on the" +
+			"\nfunctions pg_logical_emit_message from PUBLIC."
+	case d.snapshots():
+		comment = fmt.Sprintf(slotRoleComment, 12)
+	}
+	comment += "\nA role that runs pg_dump needs to read the schema walpost: see docs/production.md."
+	if len(d.grantees()) == 0 {
+		comment += "\nFor the grants, add --grant-relay ROLE and --grant-writer ROLE to this command."
+	}
+	return comment
+}
+
+// ConsumerScript returns the SQL that a consumer needs in its own database.
+func ConsumerScript() (string, error) {
+	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Consumption})
 	if err != nil {
-		return err
+		return "", err
 	}
-	line("")
-	line("-- The tables that let a consumer apply each event once. Run this script in the database")
-	line("-- that each consumer writes to, which need not be the outbox database.")
-	line("begin;")
-	line("-- While this script waits for a lock, it blocks all consumers. If it times out, run it again.")
-	line("set local lock_timeout = '5s';")
-	line("")
-	again := slices.IndexFunc(tables, func(s string) bool { return strings.Contains(s, " if not exists ") })
-	line(unless("select where to_regclass('processed_events') is not null", tables[:again]...) + ";")
-	line("")
-	line("-- The remaining statements also upgrade the objects of an older version.")
-	for _, s := range tables[again:] {
-		line(s + ";")
-	}
-	line("")
-	line("commit;")
-	return nil
+	const heading = "The tables that let a consumer apply each event once. Run this script in the database\n" +
+		"that each consumer writes to, which need not be the outbox database."
+	const whyTimeout = "-- While this script waits for a lock, it blocks all consumers. If it times out, run it again.\n"
+	repeatable := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, " if not exists ") })
+	return Print([]Step{
+		{comment: heading, sql: []string{"begin", whyTimeout + lockTimeoutSQL}},
+		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
+		{comment: "The remaining statements also upgrade the objects of an older version.", sql: statements[repeatable:]},
+		{sql: []string{"commit"}},
+	}), nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// Privilege is one of those that Grant gives a relay.
+// Privilege is one of those that init grants a relay.
 type Privilege struct {
 	Name     string // such as "select", or "update (published_at)"
 	Object   string // as GRANT takes it
@@ -36,7 +36,7 @@ select array(select format('%I.%I', nspname, relname) from tree join pg_class c 
 )
 
 // Lacking lists the privileges of relayGrants that the role of conn does not have.
-func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege, err error) {
+func Lacking(ctx context.Context, conn *pgx.Conn, d Desired) (list []Privilege, err error) {
 	names := func(sql string, args ...any) (found []string) {
 		if err == nil {
 			err = conn.QueryRow(ctx, sql, args...).Scan(&found)
@@ -52,36 +52,36 @@ func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege
 			list = append(list, p)
 		}
 	}
-	reads := opt.ReadsRows()
+	reads := d.ReadsRows()
 	schemas := []string{"walpost"}
-	for _, t := range opt.Tables {
+	for _, t := range d.Tables {
 		schemas = append(schemas, t.Schema)
 	}
 	for _, schema := range names(lackingUsageSQL, schemas) {
 		list = append(list, Privilege{"usage", "schema " + pg.QuoteIfNeeded(schema), reads || schema == "walpost"})
 	}
-	for _, t := range opt.Tables {
+	for _, t := range d.Tables {
 		need(reads, t.Schema, t.Name, "", "select")
-		if opt.Marks != "" {
-			need(true, t.Schema, t.Name, opt.Marks, "update")
+		if d.MarkColumn != "" {
+			need(true, t.Schema, t.Name, d.MarkColumn, "update")
 		}
-		if opt.Deletes {
+		if d.Deletes {
 			need(true, t.Schema, t.Name, "", "delete")
 			if partitions := names(partitionsSQL, t.Schema, t.Name); len(partitions) > 0 {
 				list = append(list, Privilege{"select, delete", strings.Join(partitions, ", "), true})
 			}
 		}
 	}
-	if opt.Polls {
+	if d.polls() {
 		need(true, "walpost", "poll_cursor", "", "select", "insert", "update")
 	}
-	if opt.Shares > 1 {
+	if d.Shares > 1 {
 		need(true, "walpost", "poll_worker", "", "select", "insert", "update", "delete")
 	}
 	for _, table := range checkpoint.Tables {
 		switch name := strings.TrimPrefix(table, "walpost."); name {
 		case "hold":
-			need(opt.Deletes, "walpost", name, "", "select")
+			need(d.Deletes, "walpost", name, "", "select")
 		case "operator_log": // INSERT is granted on some of its columns
 			need(false, "walpost", name, "", "select")
 		case "checkpoint_offset":
@@ -98,4 +98,4 @@ func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege
 }
 
 // ReadsRows reports whether the relay queries the outbox in normal operation, and not only for a backfill.
-func (opt Options) ReadsRows() bool { return opt.Polls || opt.LaterSlot || opt.Deletes }
+func (d Desired) ReadsRows() bool { return d.polls() || d.snapshots() || d.Deletes }

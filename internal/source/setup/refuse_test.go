@@ -131,7 +131,7 @@ func TestRunRefuses(t *testing.T) {
 			if tc.user == "" {
 				tc.user = pgserver.Superuser
 			}
-			_, err := Run(t.Context(), s.config(t, name, tc.user), opt)
+			_, err := Install(t.Context(), s.config(t, name, tc.user), opt)
 			if got := twoLines(err); got != tc.want || !errors.Is(err, tc.kind) {
 				t.Errorf("%s:\ngot  %s\nwant %s", name, got, tc.want)
 			}
@@ -151,7 +151,7 @@ func TestRunFailsAfterAChange(t *testing.T) {
 		testkit.ExecOn(t, testkit.Connect(t, s.srv.DSN("late")), "begin; lock table walpost.checkpoint in share mode")
 		before, opt := s.contents(t, "late"), options("late")
 		opt.CreateTables, opt.Original = false, true
-		_, err := Run(t.Context(), s.config(t, "late", pgserver.Superuser), opt)
+		_, err := Install(t.Context(), s.config(t, "late", pgserver.Superuser), opt)
 		if !pg.IsLocked(err) || s.contents(t, "late") == before {
 			t.Fatalf("want a new publication, and then the end of a wait for a lock: %v", err)
 		}
@@ -166,7 +166,7 @@ func TestRunWithoutLogicalWAL(t *testing.T) {
 	// The role may not replicate either; what is named is wal_level.
 	onServers(t, map[string]string{"wal_level": "minimal", "max_wal_senders": "0"}, func(t *testing.T, s setup) {
 		s.database(t, "app", "create role app login")
-		_, err := Run(t.Context(), s.config(t, "app", "app"), options("orders"))
+		_, err := Install(t.Context(), s.config(t, "app", "app"), options("orders"))
 		want := "error: wal_level is \"minimal\", and logical replication needs \"logical\"\n" +
 			"hint: alter system set wal_level = logical, then restart the server; on a managed service, use the provider's parameter instead"
 		if got := twoLines(err); got != want {
@@ -182,7 +182,7 @@ func TestRunWithoutAFreeSlot(t *testing.T) {
 	t.Parallel()
 	onServers(t, map[string]string{"max_replication_slots": "1"}, func(t *testing.T, s setup) {
 		s.database(t, "app", "select pg_create_physical_replication_slot('backup')")
-		_, err := Run(t.Context(), s.config(t, "app", pgserver.Superuser), options("orders"))
+		_, err := Install(t.Context(), s.config(t, "app", pgserver.Superuser), options("orders"))
 		want := "error: no replication slot is free: 1 of 1 are used (max_replication_slots)\n" +
 			"hint: raise max_replication_slots and restart the server; to remove an unused slot instead, see docs/operator-commands.md#drain-and-drop"
 		if got := twoLines(err); got != want {
@@ -197,29 +197,33 @@ func TestRunWithoutAFreeSlot(t *testing.T) {
 func TestOptions(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		change func(*Options)
+		change func(*Desired)
 		want   string
 	}{
 		"payload": {
-			func(o *Options) { o.Payload = "xml; drop table x" },
+			func(o *Desired) { o.Payload = "xml; drop table x" },
 			"error: \"xml; drop table x\" is not a supported payload type\nhint: choose one of jsonb, json, text, bytea",
 		},
 		"slot": {
-			func(o *Options) { o.Slot = "My-Slot" },
+			func(o *Desired) { o.Slot = "My-Slot" },
 			"error: \"My-Slot\" is not a valid slot name\nhint: use at most 63 lowercase letters, digits and underscores",
 		},
 		"publication": {
-			func(o *Options) { o.Publication = "" },
+			func(o *Desired) { o.Publication = "" },
 			"error: \"\" is not a valid publication name\nhint: use a name of 1 to 63 bytes",
 		},
+		"polled tables": {
+			func(o *Desired) { *o = Desired{Source: Window} },
+			"error: polling requires exactly one table\nhint: ",
+		},
 		"tables": {
-			func(o *Options) { o.Tables = nil },
+			func(o *Desired) { o.Tables = nil },
 			"error: no outbox table is configured\nhint: name one with --table",
 		},
 	} {
 		opt := options("orders")
 		tc.change(&opt)
-		_, err := SQL(opt)
+		_, _, err := Script(opt)
 		if got := twoLines(err); got != tc.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, tc.want)
 		}

@@ -3,113 +3,126 @@ package setup
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
 
-// Review checks the outbox tables after Run or Poll. It adds notes to their steps, and returns warnings about what
-// works but is probably not intended.
-func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (warnings []*slot.Error, err error) {
-	for _, t := range opt.Tables {
-		i := slices.IndexFunc(result.Steps, func(s Step) bool { return s.Name == "table" && s.Object == t.String() })
-		if err := noteDefaultPrivileges(ctx, conn, opt, t, &result.Steps[i]); err != nil {
+// risks are the properties of an installation that work, but are probably not intended.
+type risks struct {
+	withoutTrigger    []string // existing tables on which Desired.CheckByTrigger has no effect
+	openRoles         []string
+	exposed           []string // the tables that openRoles can use
+	cannotDump        []string // owners whose pg_dump fails
+	partitionKeys     []partitionKey
+	defaultPartitions []string
+	attachLoses       bool
+}
+
+// Review returns the warnings about a finished installation, and adds notes to the report's tables.
+func Review(ctx context.Context, conn *pgx.Conn, d Desired, report *Report) ([]*slot.Error, error) {
+	for i, t := range d.Tables { // they are the first items
+		if err := noteDefaultPrivileges(ctx, conn, d, t, &report.Items[i]); err != nil {
 			return nil, failed("check the default privileges on "+t.String(), err)
 		}
-		if !opt.CheckByTrigger {
-			continue
-		}
-		var hasTrigger bool
-		if err := conn.QueryRow(ctx, checksTriggerSQL, t.Schema, t.Name).Scan(&hasTrigger); err != nil {
-			return nil, failed("check the triggers of "+t.String(), err)
-		}
-		if !hasTrigger {
-			warnings = append(warnings, &slot.Error{
-				Kind: slot.ErrTable, Text: "--checks trigger has no effect on the existing table " + t.String(),
-				HintText: "see docs/reference/outbox-checks.md#converting-a-table",
-			})
-		}
 	}
-	exposed, err := exposure(ctx, conn, opt)
-	if err != nil {
-		return nil, failed("check the privileges on the outbox", err)
+	var r risks
+	err := r.read(ctx, conn, d)
+	if err != nil || d.Source != Marks {
+		return r.warnings(), err
 	}
-	if exposed != nil {
-		warnings = append(warnings, exposed)
-	}
-	undumpable, err := dumpWarning(ctx, conn, opt.Tables)
-	if err != nil {
-		return warnings, failed("check the privileges on the schema walpost", err)
-	}
-	if undumpable != nil {
-		warnings = append(warnings, undumpable)
-	}
-	if opt.Polls { // a row that moves keeps its transaction id and its mark
-		unindexed, err := MarkIndexWarnings(ctx, conn, opt.Tables[0], opt.Marks)
-		return append(warnings, unindexed...), err
-	}
-	moving, err := rowMovement(ctx, conn, opt.Tables)
-	if err != nil {
-		return warnings, failed("check the partition keys of the outbox", err)
-	}
-	partitions, err := PartitionWarnings(ctx, conn, opt.Tables)
-	return slices.Concat(warnings, moving, partitions), err
+	unindexed, err := MarkIndexWarnings(ctx, conn, d.Tables[0], d.MarkColumn)
+	return append(r.warnings(), unindexed...), err
 }
 
-// checksTriggerSQL returns whether a table has the trigger of Options.CheckByTrigger.
-const checksTriggerSQL = `
-select exists (select from pg_trigger join pg_class c on c.oid = tgrelid join pg_namespace n on n.oid = relnamespace
-                where nspname = $1 and relname = $2 and tgname = 'walpost_checks')`
+// withoutTriggerSQL lists the tables that lack the trigger of Desired.CheckByTrigger.
+const withoutTriggerSQL = `
+select array(select array_to_string(parse_ident(t), '.') from unnest($1::text[]) t
+              where not exists (select from pg_trigger where tgrelid = to_regclass(t) and tgname = 'walpost_checks'))`
 
-// partitionRisksSQL returns the outbox's default partitions, and whether it is partitioned on PostgreSQL 14. A cast to
-// regclass would need USAGE on the schema.
-const partitionRisksSQL = `
-with tree as (
-  select relid from unnest($1::text[]) t, parse_ident(t) part,
-         pg_partition_tree((select oid from pg_class where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name))))
-select array(select distinct format('%I.%I', n.nspname, c.relname)
-               from tree join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
-              order by 1),
-       current_setting('server_version_num')::int < 150000 and exists (select from tree)`
-
-// attachWarning describes a defect of PostgreSQL 14: ATTACH PARTITION does not clear the walsender's cached decision
-// that a table is not published.
-var attachWarning = &slot.Error{
-	Kind: slot.ErrTable,
-	Text: "the outbox is partitioned, and on PostgreSQL 14 a table that receives rows and is then attached as a partition " +
-		"loses all its new events until the relay reconnects; no gap is reported",
-	HintText: "create partitions with CREATE TABLE ... PARTITION OF, or attach them before their first row: see docs/reference/limits.md#attached-partitions-on-postgresql-14",
+func (r *risks) read(ctx context.Context, conn *pgx.Conn, d Desired) (err error) {
+	names := tables.QuoteEach(d.Tables)
+	if d.CheckByTrigger {
+		if err := conn.QueryRow(ctx, withoutTriggerSQL, names).Scan(&r.withoutTrigger); err != nil {
+			return failed("check the triggers of the outbox", err)
+		}
+	}
+	if err := conn.QueryRow(ctx, exposedSQL, names, d.grantees()).Scan(&r.openRoles, &r.exposed); err != nil {
+		return failed("check the privileges on the outbox", err)
+	}
+	err = conn.QueryRow(ctx, cannotDumpSQL, names).Scan(&r.cannotDump)
+	if err != nil || d.polls() { // a row that moves between partitions keeps its transaction id and its mark
+		return failed("check the privileges on the schema walpost", err)
+	}
+	rows, _ := conn.Query(ctx, partitionKeysSQL, names)
+	r.partitionKeys, err = pgx.CollectRows(rows, pgx.RowToStructByPos[partitionKey])
+	if err != nil {
+		return failed("check the partition keys of the outbox", err)
+	}
+	return r.readPartitions(ctx, conn, d.Tables)
 }
 
-// PartitionWarnings returns the ways in which logical decoding can lose or repeat the events of a partitioned outbox.
-func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) (warnings []*slot.Error, err error) {
-	var defaults []string
-	var attachLoses bool
-	if err := conn.QueryRow(ctx, partitionRisksSQL, tables.QuoteEach(outbox)).Scan(&defaults, &attachLoses); err != nil {
-		return nil, failed("check the partitions of the outbox", err)
+func (r *risks) warnings() (list []*slot.Error) {
+	for _, table := range r.withoutTrigger {
+		list = append(list, newError(slot.ErrTable, "--checks trigger has no effect on the existing table "+table,
+			"see docs/reference/outbox-checks.md#converting-a-table"))
 	}
-	if len(defaults) > 0 {
-		warnings = append(warnings, defaultPartitionWarning(defaults))
+	if len(r.openRoles) > 0 {
+		list = append(list, exposureWarning(r.openRoles, r.exposed))
 	}
-	if attachLoses {
-		warnings = append(warnings, attachWarning)
+	if len(r.cannotDump) > 0 {
+		list = append(list, dumpWarning(r.cannotDump))
 	}
-	return warnings, nil
+	list = append(list, movementWarnings(r.partitionKeys)...)
+	if len(r.defaultPartitions) > 0 {
+		list = append(list, defaultPartitionWarning(r.defaultPartitions))
+	}
+	if r.attachLoses {
+		list = append(list, attachWarning)
+	}
+	return list
 }
 
-// defaultPartitionWarning returns one warning for all default partitions. Rows leave one only by a delete and an
-// insert, and logical decoding cannot distinguish that insert from a new event.
-func defaultPartitionWarning(names []string) *slot.Error {
-	name := names[0]
-	if len(names) > 1 {
-		name += fmt.Sprintf(" (and %d more)", len(names)-1)
+// withoutMarkIndexSQL lists the table $1, or its partitions, if no valid index has the rows without the mark $3 in the order of column $2.
+const withoutMarkIndexSQL = `
+select array(
+  select format('%I.%I', nspname, relname) from pg_class c join pg_namespace n on n.oid = relnamespace
+   where c.oid in (select $1::text::regclass union select relid from pg_partition_tree($1::text::regclass)) and relkind = 'r'
+     and not exists (
+         select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
+          where i.indrelid = c.oid and i.indisvalid and a.attname = $2::text
+            and pg_index_column_has_property(i.indexrelid, 1, 'orderable')
+            and pg_get_expr(i.indpred, i.indrelid) = format('(%I IS NULL)', $3::text))
+   order by 1)`
+
+// MarkIndexWarnings returns a warning if a table with a mark column lacks the index on its unmarked rows. walpost does
+// not create that index, because marks are for tables that it may not alter. It fails as CheckMarked does.
+func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn string) ([]*slot.Error, error) {
+	columns, err := polledColumns(ctx, conn, t, markColumn)
+	if err != nil || markColumn == "" {
+		return nil, err
 	}
-	return &slot.Error{
-		Kind:     slot.ErrTable,
-		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
-		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
+	var unindexed []string
+	err = conn.QueryRow(ctx, withoutMarkIndexSQL, quoted(t), columns.Number, markColumn).Scan(&unindexed)
+	if err != nil || len(unindexed) == 0 {
+		return nil, failed("check the indexes of "+t.String(), err)
 	}
+	return []*slot.Error{markIndexWarning(t, columns, markColumn, unindexed)}, nil
+}
+
+func markIndexWarning(t slot.Table, columns poll.Outbox, markColumn string, unindexed []string) *slot.Error {
+	definition := fmt.Sprintf(" (%s) where %s is null", pg.QuoteIfNeeded(columns.Number), pg.QuoteIfNeeded(markColumn))
+	hint := "create index concurrently on " + unindexed[0] + definition
+	if len(unindexed) > 1 {
+		hint += fmt.Sprintf("; repeat that for the other partitions (%d more)", len(unindexed)-1)
+	}
+	if columns.Partitioned { // its own index cannot be built concurrently, but adopts those of the partitions
+		hint += "; then, for future partitions: create index on " + quoted(t) + definition
+	}
+	text := fmt.Sprintf("table %s has no index of its unmarked rows by %s, so every poll may read the whole table", t, columns.Number)
+	return newError(slot.ErrTable, text, hint)
 }

@@ -17,15 +17,15 @@ import (
 )
 
 // review returns the note of the first table, and the warnings with their hints.
-func review(t *testing.T, conn *pgx.Conn, opt Options, state State) (note string, warnings []*slot.Error) {
+func review(t *testing.T, conn *pgx.Conn, opt Desired, state Outcome) (note string, warnings []*slot.Error) {
 	t.Helper()
-	result := &Result{}
+	result := &Report{}
 	for _, table := range opt.Tables {
-		result.Steps = append(result.Steps, Step{Name: "table", Object: table.String(), State: state})
+		result.Items = append(result.Items, Item{Name: "table", Object: table.String(), State: state})
 	}
 	warnings, err := Review(t.Context(), conn, opt, result)
 	must.OK(t, err)
-	return result.Steps[0].Note, warnings
+	return result.Items[0].Note, warnings
 }
 
 // TestRowMovement: an update of the partition key and the emptying of a default partition both publish rows again.
@@ -43,25 +43,25 @@ func TestRowMovement(t *testing.T) {
 			conn := testkit.Connect(t, testkit.Postgres(t, major).NewDB(t))
 			for _, c := range []struct {
 				by, tables, want string
-				polls            bool
+				source           Source
 			}{
 				{by: byDone, tables: "box", want: "public.box is partitioned by done"},
 				{by: byDone, tables: "fresh old", want: "public.box is partitioned by done"},
 				{by: byDone, tables: "fresh"},
-				{by: byDone, tables: "box", polls: true},
+				{by: byDone, tables: "box", source: Window},
 				{by: `list ((sent_at is null))`, tables: "box", want: "by sent_at"},
 				{by: `range (updated_at)`, tables: "box", want: "by updated_at"},
 				{by: `range (at); create table day partition of box for values from (minvalue) to (maxvalue) partition by list (done)`, tables: "box", want: "public.day is partitioned by done"},
 				{by: `range (created_at, at, seq)`, tables: "box"},
 				{by: byTime, tables: "box", want: "default partition public.rest:"},
 				{by: byTime, tables: "rest", want: "default partition public.rest:"},
-				{by: byTime, tables: "box", polls: true},
+				{by: byTime, tables: "box", source: Window},
 				{by: `hash (id); create table half partition of box for values with (modulus 2, remainder 0) partition by range (at);
 					create table rest partition of half default`, tables: "box", want: "default partition public.rest:"},
 				{by: `hash (id)`, tables: "box"},
 			} {
 				testkit.ExecOn(t, conn, table+c.by)
-				opt := Options{Polls: c.polls}
+				opt := Desired{Source: c.source}
 				for name := range strings.FieldsSeq(c.tables) {
 					opt.Tables = append(opt.Tables, slot.Table{Schema: "public", Name: name})
 				}
@@ -82,14 +82,15 @@ func TestAttachWarning(t *testing.T) {
 		conn := testkit.Connect(t, testkit.Postgres(t, major).NewDB(t))
 		testkit.ExecOn(t, conn, `create table plain (id int); create table parted (id int) partition by hash (id)`)
 		for _, c := range []struct {
-			table       string
-			polls, want bool
+			table  string
+			source Source
+			want   bool
 		}{
 			{table: "parted", want: major == 14},
-			{table: "parted", polls: true},
+			{table: "parted", source: Window},
 			{table: "plain"},
 		} {
-			_, got := review(t, conn, Options{Tables: []slot.Table{{Schema: "public", Name: c.table}}, Polls: c.polls}, Unchanged)
+			_, got := review(t, conn, Desired{Tables: []slot.Table{{Schema: "public", Name: c.table}}, Source: c.source}, Unchanged)
 			if slices.Contains(got, attachWarning) != c.want {
 				t.Errorf("PostgreSQL %d, %+v: %v", major, c, got)
 			}
@@ -110,15 +111,16 @@ func TestDefaultPrivileges(t *testing.T) {
 		defer func() { _ = conn.Close(t.Context()) }()
 
 		for _, name := range []string{"created", "polled", "printed"} {
-			opt := Options{Slot: name, Publication: name, Tables: []slot.Table{{Schema: "public", Name: name}}, CreateTables: true, LaterSlot: true}
+			opt := Desired{Slot: name, Publication: name, Tables: []slot.Table{{Schema: "public", Name: name}}, CreateTables: true, OlderRows: SnapshotFirst}
 			switch name {
 			case "created":
-				_, err = Run(t.Context(), cfg, opt)
+				_, err = Install(t.Context(), cfg, opt)
 			case "polled":
-				_, err = Poll(t.Context(), cfg, opt)
+				opt.Source = Window
+				_, err = Install(t.Context(), cfg, opt)
 			case "printed":
 				var sql string
-				sql, err = SQL(opt)
+				sql, _, err = Script(opt)
 				s.exec(t, "postgres", sql)
 			}
 			must.OK(t, err)
@@ -133,7 +135,7 @@ func TestDefaultPrivileges(t *testing.T) {
 
 		s.exec(t, "postgres", `create table own (id int) partition by hash (id);
 			create table own_0 partition of own for values with (modulus 1, remainder 0); grant select on walpost.checkpoint to anon`)
-		opt := Options{Tables: []slot.Table{{Schema: "public", Name: "own"}}, Polls: true} // no warnings about partitions
+		opt := Desired{Tables: []slot.Table{{Schema: "public", Name: "own"}}, Source: Window} // no warnings about partitions
 		note, warnings := review(t, conn, opt, Unchanged)
 		const want = "public.own, public.own_0 and the tables of schema walpost are granted to PUBLIC, anon, authenticated"
 		if note != `default privileges give access to "Shop"` || len(warnings) != 1 || !strings.Contains(warnings[0].Text, want) {

@@ -44,14 +44,14 @@ func TestStrangers(t *testing.T) {
 			opt := options(name)
 			opt.Checkpoint, opt.Failover = true, s.srv.Major() >= 17
 			if tc.there { // by the owner of the database, who is no superuser
-				if _, err := Run(t.Context(), s.config(t, name, "shop"), opt); err != nil {
+				if _, err := Install(t.Context(), s.config(t, name, "shop"), opt); err != nil {
 					t.Fatal(twoLines(err))
 				}
 				s.exec(t, name, "grant usage on schema walpost to dev, relay", "grant trigger on walpost.checkpoint to dev", "grant select, insert, update on walpost.checkpoint to relay")
 			}
 			s.exec(t, name, append([]string{"set role dev"}, tc.before...)...)
 			cfg := s.config(t, name, tc.user)
-			sql, err := SQL(opt)
+			sql, _, err := Script(opt)
 			must.OK(t, err)
 			psql := func() error {
 				conn, err := pg.ConnectReplication(t.Context(), pg.ReplicationConfig(cfg, "test"))
@@ -61,7 +61,7 @@ func TestStrangers(t *testing.T) {
 				_, err = conn.Exec(t.Context(), transaction+"\ncommit;").ReadAll()
 				return err
 			}
-			_, err = Run(t.Context(), cfg, opt)
+			_, err = Install(t.Context(), cfg, opt)
 			if tc.want == "" {
 				if err != nil {
 					t.Errorf("%s: %s", name, twoLines(err))
@@ -95,7 +95,7 @@ func TestStrangers(t *testing.T) {
 			if err := psql(); err != nil && name != "a_superuser" {
 				t.Errorf("%s: after %s: %v", name, drop, err)
 			}
-			if _, err := Run(t.Context(), cfg, opt); err != nil {
+			if _, err := Install(t.Context(), cfg, opt); err != nil {
 				t.Errorf("%s: after %s: %s", name, drop, twoLines(err))
 			}
 		}

@@ -92,12 +92,18 @@ func needsPayload(def *slot.Definition) error {
 	return &pg.Error{Text: "table " + def.String() + ": no column payload", HintText: "map the columns"}
 }
 
-func options(name string) Options {
-	return Options{Slot: name, Publication: name, Tables: outboxEvents, CreateTables: true, Failover: true, CheckTable: needsPayload}
+func options(name string) Desired {
+	return Desired{Slot: name, Publication: name, Tables: outboxEvents, CreateTables: true, Failover: true, CheckTable: needsPayload}
 }
 
-func states(r *Result) (list []string) {
-	for _, s := range r.Steps {
+func pollOptions(name string) Desired {
+	d := options(name)
+	d.Source = Window
+	return d
+}
+
+func states(r *Report) (list []string) {
+	for _, s := range r.Items {
 		list = append(list, fmt.Sprintf("%s %s %s", s.Name, s.Object, s.State))
 	}
 	return list
@@ -108,7 +114,7 @@ func TestRunTwice(t *testing.T) {
 	onServers(t, nil, func(t *testing.T, s setup) {
 		s.database(t, "app")
 		cfg := s.config(t, "app", pgserver.Superuser)
-		r, err := Run(t.Context(), cfg, options("orders"))
+		r, err := Install(t.Context(), cfg, options("orders"))
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}
@@ -123,7 +129,7 @@ func TestRunTwice(t *testing.T) {
 		if got := s.contents(t, "app"); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		r, err = Run(t.Context(), cfg, options("orders"))
+		r, err = Install(t.Context(), cfg, options("orders"))
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}
@@ -156,7 +162,7 @@ func TestAppendOnly(t *testing.T) {
 			opt := options(name)
 			opt.Payload = payload
 			cfg := s.config(t, name, pgserver.Superuser)
-			if _, err := Run(t.Context(), cfg, opt); err != nil {
+			if _, err := Install(t.Context(), cfg, opt); err != nil {
 				t.Fatal(twoLines(err))
 			}
 			conn, err := pgx.ConnectConfig(t.Context(), cfg)
@@ -194,7 +200,7 @@ func TestSQLFits(t *testing.T) {
 		opt := options("orders")
 		opt.Tables = []slot.Table{{Schema: "public", Name: "outbox_events"}, {Schema: "public", Name: "Out Box"}}
 		opt.Failover = s.srv.Major() >= 17
-		sql, err := SQL(opt)
+		sql, _, err := Script(opt)
 		must.OK(t, err)
 		transaction, slotSQL, ok := strings.Cut(sql, "\ncommit;\n")
 		if !ok {
@@ -208,11 +214,11 @@ func TestSQLFits(t *testing.T) {
 				t.Fatalf("%s: %v", part, err)
 			}
 		}
-		r, err := Run(t.Context(), s.config(t, "app", pgserver.Superuser), opt)
+		r, err := Install(t.Context(), s.config(t, "app", pgserver.Superuser), opt)
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}
-		for _, step := range r.Steps {
+		for _, step := range r.Items {
 			if step.State != Unchanged || step.Note != "" {
 				t.Errorf("%+v", step)
 			}
@@ -223,7 +229,7 @@ func TestSQLFits(t *testing.T) {
 // What is printed is the text that applications have, too.
 func TestSQLIsThatOfTheLibrary(t *testing.T) {
 	t.Parallel()
-	text, err := SQL(options("orders"))
+	text, _, err := Script(options("orders"))
 	must.OK(t, err)
 	list, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Guard | outbox.Table, Table: "public.outbox_events"})
 	must.OK(t, err)
@@ -240,15 +246,12 @@ func TestConsumerSQLUpgrades(t *testing.T) {
 	t.Parallel()
 	onServers(t, nil, func(t *testing.T, s setup) {
 		s.database(t, "billing")
-		opt := options("billing")
-		opt.Consumer = true
-		sql, err := SQL(opt)
+		sql, err := ConsumerScript()
 		must.OK(t, err)
-		_, sql, _ = strings.Cut(sql, "\n-- The tables that let a consumer")
 		conn, err := pgx.ConnectConfig(t.Context(), s.config(t, "billing", pgserver.Superuser))
 		must.OK(t, err)
 		defer func() { _ = conn.Close(context.Background()) }()
-		for _, text := range []string{"--" + sql, "drop function receive_event, event_key", "--" + sql, "drop function receive_event, event_key"} {
+		for _, text := range []string{sql, "drop function receive_event, event_key", sql, "drop function receive_event, event_key"} {
 			if _, err := conn.PgConn().Exec(t.Context(), text).ReadAll(); err != nil {
 				t.Errorf("%.40s: %v", text, err)
 			}
@@ -261,10 +264,10 @@ func TestConsumerSQLUpgrades(t *testing.T) {
 func TestSQLInAnyOrder(t *testing.T) {
 	t.Parallel()
 	onServers(t, nil, func(t *testing.T, s setup) {
-		print := func(database string, opt Options) error {
+		print := func(database string, opt Desired) error {
 			t.Helper()
 			opt.Failover, opt.Checkpoint = s.srv.Major() >= 17, true
-			sql, err := SQL(opt)
+			sql, _, err := Script(opt)
 			must.OK(t, err)
 			conn, err := pgx.ConnectConfig(t.Context(), s.config(t, database, pgserver.Superuser))
 			must.OK(t, err)
@@ -325,7 +328,7 @@ func twoLines(err error) string {
 // TestCreatedTableMatchesTheConfiguration: what is made must do for the relay.
 func TestCreatedTableMatchesTheConfiguration(t *testing.T) {
 	t.Parallel()
-	opt := Options{
+	opt := Desired{
 		Slot: "orders", Publication: "orders", Tables: []slot.Table{{Schema: "public", Name: "events"}}, CreateTables: true,
 		CheckTable: func(def *slot.Definition) error {
 			for _, c := range def.Columns {
@@ -336,7 +339,7 @@ func TestCreatedTableMatchesTheConfiguration(t *testing.T) {
 			return errors.New("no column uid")
 		},
 	}
-	if _, err := SQL(opt); err == nil || !strings.Contains(err.Error(), "no column uid") {
+	if _, _, err := Script(opt); err == nil || !strings.Contains(err.Error(), "no column uid") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -24,47 +24,54 @@ select pg_get_userbyid(w.relowner), current_user, not pg_has_role(w.relowner, (s
   from pg_namespace s join pg_class w on w.relnamespace = s.oid and w.relname = 'checkpoint'
  where s.nspname = 'walpost' and not has_schema_privilege(s.oid, 'usage')`
 
-// checkSchemaAccess fails if another role has created walpost's tables and this role may not use them. All
-// relays of a database share those tables, so the hint has their owner run init on this role's behalf.
-func checkSchemaAccess(ctx context.Context, conn *pgx.Conn, opt Options) error {
+// lockout says that another role has created walpost's tables, and that this role may not use them.
+type lockout struct {
+	owner, role     string
+	needsMembership bool
+}
+
+func (o *observer) readLockout(ctx context.Context) error {
 	var schemas, names []string
-	for _, t := range opt.Tables {
-		schemas, names = append(schemas, t.Schema), append(names, t.Name)
+	for _, t := range o.Tables {
+		schemas = append(schemas, t.Schema)
+		names = append(names, t.Name)
 	}
-	var owner, role string
-	var needsMembership bool
-	err := conn.QueryRow(ctx, lockedOutSQL, schemas, names).Scan(&owner, &role, &needsMembership)
+	var l lockout
+	err := o.primary.QueryRow(ctx, lockedOutSQL, schemas, names).Scan(&l.owner, &l.role, &l.needsMembership)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
-	if err != nil {
-		return failed("check the privileges on schema walpost", err)
+	o.lockout = &l
+	return failed("check the privileges on schema walpost", err)
+}
+
+// refusal has the tables' owner run init on this role's behalf, because all relays of a database share them.
+func (l lockout) refusal(d Desired) error {
+	owner := pg.QuoteIfNeeded(l.owner)
+	role := pg.QuoteIfNeeded(l.role)
+	fix := problem.Do("as role %s, with this service's configuration, run %q", owner, initOnBehalf(l.role, d))
+	if l.needsMembership {
+		fix = problem.Do("if you trust that role, as an administrator: grant %s to %s; then %s; then as an administrator: revoke %s from %s",
+			role, owner, fix, role, owner)
 	}
-	hint := problem.Do("as role %s, with this service's configuration, run %q", pg.QuoteIfNeeded(owner), initOnBehalf(role, opt))
-	if needsMembership {
-		hint = problem.Do("if you trust that role, as an administrator: grant %s to %s; then %s; then as an administrator: revoke %s from %s",
-			pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner), hint, pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner))
-	}
-	return &slot.Error{
-		Kind: slot.ErrDenied, Fix: hint,
-		Text: fmt.Sprintf("role %s may not use schema walpost, which all relays of this database share; its tables belong to role %s", pg.QuoteIfNeeded(role), pg.QuoteIfNeeded(owner)),
-	}
+	const text = "role %s may not use schema walpost, which all relays of this database share; its tables belong to role %s"
+	return &slot.Error{Kind: slot.ErrDenied, Text: fmt.Sprintf(text, role, owner), Fix: fix}
 }
 
 // initOnBehalf returns the init command with which another role sets up what role has asked for.
-func initOnBehalf(role string, opt Options) walpost.Command {
-	command, writers := walpost.Init, opt.Writers
-	if opt.CreateTables {
+func initOnBehalf(role string, d Desired) walpost.Command {
+	command, writers := walpost.Init, d.Writers
+	if d.CreateTables {
 		command = walpost.InitCreateTable
-		if opt.Payload != Payloads[0] {
-			command = command.And(walpost.InitPayload.With(opt.Payload))
+		if d.payload() != Payloads[0] {
+			command = command.And(walpost.InitPayload.With(d.Payload))
 		}
-		if opt.CheckByTrigger {
+		if d.CheckByTrigger {
 			command = command.And(walpost.InitCheckByTrigger)
 		}
 		writers = including(writers, role) // role would have owned the new tables
 	}
-	for _, relay := range including(opt.Relays, role) {
+	for _, relay := range including(d.Relays, role) {
 		command = command.And(walpost.InitGrantRelay.With(relay))
 	}
 	for _, writer := range writers {

@@ -1,76 +1,130 @@
 package setup
 
 import (
+	"context"
 	"errors"
-	"strings"
+	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
 )
 
-const createSchema = `create schema if not exists walpost`
-
-// checkSchemaOwners fails as pg.CheckSchemaOwners does, for psql.
-const checkSchemaOwners = `do $walpost$ declare it record; begin
-for it in ` + pg.SchemaOwners + ` loop
-  raise exception '%', it.wrong using errcode = 'insufficient_privilege', hint = it.way;
-end loop; end $walpost$`
-
-const guardSchemaSQL = `select exists (select from pg_namespace where nspname = 'walpost')`
-
-const guardFunctionSQL = `
-select exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace
-                where n.nspname = 'walpost' and p.proname = 'append_only' and p.pronargs = 0)`
-
 // Payloads are the types that the payload column can have.
 var Payloads = [...]string{"jsonb", "json", "text", "bytea"}
 
-// tableStatements make an outbox table, by the text that applications have too, and close it to anonymous roles.
-func tableStatements(t slot.Table, opt Options) ([]string, error) {
-	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Table, Table: pg.QuoteQualified(t.Schema, t.Name), Payload: opt.Payload, CheckByTrigger: opt.CheckByTrigger})
+// tableState describes an outbox table.
+type tableState struct {
+	def   *slot.Definition // nil if the table does not exist
+	unfit error
+}
+
+const guardSQL = `
+select exists (select from pg_namespace where nspname = 'walpost'),
+       exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace
+                where n.nspname = 'walpost' and p.proname = 'append_only' and p.pronargs = 0)`
+
+func (o *observer) readTables(ctx context.Context) error {
+	defs, err := slot.FindTables(ctx, o.primary, o.Tables)
+	if err != nil {
+		return err
+	}
+	if err := slot.CheckExtensions(ctx, o.primary, o.Tables); err != nil {
+		return err
+	}
+	o.tables = make(map[slot.Table]tableState)
+	for _, t := range o.Tables {
+		o.tables[t] = tableState{def: defs[t], unfit: o.checkTable(ctx, t, defs[t])}
+	}
+	err = o.primary.QueryRow(ctx, guardSQL).Scan(&o.own.hasSchema, &o.own.hasGuard)
+	return failed("check for the append-only trigger", err)
+}
+
+func (o *observer) checkTable(ctx context.Context, t slot.Table, def *slot.Definition) error {
+	if def == nil {
+		return slot.Moved(ctx, o.primary, t)
+	}
+	err := def.Check(o.CheckTable)
+	if err == nil && o.CheckIDs != nil {
+		err = o.CheckIDs(ctx, o.primary, def)
+	}
+	if err != nil || def.Partitioned {
+		return err
+	}
+	return slot.CheckChildren(ctx, o.primary, t, def.OID, o.Tables)
+}
+
+func (p *planner) planTables() (err error) {
+	for _, t := range p.Tables {
+		step := newStep(creating, "table", t.String())
+		missing := p.tables[t].def == nil
+		switch {
+		case p.tables[t].unfit != nil:
+			return p.tables[t].unfit
+		case missing && p.CreateTables:
+			step.State = Created
+			step.sql, err = p.createTableSQL(t)
+			if err != nil {
+				return err
+			}
+		case missing && !p.script:
+			fix := problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable)
+			return &slot.Error{Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist", Fix: fix}
+		}
+		if p.Source == Window {
+			p.planTxColumn(t, &step)
+		}
+		p.add(step)
+	}
+	return nil
+}
+
+// createTableSQL returns the library's statements for an outbox table, and closes the table to anonymous roles. It
+// refuses a table that the relay would then refuse.
+func (p *planner) createTableSQL(t slot.Table) ([]string, error) {
+	if unfit, ok := errors.AsType[*slot.Error](defaultDefinition(t, p.payload()).Check(p.CheckTable)); ok {
+		unfit.Fix = problem.Do("--create-table creates walpost's default columns: " +
+			"remove the table's columns and headers from the configuration, or create the table yourself")
+		return nil, unfit
+	}
+	if p.Source == Marks {
+		return nil, newError(slot.ErrTable, "a table created by --create-table needs no mark column", "omit --mark-column")
+	}
+	guard, err := p.needGuard()
 	if err != nil {
 		return nil, err
 	}
-	return append(statements, revokeOpenRoles(t)), nil
+	options := outbox.SchemaOptions{Parts: outbox.Table, Table: quoted(t), Payload: p.payload(), CheckByTrigger: p.CheckByTrigger}
+	create, err := outbox.Statements(options)
+	create = append(create, revokeOpenRoles(t))
+	return slices.Concat(p.needSchema(), guard, p.unless(findTableSQL(quoted(t)), create...)), err
 }
 
-// createGuard makes the function of the append-only guard: what follows the
-// schema in that text.
-func createGuard() (string, error) {
-	list, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Guard})
+// needSchema returns the statement that creates the schema walpost, unless that exists or is planned.
+func (p *planner) needSchema() []string {
+	if p.own.hasSchema {
+		return nil
+	}
+	p.own.hasSchema = true
+	return []string{"create schema if not exists walpost"}
+}
+
+// needGuard does the same for the function that keeps new tables append-only.
+func (p *planner) needGuard() ([]string, error) {
+	if p.own.hasGuard || !p.CreateTables {
+		return nil, nil
+	}
+	p.own.hasGuard = true
+	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Guard})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return list[len(list)-1], nil
+	return statements[len(statements)-1:], nil // the others create the schema
 }
 
-// publicationStatement names the outbox tables only, and inserts only: a
-// publication that covers more makes updates and deletes of tables without a
-// replica identity fail. Rows of partitions carry the name of their table;
-// where nothing is partitioned the parameter does nothing. Logical messages need a publication, and
-// no tables in it.
-func publicationStatement(name string, tables []slot.Table) string {
-	if len(tables) == 0 {
-		return "create publication " + pg.QuoteIdent(name) + " with (publish = 'insert', publish_via_partition_root = true)"
-	}
-	quoted := make([]string, len(tables))
-	for i, t := range tables {
-		quoted[i] = pg.QuoteQualified(t.Schema, t.Name)
-	}
-	return "create publication " + pg.QuoteIdent(name) + " for table " + strings.Join(quoted, ", ") +
-		" with (publish = 'insert', publish_via_partition_root = true)"
-}
-
-// unless makes of statements one that does nothing where the query finds a row.
-func unless(query string, statements ...string) string {
-	return "do $walpost$ begin if not exists (" + query + ") then\n" + strings.Join(statements, ";\n") + ";\nend if; end $walpost$"
-}
-
-// created is the table that tableStatements make, as the catalogue will show it.
-// Configured columns may want another one.
-func created(t slot.Table, payload string) *slot.Definition {
+// defaultDefinition returns a new outbox table as the catalog will show it.
+func defaultDefinition(t slot.Table, payload string) *slot.Definition {
 	types := map[string]uint32{"jsonb": 3802, "json": 114, "text": 25, "bytea": 17}
 	def := &slot.Definition{Table: t, Persistent: true}
 	for _, c := range []struct {
@@ -84,14 +138,4 @@ func created(t slot.Table, payload string) *slot.Definition {
 		def.Columns = append(def.Columns, slot.Column{Name: c.name, TypeOID: c.oid})
 	}
 	return def
-}
-
-// checkCreated refuses to make a table that the relay would then refuse.
-func checkCreated(opt Options, t slot.Table) error {
-	err := created(t, opt.Payload).Check(opt.CheckTable)
-	if e, ok := errors.AsType[*slot.Error](err); ok {
-		e.Fix = problem.Do("--create-table creates walpost's default columns: remove the table's columns and headers from the configuration, " +
-			"or create the table yourself")
-	}
-	return err
 }
