@@ -84,8 +84,7 @@ func (c *Consumer) peekRepeats(ctx context.Context, ms []Message) []claim {
 	stored := make([]bool, len(ms))
 	queries := make([]rowQuery, len(ms))
 	for i := range ms {
-		state := c.stateQuery(&ms[i], &claims[i])
-		queries[i] = rowQuery{c.sql.peek, state.args, append([]any{&stored[i]}, state.dest...)}
+		queries[i] = c.peekQuery(&ms[i], &claims[i], &stored[i])
 	}
 	pin := c.pin.Load()
 	server := pin.addIdentity(queries)
@@ -128,5 +127,13 @@ func (c *Consumer) stateQuery(m *Message, cl *claim) rowQuery {
 		sql:  c.sql.state,
 		args: []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known(), floor, c.checksVersion(m)},
 		dest: []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.belowFloor, &cl.maybeSwept, &cl.oldSnapshot},
+	}
+}
+
+func (c *Consumer) peekQuery(m *Message, cl *claim, stored *bool) rowQuery {
+	return rowQuery{
+		sql:  c.sql.peek,
+		args: []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known()},
+		dest: []any{stored, &cl.position, &cl.othersSince, &cl.parkedFor, &cl.maybeSwept},
 	}
 }

@@ -54,8 +54,14 @@ select exists (select from claimed), false, true`
   current_setting('transaction_isolation') <> 'read committed'
   from (select) one left join {schema}consumer_floors f on f.consumer = $1`
 
-	// peekSQL precedes the columns of stateSQL with whether the id is stored.
-	peekSQL = `select exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),`
+	// peekSQL reads whether the id is stored, and those columns of stateSQL that matter for a repeat.
+	peekSQL = `select
+  exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),
+  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
+  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
+      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
+  coalesce((select reason from {schema}parked_events` + whereUnresolved + `), ''),
+  exists (select from {schema}consumer_floors where consumer = $1 and floor > coalesce($5::timestamptz, '-infinity'))`
 
 	unclaimSQL = `delete from {schema}processed_events where consumer = $1 and event_id = $2::uuid`
 )
@@ -73,7 +79,7 @@ func newStatements(schema string, ignoreVersions bool) statements {
 		claimID:        fill(claimIDSQL),
 		claimUnordered: fill(claimUnorderedSQL),
 		state:          fill(stateSQL),
-		peek:           fill(peekSQL + strings.TrimPrefix(stateSQL, "select")),
+		peek:           fill(peekSQL),
 		park:           fill(insertParkedSQL),
 		fill:           fill,
 	}
