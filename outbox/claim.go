@@ -110,7 +110,7 @@ func (c *Consumer) claimQuery(m *Message, cl *claim) rowQuery {
 		if c.storesID(m) {
 			q.sql = c.sql.claimBoth
 		}
-		q.args = append(q.args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstAny)
+		q.args = append(q.args, m.AggregateType, m.AggregateID, m.Version)
 	case m.Version > 0:
 		q.sql = c.sql.claimUnordered
 		q.args = append(q.args, m.AggregateType, m.AggregateID, m.Version, c.opt.FirstVersion == FirstOne)
@@ -119,15 +119,12 @@ func (c *Consumer) claimQuery(m *Message, cl *claim) rowQuery {
 }
 
 func (c *Consumer) stateQuery(m *Message, cl *claim) rowQuery {
-	floor := c.opt.Floor.Seconds()
+	args := []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known()}
+	dest := []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.oldSnapshot, &cl.belowFloor}
 	if c.checksVersion(m) {
-		floor = 0 // only a sweep of positions makes it too old
+		return rowQuery{c.sql.versionedState, args, append(dest, &cl.maybeSwept)}
 	}
-	return rowQuery{
-		sql:  c.sql.state,
-		args: []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known(), floor, c.checksVersion(m)},
-		dest: []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.belowFloor, &cl.maybeSwept, &cl.oldSnapshot},
-	}
+	return rowQuery{c.sql.state, append(args, c.opt.Floor.Seconds()), dest}
 }
 
 func (c *Consumer) peekQuery(m *Message, cl *claim, stored *bool) rowQuery {

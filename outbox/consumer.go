@@ -63,7 +63,7 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 		opt:          o,
 		db:           db,
 		pipeline:     p,
-		sql:          newStatements(schema, o.Versions == IgnoreVersions),
+		sql:          newStatements(schema, &o),
 		now:          time.Now,
 		sleep:        sleep,
 		abortAfter:   5 * time.Second,

@@ -29,8 +29,10 @@ var (
 	}}
 	firstIsOne   = variant{name: "first version assumed to be 1", options: func(o *ConsumerOptions) { o.FirstVersion = FirstOne }}
 	ignoresOrder = variant{name: "versions are not looked at", options: func(o *ConsumerOptions) { o.Versions = IgnoreVersions }}
-	neverDrains  = variant{name: "what waited is forgotten", change: func(c *Consumer) { c.sql.state = strings.Replace(c.sql.state, "reason <> 'too_old'", "false", 1) }}
-	noFloor      = variant{name: "no floor", change: func(c *Consumer) {
+	neverDrains  = variant{name: "what waited is forgotten", change: func(c *Consumer) {
+		c.sql.versionedState = strings.Replace(c.sql.versionedState, "reason <> 'too_old'", "false", 1)
+	}}
+	noFloor = variant{name: "no floor", change: func(c *Consumer) {
 		c.sql.state = strings.Replace(c.sql.state, "'-infinity') <", "'-infinity') + interval '999 years' <", 1)
 	}}
 	skipsTheHead = variant{name: "retries the last first", change: func(c *Consumer) {

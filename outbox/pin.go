@@ -9,7 +9,7 @@ import (
 
 // identitySQL is the expression that identifies the server and the consumer's tables on it. The start time changes with a
 // restart or a failover. The path changes when the database or the table is restored on a running server.
-const identitySQL = `concat(extract(epoch from pg_postmaster_start_time()), ' ', pg_relation_filepath({table}))`
+const identitySQL = `encode(timestamptz_send(pg_postmaster_start_time()), 'hex') || coalesce(pg_relation_filepath({table}), '')`
 
 var (
 	errServerChanged   = errors.New("the consumer's database was restarted, restored or replaced")

@@ -1,11 +1,14 @@
 package outbox
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // statements are a consumer's frequent statements, with the schema filled in.
 type statements struct {
 	claimBoth, claimVersion, claimID, claimUnordered string
-	state, peek, park                                string
+	state, versionedState, peek, park                string
 	// fill turns any other template into a statement.
 	fill func(string) string
 }
@@ -21,7 +24,7 @@ const (
 	advanceSQL = `, moved as (
   insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
   select $1, $3::text, $4::text, $5::bigint from claimed
-   where $6::boolean or $5::bigint = 1 or exists (
+   where {first_any} or $5::bigint = 1 or exists (
          select from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4)
   on conflict (consumer, aggregate_type, aggregate_id) do update
      set version = excluded.version, updated_at = now() where p.version = excluded.version - 1
@@ -40,45 +43,51 @@ select exists (select from claimed), exists (select from moved), exists (select 
      set version = excluded.version, updated_at = now() where p.version < excluded.version)
 select exists (select from claimed), false, true`
 
+	// stateColumns are the aggregate's version, when its first other event was parked, and why the event itself is parked.
+	stateColumns = `
+  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
+  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
+      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
+  coalesce((select reason from {schema}parked_events` + whereUnresolved + `), '')`
+
 	// stateSQL reads the state of an event and its aggregate. It is a separate statement, so that it sees what was committed
 	// while the claim waited. The floor is also checked by the clock, which is the same in every isolation level.
-	stateSQL = `select
-  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
-  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
-      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
-  coalesce((select reason from {schema}parked_events` + whereUnresolved + `), ''),
+	stateSQL = `select` + stateColumns + `,
+  current_setting('transaction_isolation') <> 'read committed',
   coalesce($5::timestamptz, '-infinity') < greatest(
       case when $6::float8 > 0 then clock_timestamp() - make_interval(secs => $6::float8) end,
-      case when $7::boolean then f.positions else f.floor end, '-infinity'),
-  coalesce($5::timestamptz, '-infinity') < coalesce(f.floor, '-infinity'),
-  current_setting('transaction_isolation') <> 'read committed'
+      (select floor from {schema}consumer_floors where consumer = $1), '-infinity')`
+
+	// versionedStateSQL is stateSQL for an event whose version counts. Only a sweep of positions makes such an event
+	// too old. The last column is true if a sweep may have deleted its id.
+	versionedStateSQL = `select` + stateColumns + `,
+  current_setting('transaction_isolation') <> 'read committed',
+  coalesce($5::timestamptz, '-infinity') < coalesce(f.positions, '-infinity'),
+  coalesce($5::timestamptz, '-infinity') < coalesce(f.floor, '-infinity')
   from (select) one left join {schema}consumer_floors f on f.consumer = $1`
 
-	// peekSQL reads whether the id is stored, and those columns of stateSQL that matter for a repeat.
-	peekSQL = `select
-  exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),
-  (select version from {schema}consumer_positions where consumer = $1 and aggregate_type = $3 and aggregate_id = $4),
-  (select parked_at from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
-      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
-  coalesce((select reason from {schema}parked_events` + whereUnresolved + `), ''),
+	// peekSQL reads whether the id is stored, the state, and whether a sweep may have deleted the id.
+	peekSQL = `select exists (select from {schema}processed_events where consumer = $1 and event_id = $2::uuid),` + stateColumns + `,
   exists (select from {schema}consumer_floors where consumer = $1 and floor > coalesce($5::timestamptz, '-infinity'))`
 
 	unclaimSQL = `delete from {schema}processed_events where consumer = $1 and event_id = $2::uuid`
 )
 
 // newStatements fills in the templates. A consumer that ignores versions sees its parked events without them.
-func newStatements(schema string, ignoreVersions bool) statements {
+func newStatements(schema string, o *ConsumerOptions) statements {
 	version := "aggregate_version"
-	if ignoreVersions {
+	if o.Versions == IgnoreVersions {
 		version = "null::bigint"
 	}
-	fill := strings.NewReplacer("{schema}", schema, "{parked}", parkedColumns, "{version}", version).Replace
+	firstAny := strconv.FormatBool(o.FirstVersion == FirstAny) // a constant lets the planner drop a subquery
+	fill := strings.NewReplacer("{schema}", schema, "{parked}", parkedColumns, "{version}", version, "{first_any}", firstAny).Replace
 	return statements{
 		claimBoth:      fill(insertIDSQL + advanceSQL),
 		claimVersion:   fill(skipIDSQL + advanceSQL),
 		claimID:        fill(claimIDSQL),
 		claimUnordered: fill(claimUnorderedSQL),
 		state:          fill(stateSQL),
+		versionedState: fill(versionedStateSQL),
 		peek:           fill(peekSQL),
 		park:           fill(insertParkedSQL),
 		fill:           fill,
