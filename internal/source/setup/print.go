@@ -179,6 +179,17 @@ func (d Desired) rolesComment() string {
 	return comment
 }
 
+// refuseForeignProcessedEventsSQL fails if processed_events is a service's own table, by the rule of outbox.Migrate.
+const refuseForeignProcessedEventsSQL = `do $walpost$ begin
+  if to_regclass('processed_events') is not null and (
+       select count(*) < 3 or to_regclass('consumer_positions') is null from pg_attribute
+        where attrelid = to_regclass('processed_events') and attname in ('consumer', 'event_id', 'processed_at')) then
+    raise duplicate_table using message = 'the table processed_events exists, but was not created by walpost',
+      hint = 'Rename the table, or run this script with only another schema in the search_path. '
+             'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
+  end if;
+end $walpost$`
+
 // ConsumerScript returns the SQL that a consumer needs in its own database.
 func ConsumerScript() (string, error) {
 	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Consumption})
@@ -191,6 +202,7 @@ func ConsumerScript() (string, error) {
 	repeatable := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, " if not exists ") })
 	return Print([]Step{
 		{comment: heading, sql: []string{"begin", whyTimeout + lockTimeoutSQL}},
+		{sql: []string{refuseForeignProcessedEventsSQL}},
 		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
 		{comment: "The remaining statements also upgrade the objects of an older version.", sql: statements[repeatable:]},
 		{sql: []string{"commit"}},
