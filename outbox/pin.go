@@ -21,6 +21,7 @@ type serverPin struct {
 	column   string // identitySQL, filled in
 	identity string // empty if it cannot be read
 	notify   func(error)
+	extended sync.Map // the results of extendQuery
 
 	mu      sync.Mutex
 	broken  error
@@ -81,10 +82,20 @@ func (p *serverPin) addIdentity(queries []rowQuery) *string {
 	identity := new(string)
 	if p != nil && p.identity != "" {
 		last := &queries[len(queries)-1]
-		last.sql = "select " + p.column + "," + strings.TrimPrefix(last.sql, "select")
+		last.sql = p.extendQuery(last.sql)
 		last.dest = append([]any{identity}, last.dest...)
 	}
 	return identity
+}
+
+// extendQuery returns a query's text with the identity. It builds each text once, since every event needs one.
+func (p *serverPin) extendQuery(query string) string {
+	extended, ok := p.extended.Load(query)
+	if !ok {
+		extended = "select " + p.column + "," + strings.TrimPrefix(query, "select")
+		p.extended.Store(query, extended)
+	}
+	return extended.(string)
 }
 
 // check queries the identity of the transaction's server, and verifies it.
