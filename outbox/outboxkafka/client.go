@@ -35,8 +35,9 @@ func (r *Runner) newClientAt(brokers, topics []string, metadataAge time.Duration
 		dial = (&net.Dialer{Timeout: d.Timeout, KeepAlive: d.KeepAlive, LocalAddr: d.LocalAddr, FallbackDelay: d.FallbackDelay}).DialContext
 	}
 	transport := &kafka.Transport{
-		Dial: dial, DialTimeout: cmp.Or(d.Timeout, 10*time.Second), ClientID: d.ClientID, TLS: d.TLS, SASL: d.SASLMechanism,
+		Dial: dial, DialTimeout: cmp.Or(d.Timeout, 10*time.Second), TLS: d.TLS, SASL: d.SASLMechanism,
 		MetadataTTL: metadataAge, MetadataTopics: topics,
+		ClientID: cmp.Or(d.ClientID, kafka.DefaultClientID), // Kafka 2.8 cannot store a member without one
 	}
 	return &kafka.Client{Addr: kafka.TCP(brokers...), Transport: resender{transport}}, transport.CloseIdleConnections
 }

@@ -63,3 +63,20 @@ func TestBrokerFaults(t *testing.T) {
 	testkit.Await(t, "the commit", func() bool { return k.committed()[0] == 10 })
 	s.checkApplied(10)
 }
+
+// TestGroupOnOldestKafka joins, rebalances, commits and leaves on the oldest supported release.
+func TestGroupOnOldestKafka(t *testing.T) {
+	tier.Long(t, tier.Brokers)
+	t.Parallel()
+	s := newService(t, native)
+	k := newTopicOn(t, testkit.PrivateKafka(t, kafkaserver.Options{Release: "2.8"}).Addr(), 2)
+	first, stopFirst := s.start(k.options(0), apply)
+	second, stopSecond := s.start(k.options(0), apply)
+	testkit.Await(t, "one partition for each", func() bool { return len(first.Partitions()) == 1 && len(second.Partitions()) == 1 })
+	k.publish(2, 1, 3, nil)
+	testkit.Await(t, "the commits", func() bool { return k.committed()[0] == 3 && k.committed()[1] == 3 })
+	stopFirst()
+	stopSecond()
+	s.checkApplied(6)
+	k.expire() // fails unless both members have left
+}
