@@ -20,6 +20,14 @@
       if pg_catalog.current_setting(warned, true) operator(pg_catalog.=) 'on' then
         return null;
       end if;
+      -- The removal SQL of earlier builds leaves the numbered triggers behind, and must still end the guard.
+      if tg_name operator(pg_catalog.~) '_[0-9]+$' then
+        perform from pg_catalog.pg_trigger
+          where tgrelid operator(pg_catalog.=) tg_relid and tgname operator(pg_catalog.=) 'walpost_require_event';
+        if not found then
+          return null;
+        end if;
+      end if;
       result := pg_catalog.format('table %I.%I was changed without an event in %s',
         tg_table_schema, tg_table_name, pg_catalog.array_to_string(tg_argv[2:], ' or '));
       if tg_argv[1] operator(pg_catalog.=) 'refuse' then

@@ -29,6 +29,7 @@ type CheckGuard struct {
 func (f CheckGuards) check(w *checkWriter) {
 	const code = "require_event"
 	reinstall := problem.Do("run %q again, with the guard's --columns and --warn", walpost.RequireEvent)
+	reinstallOrRemove := problem.Do("%s, or with --remove", reinstall)
 	if f.Err != nil {
 		w.item(code, "").problem(Warn, f.Err)
 	}
@@ -44,7 +45,7 @@ func (f CheckGuards) check(w *checkWriter) {
 		}
 		switch {
 		case !g.Enabled:
-			item.advise(Fail, fmt.Sprintf("a trigger that guards %s is missing or disabled, so changes without an event go unnoticed", target), reinstall)
+			item.advise(Fail, fmt.Sprintf("a trigger that guards %s is missing or disabled, so changes without an event go unnoticed", target), reinstallOrRemove)
 		case g.BrokenOutbox != "":
 			item.advise(Fail, fmt.Sprintf("the trigger on outbox %s is missing or disabled, as after replacing that table, so a change to %s %s even with its event",
 				g.BrokenOutbox, target, effect), reinstall)
@@ -58,6 +59,6 @@ func (f CheckGuards) check(w *checkWriter) {
 	for _, outbox := range f.Unused {
 		w.item(code, outbox).by(checkTableOwner).advise(Fail,
 			fmt.Sprintf("outbox %s has the trigger of require-event, but the guarded table or its triggers are missing", outbox),
-			problem.Do("%s, or with --remove", reinstall))
+			reinstallOrRemove)
 	}
 }
