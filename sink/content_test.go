@@ -118,6 +118,29 @@ func testRunHeadersAreNoContent(t *testing.T) {
 	want(t, again(t, c, Recovery{Producers: []Producer{ours}}, of("2")))
 }
 
+// TestTraceHeadersOfAnotherTool: Debezium sends no trace context, or a span of its own.
+func TestTraceHeadersOfAnotherTool(t *testing.T) { virtual(t, testTraceHeadersOfAnotherTool) }
+func testTraceHeadersOfAnotherTool(t *testing.T) {
+	traced := func(id, span string) *Record {
+		r := event(id, id, "v", 1)
+		if span != "" {
+			r.Headers = append(r.Headers, Header{Name: "traceparent", Value: []byte(span)}, Header{Name: "tracestate", Value: []byte(span)})
+		}
+		return r
+	}
+	if Digest(traced("1", "a")) == Digest(traced("1", "")) {
+		t.Error("stored digests must include the trace headers")
+	}
+	for ignore, sent := range map[bool][]string{true: {"5=v"}, false: {"1=v", "2=v", "3=v", "5=v"}} {
+		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+		ran(t, c, traced("1", ""), traced("2", "theirs"), traced("3", "theirs"), traced("4", "same"))
+		own := ran(t, c, traced("6", "ours"))
+		plan := Recovery{IgnoreTraces: ignore, Producers: []Producer{own}, Inherited: map[Partition]bool{{Topic: "t"}: true}}
+		records := []*Record{traced("1", "ours"), traced("2", "ours"), traced("3", ""), traced("4", "same"), traced("5", "ours"), traced("6", "ours")}
+		want(t, again(t, c, plan, records...), sent...)
+	}
+}
+
 // TestNewestValueStaysLast: of a key's records some are not there any more, as after
 // compaction. When these are sent again, all later ones are.
 func TestNewestValueStaysLast(t *testing.T) { virtual(t, testNewestValueStaysLast) }

@@ -36,6 +36,9 @@ type Recovery struct {
 	// Inherited are partitions in which another tool may have written what comes
 	// again. There the content decides alone.
 	Inherited map[Partition]bool
+	// IgnoreTraces matches another tool's records without the headers traceparent and tracestate, which it may
+	// have omitted or filled with a span of its own.
+	IgnoreTraces bool
 	// InFlightBytes is the largest Options.LimitBytes of the predecessors whose records may come again. It lets
 	// Progress pass the scanned records before ReplayOver. Leave it zero unless they all submitted the same
 	// records as this sink will, in the same order.
@@ -120,7 +123,8 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: rekey[client.Partition](r.Inherited),
-		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
+		IgnoreTraces: r.IgnoreTraces,
+		Own:          own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
 	})
 	if err != nil {
 		return err

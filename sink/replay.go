@@ -88,7 +88,7 @@ func (p *replay) claimAll(list []*Record) []bool {
 	there, h := make([]bool, len(list)), dedup.NewHasher()
 	for i, r := range list {
 		c := r.content()
-		there[i] = p.active() && c.HasID() && p.claim(h.Sum(c))
+		there[i] = p.active() && c.HasID() && p.claim(p.matcher.Index().DigestOf(h, c))
 	}
 	return there
 }

@@ -97,7 +97,7 @@ func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint
 // it again after an older event of its key that the snapshot lacked, because its row was deleted.
 func (p *pump) settleIfInSnapshot(r *sink.Record) bool {
 	t := p.term
-	if t.kind != fromStream || t.kafka == nil || !t.kafka.DeliveredDigest(sink.Digest(r)) {
+	if t.kind != fromStream || t.kafka == nil || !t.kafka.Delivered([]*sink.Record{r})[0] {
 		return false
 	}
 	t.acked([]sink.Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true}})

@@ -96,6 +96,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 		facts.unstored = c.producers
 	}
 	plan := planScan(facts)
+	plan.IgnoreTraces = t.opt.Connector
 	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
 		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
 	}

@@ -52,6 +52,8 @@ func hasHeader(headers []codec.Header, name string) bool {
 	return false
 }
 
+func isTraceHeader(h codec.Header) bool { return h.Name == "traceparent" || h.Name == "tracestate" }
+
 // Digest is the hash of a Content. A collision is as likely as one of two random UUIDs.
 // The quarantine stores digests, so their computation must not change.
 type Digest [16]byte
@@ -66,16 +68,21 @@ type Hasher struct {
 func NewHasher() *Hasher { return &Hasher{hash: sha256.New()} }
 
 // Sum returns the digest of c. Every field is prefixed with its length, so that none can run into the next.
-func (h *Hasher) Sum(c Content) (d Digest) {
+func (h *Hasher) Sum(c Content) Digest { return h.sum(c, false) }
+
+// sum returns the digest of c, or with ignoreTraces the digest that c would have without its trace headers.
+func (h *Hasher) sum(c Content, ignoreTraces bool) (d Digest) {
 	h.hash.Reset()
 	h.writeString(c.Topic)
 	h.writeBytes(c.Key)
 	h.writeBytes(c.Value)
 	for i := range c.Headers {
-		if header := &c.Headers[i]; !strings.HasPrefix(header.Name, runHeaderPrefix) {
-			h.writeString(header.Name)
-			h.writeBytes(header.Value)
+		header := &c.Headers[i]
+		if strings.HasPrefix(header.Name, runHeaderPrefix) || ignoreTraces && isTraceHeader(*header) {
+			continue
 		}
+		h.writeString(header.Name)
+		h.writeBytes(header.Value)
 	}
 	h.scratch = h.hash.Sum(h.scratch[:0])
 	copy(d[:], h.scratch)

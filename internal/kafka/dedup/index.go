@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -12,6 +13,8 @@ type Index struct {
 	matched map[Digest]struct{} // events that had several copies, of which one was taken
 	copies  int
 	epoch   int64 // of the stamps, in Unix milliseconds
+	// untraced reports that some copies were added by their digest without trace headers.
+	untraced bool
 }
 
 // stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
@@ -53,6 +56,15 @@ func (x *Index) Len() int {
 		return 0
 	}
 	return x.copies
+}
+
+// DigestOf returns the digest under which the index has the copies of c, if it has any.
+func (x *Index) DigestOf(h *Hasher, c Content) Digest {
+	exact := h.Sum(c)
+	if !x.untraced || x.Has(exact) || !slices.ContainsFunc(c.Headers, isTraceHeader) {
+		return exact
+	}
+	return h.sum(c, true)
 }
 
 // Has reports whether there is a copy of the event.

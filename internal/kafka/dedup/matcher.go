@@ -76,7 +76,7 @@ func (m *Matcher) takeCopy(c *Candidate) bool {
 	if !c.HasID() {
 		return false
 	}
-	d := m.hasher.Sum(c.Content)
+	d := m.index.DigestOf(m.hasher, c.Content)
 	return !m.index.predates(d, c.Time, c.Committed) && m.index.Take(d)
 }
 

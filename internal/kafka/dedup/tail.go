@@ -29,6 +29,8 @@ type TailOptions struct {
 	Inherited map[Partition]bool // partitions that another tool wrote before, in which all producers count
 	Own       map[int64]bool     // the producers that certainly belong to this installation
 	Fence     *codec.Producer    // the producer of this startup's fence, or nil
+	// IgnoreTraces matches the records of other producers than Own without their trace headers.
+	IgnoreTraces bool
 	// Skip are ascending half-open ranges of offsets that are not read.
 	Skip map[Partition][][2]int64
 	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.
@@ -160,7 +162,8 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 			if t.opt.OnOwnEvent != nil && t.opt.Own[r.Producer.ID] {
 				t.opt.OnOwnEvent(p, r)
 			}
-			e.digest, e.time = hasher.Sum(ContentOf(p.Topic, r)), r.Time
+			e.digest = hasher.sum(ContentOf(p.Topic, r), t.opt.IgnoreTraces && !t.opt.Own[r.Producer.ID])
+			e.time = r.Time
 		}
 		entries = append(entries, e)
 		return nil
@@ -227,5 +230,6 @@ func (t *Tail) addEvent(e entry, own bool) {
 		t.Index.Add(e.digest)
 	default:
 		t.Index.AddForeign(e.digest, e.time)
+		t.Index.untraced = t.opt.IgnoreTraces
 	}
 }
