@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
@@ -51,7 +50,7 @@ but not when it is paused.`,
 	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
 	flags.BoolVar(&f.terminate, "terminate", false, "terminate the session that uses the slot, each time it reconnects")
 	flags.DurationVar(&f.wait, "wait", 0, "how long to wait for the slot; no limit by default")
-	flags.DurationVar(&f.settle, "settle", 5*time.Second, "how long to wait after that for Debezium's in-flight records")
+	flags.DurationVar(&f.settle, "settle", takeover.DefaultSettle, "how long to wait after that for Debezium's in-flight records")
 	flags.StringVar(&f.offsetFile, "offset-file", "", "`file` with Debezium's stored offsets (offset.storage.file.filename)")
 	flags.StringVar(&f.offsetTopic, "offset-topic", "", "`topic` with Kafka Connect's stored offsets (offset.storage.topic)")
 	addRelayFlags(cmd)
@@ -110,18 +109,8 @@ func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.Conn
 	opt := takeover.Options{
 		Config: conn, Application: takeovercmd.Application, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
 		ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg), Terminate: f.terminate, Settle: f.settle,
-		Snapshot: f.snapshot,
-	}
-	files := shell.Quote(cfg.Debezium.Config)
-	if cfg.Debezium.Worker != "" {
-		files += " --worker " + shell.Quote(cfg.Debezium.Worker)
-	}
-	opt.Command, opt.Run = "walpost debezium takeover "+files, "walpost run --debezium "+files
-	if f.snapshot != "" {
-		opt.Command += " --snapshot " + f.snapshot
-	}
-	if f.terminate {
-		opt.Command += " --terminate"
+		Snapshot: f.snapshot, SecretFlags: secretFlags(cmd),
+		Commands: func(slot string) takeover.Commands { return a.planCommands(cmd, cfg, f, slot) },
 	}
 	if _, report, _, err := a.readConnector(cmd, cfg.Debezium.Config); err == nil {
 		opt.Storage, opt.KeepAlives = takeover.Locate(report), takeover.KeepAlives(report)

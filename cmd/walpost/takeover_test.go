@@ -218,7 +218,12 @@ func TestTakeoverPlan(t *testing.T) {
 		args []string
 	}{
 		{"held", 3, r.connector("held", "publication.autocreate.mode", "filtered")},
-		{"held-terminate", 3, append(r.connector("held", "slot.drop.on.stop", "true"), "--terminate")},
+		{"held-terminate", 3, append(r.connector("held"), "--terminate")},
+		{"drop-on-stop", 3, r.connector("held", "slot.drop.on.stop", "true")},
+		{"drop-on-stop-terminate", 4, append(r.connector("held", "slot.drop.on.stop", "true"), "--terminate")},
+		{"drop-on-stop-copy", 3, append(r.connector("held", "slot.drop.on.stop", "true"), "--slot=free")},
+		{"flags", 3, append(r.connector("free"), behind, "--debezium-version=2.1", "--trace-column=type", "--topics-allow=outbox.*",
+			"--topics-allow=other", "--topics-create=false", "--wait=5m", "--dsn", r.cfg.ConnString())},
 		{"free-unprotected", 3, append(r.connector("free"), ahead)},
 		{"missing", 4, r.connector("missing", "slot.drop.on.stop", "true")},
 		{"twophase", 4, r.connector("twophase")},
@@ -251,8 +256,7 @@ func TestTakeoverPlan(t *testing.T) {
 		if now := r.confirmed("free"); now != before {
 			t.Errorf("%s: the slot moved from %s to %s", test.name, before, now)
 		}
-		schema := strings.ReplaceAll(strings.Join(checkpoint.Statements(), ";\n"), "\n", "\n   ")
-		text := steady("exit code " + fmt.Sprint(got.code) + "\n" + strings.Replace(got.stdout, schema, "CHECKPOINT.STATEMENTS", 1) + "--- stderr\n" + got.stderr)
+		text := steady("exit code " + fmt.Sprint(got.code) + "\n" + got.stdout + "--- stderr\n" + got.stderr)
 		golden := filepath.Join("testdata", "takeover", test.name+".golden")
 		if *updatePlans {
 			must.OK(t, os.WriteFile(golden, []byte(text), 0o644))

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -50,6 +51,23 @@ func addFlag(fs *pflag.FlagSet, o *Option) {
 	if o.Kind() == Bool {
 		flag.NoOptDefVal = "true"
 	}
+}
+
+// FlagValues returns the values that a flag was given, one for each time that a repeatable flag occurred.
+func FlagValues(f *pflag.Flag) []string {
+	if v, ok := f.Value.(*flagValue); ok {
+		return v.texts
+	}
+	return []string{f.Value.String()}
+}
+
+// FlagHasSecret reports whether a flag's value must not be printed.
+func FlagHasSecret(f *pflag.Flag) bool {
+	text := f.Value.String()
+	if Mask(text, false) != text || strings.Contains(text, "PRIVATE KEY-----") {
+		return true
+	}
+	return slices.ContainsFunc(Options(), func(o Option) bool { return o.Secret && o.Flag == f.Name })
 }
 
 // flagValue keeps the text of a flag until Load, so that a bad value is

@@ -62,7 +62,8 @@ func TakeSlot(ctx context.Context, a *command.App, cfg *config.Config, plan *tak
 			a.Warn(found.Text, found.Fix)
 		}
 	}
-	if err := await(ctx, release); err != nil {
+	release.DropsSlot = plan.DropsSlot
+	if err := await(ctx, plan, release); err != nil {
 		if errors.Is(err, context.Canceled) {
 			release.Log.Info("stopped")
 			return nil
@@ -85,12 +86,30 @@ func TakeSlot(ctx context.Context, a *command.App, cfg *config.Config, plan *tak
 }
 
 // await waits for the slot until a signal comes.
-func await(ctx context.Context, release *takeover.Release) error {
+func await(ctx context.Context, plan *takeover.Plan, release *takeover.Release) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err := release.Await(ctx)
+	err := awaitOriginal(ctx, plan, *release)
+	if err == nil {
+		err = release.Await(ctx)
+	}
 	if ctx.Err() != nil {
 		return context.Canceled
+	}
+	return err
+}
+
+// awaitOriginal waits until Debezium has left the slot whose copy is taken over. Until then both would publish each event.
+func awaitOriginal(ctx context.Context, plan *takeover.Plan, release takeover.Release) error {
+	if plan.Original == nil {
+		return nil
+	}
+	release.Slot = plan.Original.Name
+	release.Terminate = false
+	release.Settle = 0
+	err := release.Await(ctx)
+	if errors.Is(err, slot.ErrNotFound) || errors.Is(err, slot.ErrUnfit) { // it was dropped, or has another plugin
+		return nil
 	}
 	return err
 }

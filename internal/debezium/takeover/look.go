@@ -45,8 +45,10 @@ type Options struct {
 	ReadTopic func(ctx context.Context, topic string, keep func(key []byte) bool) (map[string][]byte, error)
 	Terminate bool          // Debezium's session will be ended
 	Settle    time.Duration // how long walpost waits once the slot is free
-	Command   string        // command that takes over, for the steps
-	Run       string        // command that relays from then on
+	// Commands returns the commands that the steps print for a slot.
+	Commands func(slot string) Commands
+	// SecretFlags are the operator's flags that those commands omit.
+	SecretFlags []string
 }
 
 // ours is how the application_name of every walpost begins.
@@ -87,9 +89,12 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 		if err := p.lookAtHolder(ctx, conn, &opt); err != nil {
 			return nil, err
 		}
+		if err := p.lookAtOriginal(ctx, conn, &opt); err != nil {
+			return nil, err
+		}
 	}
 	if !p.Protection.Usable {
-		p.find(LevelFinding, p.Protection.Text, problem.Do("the first step sets them up; events that Debezium has published are deduplicated either way"))
+		p.find(LevelFinding, p.Protection.Text, problem.Do("run init as the plan's steps show; events that Debezium has published are deduplicated either way"))
 	}
 	if err := p.lookAtOtherReaders(ctx, conn, &opt); err != nil {
 		return nil, err
@@ -98,12 +103,15 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 	if opt.Spec.FlushManual {
 		p.find(LevelNote, "lsn.flush.mode=manual: like Debezium, walpost confirms no LSN, so the slot retains WAL", problem.Do("set lsn.flush.mode=connector"))
 	}
+	if len(opt.SecretFlags) > 0 {
+		p.find(LevelNote, "the commands omit the flags that may contain a secret", problem.Do("add %s again", strings.Join(opt.SecretFlags, ", ")))
+	}
 	slices.SortStableFunc(p.Findings, func(a, b Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	switch {
+	case p.foreign(), p.DropsSlot && (opt.Terminate || p.Worst() != LevelDecision):
+		p.copySteps(&opt)
 	case p.Worst() != LevelDecision:
 		p.steps(&opt)
-	case p.foreign():
-		p.copySteps(&opt)
 	}
 	return p, nil
 }
@@ -118,8 +126,12 @@ func (p *Plan) lookAtTransforms(spec *connectorconfig.Spec) {
 		p.find(LevelFinding, "a transform drops the id header, so events cannot be deduplicated: in-flight events are published twice at takeover and whenever walpost is killed",
 			problem.Do("remove id from the headers option of DropHeaders"))
 	case spec.Stamps():
+		fix := problem.Do("set table.field.event.timestamp and restart the connector before the takeover")
+		if spec.SlotDropOnStop { // a restart would drop the slot
+			fix = problem.Do("let consumers deduplicate by the id header")
+		}
 		p.find(LevelFinding, "a transform writes Debezium's current time into events, so events that Debezium has published but not confirmed are published twice",
-			problem.Do("set table.field.event.timestamp and restart the connector before the takeover"))
+			fix)
 	}
 }
 
@@ -231,7 +243,7 @@ func (p *Plan) lookAtStored(ctx context.Context, opt *Options) {
 		p.find(LevelNote, "Debezium's stored position was not compared with the slot: "+stored.Text, nil)
 	}
 	if o != nil {
-		p.Findings = append(p.Findings, p.Stored.compare(p.Slot, p.Protection.Had, opt.KeepAlives)...)
+		p.Findings = append(p.Findings, p.Stored.compare(p.Slot, explainLead(opt, p.Protection.Had))...)
 	}
 }
 
@@ -296,12 +308,8 @@ func (p *Plan) lookAtHolder(ctx context.Context, conn *pgx.Conn, opt *Options) e
 		p.find(LevelFinding, "another walpost instance is already using the slot: this instance would stand by until it stops", problem.Do("see %q", walpost.Status))
 		return nil
 	}
-	if opt.Spec.SlotDropOnStop {
-		p.find(LevelFinding, "slot.drop.on.stop=true: Debezium drops the slot when it is stopped, losing any unpublished changes",
-			problem.Do("set slot.drop.on.stop=false and restart the connector before stopping it; "+
-				"alternatively, kill its worker, or pause it and use --terminate"))
-	}
-	if !p.Slot.Active || !opt.Terminate || p.Slot.ActivePID == nil {
+	p.lookAtDropOnStop(opt)
+	if !p.Slot.Active || !opt.Terminate || p.DropsSlot || p.Slot.ActivePID == nil {
 		return nil
 	}
 	var may bool

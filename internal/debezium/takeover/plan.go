@@ -42,6 +42,10 @@ type Plan struct {
 	Protection Protection
 	Findings   []Finding // the worst first
 	Steps      []Step
+	// DropsSlot reports that Debezium drops Slot when it stops.
+	DropsSlot bool
+	// Original is the connector's own slot, if that is not Slot and Debezium still reads it.
+	Original *slot.Info
 
 	selected start.Selected
 }

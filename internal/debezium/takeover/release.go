@@ -16,6 +16,9 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// DefaultSettle is the usual Release.Settle.
+const DefaultSettle = 5 * time.Second
+
 // Release waits for a slot, or ends the session that has it.
 type Release struct {
 	Config      *pgx.ConnConfig
@@ -23,6 +26,8 @@ type Release struct {
 	Slot        string
 	// Terminate ends the session of a holder that is no walpost.
 	Terminate bool
+	// DropsSlot reports that Debezium drops the slot when it stops, so that no hint may advise that.
+	DropsSlot bool
 	// Wait bounds how long it may take; 0: as long as it takes.
 	Wait time.Duration
 	// Settle is how long the slot must have been free: what holds it may have
@@ -43,6 +48,8 @@ type HeldError struct {
 	Slot   string
 	Holder string
 	Wait   time.Duration
+
+	hint string
 }
 
 func (e *HeldError) Error() string {
@@ -50,8 +57,15 @@ func (e *HeldError) Error() string {
 }
 
 // Hint says what to do.
-func (e *HeldError) Hint() string {
-	return "stop the connector (pausing it does not release the slot), or pause it and use --terminate"
+func (e *HeldError) Hint() string { return e.hint }
+
+// hint returns the advice for a slot that Debezium still has.
+func (r *Release) hint() string {
+	if r.DropsSlot {
+		return copyFirstHint
+	}
+	return "stop the connector (before Kafka Connect 3.5, delete it), because pausing it does not release the slot. " +
+		"If Strimzi's operator resumes it, set spec.state: stopped in its KafkaConnector"
 }
 
 // Holder names the session that has the slot.
@@ -122,7 +136,7 @@ func (r *Release) Await(ctx context.Context) error {
 			if info != nil {
 				holder = Holder(info)
 			}
-			return &HeldError{r.Slot, holder, r.Wait}
+			return &HeldError{r.Slot, holder, r.Wait, r.hint()}
 		}
 		if err := retry.Wait(ctx, r.pause(free)); err != nil {
 			return err
@@ -173,7 +187,7 @@ func (r *Release) held(ctx context.Context, info *slot.Info) error {
 		if r.said != holder {
 			r.said = holder
 			r.Log.Info("waiting for the slot to be released", zap.String("slot", r.Slot), zap.String("holder", holder),
-				zap.String("hint", "stop the connector, because pausing it does not release the slot. If Strimzi's operator resumes it, set spec.state: stopped in its KafkaConnector"))
+				zap.String("hint", r.hint()))
 		}
 		return nil
 	}

@@ -162,10 +162,22 @@ func fromTopic(ctx context.Context, opt *Options, key offsets.Key) (*offsets.Off
 	return found, nil
 }
 
-// compare says what the stored position means for the slot. A walpost that had
-// the slot since explains a slot that is ahead, and so does a Debezium that
-// confirms the server's keep-alives.
-func (s *Stored) compare(info *slot.Info, had, keepAlives bool) []Finding {
+// explainLead returns the harmless reason for which the slot can be ahead of Debezium's stored position, or "".
+// had reports that walpost has used the slot.
+func explainLead(opt *Options, had bool) string {
+	switch {
+	case had:
+		return "walpost has used the slot since then"
+	case opt.KeepAlives:
+		return "Debezium confirms an idle database's keep-alives (lsn.flush.mode=connector_and_driver)"
+	case isOlderThan(opt.Spec, 3, 2):
+		return "Debezium " + opt.Spec.Version + " can confirm a position before Kafka Connect has stored it"
+	}
+	return ""
+}
+
+// compare says what the stored position means for the slot. lead is the result of explainLead.
+func (s *Stored) compare(info *slot.Info, lead string) []Finding {
 	if info.ConfirmedFlushLSN == nil {
 		return nil
 	}
@@ -175,7 +187,7 @@ func (s *Stored) compare(info *slot.Info, had, keepAlives bool) []Finding {
 		s.State, s.Text = StateUnknown, "it was stored in the middle of a snapshot"
 		return nil
 	case s.Delivered < at && s.Flushed < at:
-		return s.behind(at, had, keepAlives)
+		return s.behind(at, lead)
 	case s.Flushed == at && s.Delivered <= at:
 		s.State, s.Text = StateAgrees, "matches the slot's position"
 	case s.Flushed == at:
@@ -189,15 +201,11 @@ func (s *Stored) compare(info *slot.Info, had, keepAlives bool) []Finding {
 	return nil
 }
 
-func (s *Stored) behind(at pglogrepl.LSN, had, keepAlives bool) []Finding {
+func (s *Stored) behind(at pglogrepl.LSN, lead string) []Finding {
 	s.State = StateBehind
 	between := fmt.Sprintf("Debezium's position is %s, but the slot is already at %s", s.Delivered, at)
-	switch {
-	case had:
-		s.Text = between + ": walpost has used the slot since then"
-		return nil
-	case keepAlives:
-		s.Text = between + ": Debezium confirms an idle database's keep-alives (lsn.flush.mode=connector_and_driver)"
+	if lead != "" {
+		s.Text = between + ": " + lead
 		return nil
 	}
 	s.Text = between + ": a client other than Debezium has confirmed the range in between"

@@ -40,12 +40,27 @@ func TestCompare(t *testing.T) {
 	for name, test := range tests {
 		s := Stored{Flushed: test.flushed, Delivered: test.delivered}
 		finding := ""
-		for _, f := range s.compare(&slot.Info{ConfirmedFlushLSN: new(at)}, test.had, test.keepAlives) {
+		lead := explainLead(&Options{Spec: specOf(3, 6), KeepAlives: test.keepAlives}, test.had)
+		for _, f := range s.compare(&slot.Info{ConfirmedFlushLSN: new(at)}, lead) {
 			finding += f.Text
 		}
 		if s.State != test.state || s.Text != test.text || finding != test.finding {
 			t.Errorf("%s:\n got %s: %q, %q\nwant %s: %q, %q", name, s.State, s.Text, finding, test.state, test.text, test.finding)
 		}
+	}
+}
+
+func specOf(major, minor int) *connectorconfig.Spec {
+	return &connectorconfig.Spec{Name: "orders", Router: router.Options{Release: [3]int{major, minor, 0}}}
+}
+
+func TestOldDebeziumConfirmsMoreThanItStores(t *testing.T) {
+	t.Parallel()
+	s := Stored{Flushed: 40, Delivered: 60}
+	info := &slot.Info{ConfirmedFlushLSN: new(pglogrepl.LSN(100))}
+	found := s.compare(info, explainLead(&Options{Spec: specOf(1, 9)}, false))
+	if len(found) > 0 || s.State != StateBehind {
+		t.Errorf("state %s, findings %v", s.State, found)
 	}
 }
 
@@ -146,19 +161,24 @@ func TestReadStored(t *testing.T) {
 	}
 }
 
-// TestStopCommand: Strimzi's operator resumes a connector that was stopped behind its back.
+// TestStopCommand: an old Kafka Connect cannot stop a connector, and Strimzi's operator resumes one that was stopped behind its back.
 func TestStopCommand(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		spec      connectorconfig.Spec
-		terminate bool
-		want      string
+		spec               *connectorconfig.Spec
+		strimzi, terminate bool
+		want               string
 	}{
-		{connectorconfig.Spec{Name: "orders"}, false, "curl -X PUT http://CONNECT:8083/connectors/orders/stop"},
-		{connectorconfig.Spec{Name: "orders", Strimzi: true}, false, `kubectl patch kafkaconnector orders --type merge -p '{"spec":{"state":"stopped"}}'`},
-		{connectorconfig.Spec{Name: "orders", Strimzi: true}, true, `kubectl patch kafkaconnector orders --type merge -p '{"spec":{"state":"paused"}}'`},
+		{specOf(2, 4), false, false, "curl -X PUT http://CONNECT:8083/connectors/orders/stop"},
+		{specOf(1, 9), false, false, "curl -X DELETE http://CONNECT:8083/connectors/orders"},
+		{specOf(1, 9), false, true, "curl -X PUT http://CONNECT:8083/connectors/orders/pause"},
+		{specOf(2, 3), true, false, "kubectl delete kafkaconnector orders"},
+		{specOf(3, 6), true, false, `kubectl patch kafkaconnector orders --type merge -p '{"spec":{"state":"stopped"}}'`},
+		{specOf(3, 6), true, true, `kubectl patch kafkaconnector orders --type merge -p '{"spec":{"state":"paused"}}'`},
 	} {
-		if got := stopCommand(&Options{Spec: &test.spec, Terminate: test.terminate}); len(got) != 1 || got[0] != test.want {
+		test.spec.Strimzi = test.strimzi
+		got := stopStep(test.spec, test.terminate).Do
+		if len(got) != 1 || got[0] != test.want {
 			t.Errorf("got %q, want %q", got, test.want)
 		}
 	}
