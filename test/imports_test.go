@@ -247,7 +247,8 @@ var mayImport = map[string][]string{
 	"internal/source/setup":  {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/shares": {"checkpoint", "internal/config", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
-		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/record/tables",
+		"checkpoint", "internal/config", "internal/debezium/takeover",
+		"internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/record/tables",
 		"internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
 		"internal/source/topology", "sink", "slot",
 	},

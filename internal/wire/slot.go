@@ -72,6 +72,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	})
 	if err != nil {
 		w.servers.Failed(at, err)
+		w.startup.NoteHolder(err)
 		return nil, err // not a typed nil in the interface
 	}
 	if err := w.startup.NoteTopic(ctx); err != nil {

@@ -140,7 +140,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		},
 		Findings:       w.jobs.Findings,
 		NewSink:        w.sink,
-		Initial:        w.snapshots.Initial,
+		Initial:        w.initial,
 		Backfill:       w.snapshots.Backfill(),
 		BackfillWait:   cfg.Relay.BackfillWait,
 		WaitOnLoss:     cfg.Kafka.OnLostRecords == config.LostWait,
@@ -270,6 +270,13 @@ func (w *wiring) locate(ctx context.Context) error {
 		return err
 	}
 	return w.routing.Admit(ctx)
+}
+
+// initial implements relay.Options.Initial.
+func (w *wiring) initial(ctx context.Context) (relay.Initial, error) {
+	rows, err := w.snapshots.Initial(ctx)
+	w.startup.NoteHolder(err)
+	return rows, err
 }
 
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.

@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -67,8 +68,15 @@ func TestDebeziumTakeoverTerminates(t *testing.T) {
 	if code := r.wait(); code != 1 || !strings.Contains(r.logText(), "was not released within 50ms: it is in use by PID ") {
 		t.Errorf("exit code %d, want 1", code)
 	}
-	r = o.takeover(connector, worker, "--settle", "0s", "--terminate")
+	if code := o.takeover(connector, worker, "--terminate").wait(); code != 4 {
+		t.Errorf("--terminate with slot.drop.on.stop=true: exit code %d, want 4", code)
+	}
+	keeping, _ := o.connectorFiles(nil)
+	r = o.takeover(keeping, worker, "--settle", "0s", "--terminate")
 	o.awaitConfirmed()
+	r.stop()
+	r = o.runDebezium(connector, worker)
+	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 100)
 	if left := query[int](o, `select count(*)::int from pg_replication_slots where slot_name = $1`, o.slot); left != 0 {
@@ -109,6 +117,77 @@ func TestDebeziumTakeoverAgain(t *testing.T) {
 	}
 	o.noRepeats("order", 1000)
 	o.noRepeats("late", 50)
+}
+
+// TestRunAfterDebezium: Debezium gets the slot again, and leaves unconfirmed records without trace headers.
+func TestRunAfterDebezium(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for _, name := range []string{"new process", "running process", "slot moved"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+			o.exec(`alter table out add trace text default 'traceparent=00-' || md5(random()::text) || '-00f067aa0ba902b7-01'`)
+			o.createTopic("order")
+			connector, worker := o.connectorFiles(nil)
+			r := o.runDebezium(connector, worker, "--trace-column", "trace")
+			o.debeziumRows(1, 100, 7)
+			o.awaitConfirmed()
+			testkit.Await(t, "a checkpoint that names its producers", func() bool {
+				return query[bool](o, `select cardinality(producers) > 0 from walpost.checkpoint`)
+			})
+			if name == "running process" {
+				r.signal(syscall.SIGSTOP)
+				o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
+			} else {
+				r.stop()
+			}
+			o.awaitSlotFree()
+			o.debeziumRows(101, 100, 7)
+			if name == "slot moved" {
+				o.exec(`select pg_switch_wal()`)
+				o.exec(`select pg_replication_slot_advance($1, pg_current_wal_lsn())`, o.slot)
+			}
+			release := o.holdSlot()
+			o.debeziumRows(201, 100, 7)
+			if r.Running() {
+				r.signal(syscall.SIGCONT)
+			} else {
+				r = o.runDebezium(connector, worker, "--trace-column", "trace")
+			}
+			r.awaitReason("another_program")
+			o.publishAs("order", 101, 250)
+			release()
+			r.awaitSaid("the slot is free")
+			o.awaitConfirmed()
+			r.stop()
+			o.noRepeats("order", 300)
+			moved := query[bool](o, `select exists (select from walpost.gap where reason = 'slot_moved')`)
+			if moved != (name == "slot moved") {
+				t.Errorf("a gap was recorded: %t", moved)
+			}
+		})
+	}
+}
+
+// TestTakeoverOfACopyAwaitsDebezium: while Debezium reads the original slot, both would publish each event.
+func TestTakeoverOfACopyAwaitsDebezium(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	o.createTopic("order")
+	connector, worker := o.connectorFiles(nil)
+	release := o.holdSlot()
+	o.exec(`select pg_copy_logical_replication_slot($1, $2, false)`, o.slot, o.slot+"_copy")
+	o.slot += "_copy"
+	o.debeziumRows(1, 100, 7)
+	r := o.takeover(connector, worker, "--settle", "0s", "--slot", o.slot)
+	r.awaitSaid("waiting for the slot to be released")
+	o.publishAs("order", 1, 60)
+	release()
+	o.awaitConfirmed()
+	r.stop()
+	o.noRepeats("order", 100)
 }
 
 // TestRowAgainAfterDebezium: the application writes a row again that Debezium has published and
@@ -164,6 +243,11 @@ func TestTakeoverOfAnotherPlugin(t *testing.T) {
 	for _, step := range plan.Steps {
 		for _, do := range step.Do {
 			switch {
+			case strings.HasPrefix(do, "walpost init "):
+				args := append(strings.Fields(do)[1:], "--worker", worker) // runPlain has removed that flag from the plan
+				if _, stderr, code := o.runPlain(args...); code != 0 {
+					t.Fatalf("%s: exit code %d: %s", do, code, stderr)
+				}
 			case strings.Contains(do, " --slot "):
 				name = do[strings.Index(do, " --slot ")+len(" --slot "):]
 			case !step.IsSQL || strings.Contains(do, "drop"):

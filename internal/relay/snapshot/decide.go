@@ -56,6 +56,9 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 	if broken != nil && (mode != modeWhenNeeded || !errors.Is(broken, slot.ErrLost)) {
 		return 0, broken
 	}
+	if stranger := slot.Stranger(info); stranger != nil && r.Outbox.Predecessor != nil {
+		return 0, stranger
+	}
 	left, err := r.left(ctx, info)
 	if err != nil {
 		return 0, err

@@ -31,6 +31,7 @@ type Checks struct {
 	Log         *zap.Logger
 
 	migration           atomic.Int32 // see migrate
+	held                *heldSlot    // see NoteHolder
 	predecessorsChecked bool
 	onlyReader          bool // at the start, no other slot or cursor had read the tables
 	topicNoted          bool // the topic template

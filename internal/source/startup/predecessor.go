@@ -13,9 +13,12 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Locate chooses the server, and upgrades the relay's tables while checkPredecessors runs.
+// Locate chooses the server, waits for Debezium to leave the slot, and upgrades the relay's tables while checkPredecessors runs.
 func (c *Checks) Locate(ctx context.Context) error {
 	if err := c.Servers.Locate(ctx); err != nil {
+		return err
+	}
+	if err := c.awaitRelease(ctx); err != nil {
 		return err
 	}
 	touched := make(chan bool, 1)
