@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -201,6 +202,8 @@ func ExampleHandler_typed() {
 	}
 	handler := func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 		switch m.Type {
+		case "": // ignoring it would drop every event of a producer that sends no type
+			return outbox.Permanent(errors.New("the record has no event type header"))
 		case "OrderMoved":
 			var e OrderMoved
 			if err := json.Unmarshal(m.Value, &e); err != nil {

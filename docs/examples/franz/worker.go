@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -169,6 +170,9 @@ func (w *worker) apply(ctx context.Context, records []*kgo.Record) *kgo.Record {
 }
 
 func (w *worker) applyOne(ctx context.Context, r *kgo.Record) error {
+	if isTombstone(r) {
+		return nil
+	}
 	m, err := outbox.Parse(outbox.Record{
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value, Time: r.Timestamp,
 	}, headers(r))
@@ -182,6 +186,12 @@ func (w *worker) applyOne(ctx context.Context, r *kgo.Record) error {
 	defer cancel()
 	_, err = w.consumer.Process(ctx, m, w.handler)
 	return err
+}
+
+// isTombstone reports whether a record only erases its key from a compacted topic, and carries no event.
+func isTombstone(r *kgo.Record) bool {
+	hasID := slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == "id" && len(h.Value) > 0 })
+	return r.Key != nil && r.Value == nil && !hasID
 }
 
 func headers(r *kgo.Record) iter.Seq2[string, []byte] {

@@ -291,14 +291,15 @@ func TestOneRecordBlocksItsPartitionAlone(t *testing.T) {
 	}
 }
 
-// TestParksAndStops checks that the worker passes a bad event, and stops before a record that is not an event.
+// TestParksAndStops checks that the worker passes a bad event and a tombstone, and stops before a record that is not an event.
 func TestParksAndStops(t *testing.T) {
 	t.Parallel()
 	r := setup(t)
 	_, err := r.pool.Exec(t.Context(), `alter table history add check (order_id <> 'bad')`)
 	r.need(err)
 	foreign := &kgo.Record{Topic: r.Topic, Partition: 2, Value: []byte("not an event")}
-	records := []*kgo.Record{r.event(2, "bad", 1), r.event(2, "before", 1), foreign, r.event(2, "behind", 1)}
+	tombstone := &kgo.Record{Topic: r.Topic, Partition: 2, Key: []byte("erased")}
+	records := []*kgo.Record{r.event(2, "bad", 1), tombstone, r.event(2, "before", 1), foreign, r.event(2, "behind", 1)}
 	r.need(r.producer.ProduceSync(testkit.Context(t), records...).FirstErr())
 	w, err := r.worker(r.pool, slog.New(slog.DiscardHandler))
 	r.need(err)
@@ -307,7 +308,7 @@ func TestParksAndStops(t *testing.T) {
 	}
 	var applied, parked string
 	r.need(r.pool.QueryRow(t.Context(), `select (select order_id from history), (select aggregate_id from parked_events)`).Scan(&applied, &parked))
-	if offset := r.committed()[2]; applied != "before" || parked != "bad" || offset != 2 {
+	if offset := r.committed()[2]; applied != "before" || parked != "bad" || offset != 3 {
 		t.Errorf("applied %q, parked %q, committed offset %d", applied, parked, offset)
 	}
 }

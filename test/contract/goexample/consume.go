@@ -9,6 +9,7 @@ import (
 	"iter"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,6 +120,9 @@ func maintain(ctx context.Context, consumer *outbox.Consumer, sweepEvery time.Du
 }
 
 func process(ctx context.Context, pool *pgxpool.Pool, consumer *outbox.Consumer, record *kgo.Record, broken mistake) error {
+	if isTombstone(record) {
+		return nil
+	}
 	m, err := outbox.Parse(outbox.Record{
 		Topic: record.Topic, Partition: record.Partition, Offset: record.Offset,
 		Key: record.Key, Value: record.Value, Time: record.Timestamp,
@@ -139,6 +143,12 @@ func process(ctx context.Context, pool *pgxpool.Pool, consumer *outbox.Consumer,
 	}
 	_, err = consumer.Process(ctx, m, apply)
 	return err
+}
+
+// isTombstone reports whether a record only erases its key from a compacted topic, and carries no event.
+func isTombstone(r *kgo.Record) bool {
+	hasID := slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == "id" && len(h.Value) > 0 })
+	return r.Key != nil && r.Value == nil && !hasID
 }
 
 func headers(record *kgo.Record) iter.Seq2[string, []byte] {

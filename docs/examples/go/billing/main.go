@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -97,15 +98,24 @@ func consume(ctx context.Context, pool *pgxpool.Pool) error {
 		Consumer:   settings,
 		Sweep:      sweep,
 		SweepEvery: sweepEvery,
-		NotAnEvent: func(_ context.Context, _ kafka.Message, why error) error {
+		NotAnEvent: func(_ context.Context, record kafka.Message, why error) error {
+			if isTombstone(record) {
+				return nil // skips the record
+			}
 			stop(why)
-			return why // nil would skip the record
+			return why
 		},
 	})
 	if cause := context.Cause(ctx); errors.Is(cause, outbox.ErrNotAnEvent) {
 		return cause
 	}
 	return err
+}
+
+// isTombstone reports whether a record only erases its key from a compacted topic, and carries no event.
+func isTombstone(r kafka.Message) bool {
+	hasID := slices.ContainsFunc(r.Headers, func(h kafka.Header) bool { return h.Key == "id" && len(h.Value) > 0 })
+	return r.Key != nil && r.Value == nil && !hasID
 }
 
 // show prints what became of an event: for the quickstart, not for a service.
@@ -123,6 +133,8 @@ func bill(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 		return outbox.Permanent(fmt.Errorf("read the order: %w", err))
 	}
 	switch m.Type {
+	case "": // ignoring it would drop every event of a producer that sends no type
+		return outbox.Permanent(errors.New("the record has no event type header"))
 	case "OrderPlaced":
 		_, err := tx.Exec(ctx, `insert into invoices (order_id, amount) values ($1, $2)`, m.AggregateID, order.Amount)
 		return err
