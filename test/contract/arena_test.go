@@ -46,10 +46,18 @@ func newArena(t *testing.T, e command) *arena {
 // newArenaWith takes the flags of walpost init.
 func newArenaWith(t *testing.T, e command, flags ...string) *arena {
 	t.Helper()
+	a := newArenaOn(t, e, testkit.Kafka(t).Addr(), flags...)
+	testkit.CreateTopic(t, a.brokers, a.topic, partitions)
+	return a
+}
+
+// newArenaOn returns an arena on the given brokers, whose topic does not exist yet.
+func newArenaOn(t *testing.T, e command, brokers []string, flags ...string) *arena {
+	t.Helper()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	name := testkit.Unique("contract")
 	a := &arena{
-		t: t, example: e, dsn: dsn, url: asURL(t, dsn), brokers: testkit.Kafka(t).Addr(),
+		t: t, example: e, dsn: dsn, url: asURL(t, dsn), brokers: brokers,
 		name: name, topic: name + ".account", db: testkit.Connect(t, dsn),
 		source: []string{"--dsn", dsn, "--slot", name, "--publication", name, "--topic", name + ".<aggregate_type>"},
 	}
@@ -76,7 +84,6 @@ func newArenaWith(t *testing.T, e command, flags ...string) *arena {
 	a.exec(atWork)
 	a.exec(`create trigger work before insert or update on account_view for each row execute function work()`)
 	a.exec(`insert into account (id) select 'acct-' || i from generate_series(0, $1 - 1) i`, accounts)
-	testkit.CreateTopic(t, a.brokers, a.topic, partitions)
 	return a
 }
 

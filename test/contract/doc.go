@@ -32,5 +32,7 @@
 // error and tries the same record again. It logs the events that are skipped (stale) or wait
 // (gap). It parks an event that it cannot apply, and retries the due ones every few seconds.
 // Every SWEEP_SECONDS (3600 by default, 0 for never) it sweeps the ids older than 30 days.
-// At a record that is not an event, it prints topic, partition and offset, and exits with 1.
+// An event also fails if its handler catches a statement's error or violates a deferred constraint.
+// It waits for a missing topic without creating it, and skips a tombstone that has no id.
+// At any other record that is not an event, it prints topic, partition and offset, and exits with 1.
 package contract

@@ -12,6 +12,9 @@ public static class NpgsqlConsumer
     private const string NotAnEvent = "22023";
     // Set from_beginning to false if the topic no longer has the first event of each aggregate.
     private const string Record = "$2, $3, $4, $5, $6, $7, $8, to_timestamp(nullif($9, -1) / 1000.0), from_beginning => true";
+    // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+    // COMMIT would roll back the former without an error, and could not trace the latter to its event.
+    private const string Probe = "set constraints all immediate; set constraints all deferred";
     private const string Select = "select outcome, event_id, aggregate_id, payload from ";
 
     public static async Task ConsumeAsync(NpgsqlDataSource db)
@@ -28,6 +31,8 @@ public static class NpgsqlConsumer
             GroupId = Name,
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoOffsetStore = false, // only what is stored below is committed
+            AllowAutoCreateTopics = false,
+            TopicMetadataRefreshIntervalMs = 10_000, // by default, a new topic can go unnoticed for five minutes
         };
         using var kafka = new ConsumerBuilder<byte[], byte[]>(config)
             // With a handler a partition is given away inside Consume, and not in the middle of a record.
@@ -38,7 +43,7 @@ public static class NpgsqlConsumer
         kafka.Subscribe(Environment.GetEnvironmentVariable("TOPIC"));
         while (!stopping.IsCancellationRequested)
         {
-            if (kafka.Consume(TimeSpan.FromSeconds(1)) is not { } record)
+            if (Poll(kafka) is not { } record)
             {
                 continue;
             }
@@ -61,6 +66,20 @@ public static class NpgsqlConsumer
             }
         }
         kafka.Close();
+    }
+
+    /// <summary>Returns the next record, or null if there is none within a second.</summary>
+    private static ConsumeResult<byte[], byte[]>? Poll(IConsumer<byte[], byte[]> kafka)
+    {
+        try
+        {
+            return kafka.Consume(TimeSpan.FromSeconds(1));
+        }
+        catch (ConsumeException e) when (e.Error.Code == ErrorCode.UnknownTopicOrPart)
+        {
+            Console.Error.WriteLine($"Kafka: {e.Error.Reason}"); // the client keeps looking for the topic
+            return null;
+        }
     }
 
     private static Task ReceiveAsync(NpgsqlDataSource db, ConsumeResult<byte[], byte[]> r)
@@ -119,12 +138,17 @@ public static class NpgsqlConsumer
                 foreach (var e in events)
                 {
                     inHandler = e.Id;
-                    if (e.Outcome == "apply") await ApplyAsync(connection, e.Aggregate, e.Payload);
+                    if (e.Outcome == "apply")
+                    {
+                        await ApplyAsync(connection, e.Aggregate, e.Payload);
+                        await using var probe = Command(connection, Probe);
+                        await probe.ExecuteNonQueryAsync();
+                    }
                     else if (e.Outcome != "duplicate") Console.Error.WriteLine($"event {e.Id}: {e.Outcome}");
                 }
             }
             // A retry has no record. It also backs off after a timeout, or it would block the other retries.
-            catch (Exception error) when (record.Length == 0 || error is not PostgresException sql || !Outage.Contains(sql.SqlState[..2]))
+            catch (Exception error) when (record.Length == 0 || !IsOutage(error))
             {
                 await tx.RollbackAsync(); // throws if the connection is lost
                 await using var parking = Command(connection, park, [Name, .. record, inHandler, error.Message.Replace('\0', '\ufffd')]);
@@ -136,6 +160,10 @@ public static class NpgsqlConsumer
             return events.Count > 0;
         }
     }
+
+    /// <summary>Reports whether the database failed. 25P02 means that the handler has caught an error.</summary>
+    private static bool IsOutage(Exception error) =>
+        error is PostgresException sql && sql.SqlState != "25P02" && Outage.Contains(sql.SqlState[..2]);
 
     /// <summary>The effect, in the transaction that the connection is in.</summary>
     private static async Task ApplyAsync(NpgsqlConnection connection, string account, byte[]? payload)

@@ -67,7 +67,8 @@ const asMessage = `select pg_logical_emit_message(true, 'outbox', jsonb_build_ob
 // ---- the consumer: copy this part, and the pool's error listeners below
 
 const name = process.env.CONSUMER;
-const outage = /^(08|25|40|53|55|57|58)/; // SQLSTATEs that are not the event's fault, such as a deadlock
+// SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
+const outage = /^(?!25P02)(08|25|40|53|55|57|58)/;
 const notAnEvent = '22023';
 const text = (value) => String(value).replaceAll('\0', '\ufffd');
 // Set from_beginning to false if the topic no longer has the first event of each aggregate.
@@ -75,6 +76,9 @@ const recordSQL = `topic => $2, partition => $3, "offset" => $4, key => $5, valu
   header_values => $8, record_time => to_timestamp(nullif($9::bigint, -1) / 1000.0), from_beginning => true`;
 const receiveSQL = [`select * from receive_record($1, ${recordSQL})`, `select park_record($1, $10, $11, ${recordSQL})`];
 const retrySQL = ['select * from retry_parked($1)', 'select park_record($1, $2, $3)'];
+// The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+// COMMIT would roll back the former without an error, and could not trace the latter to its event.
+const probeSQL = 'set constraints all immediate; set constraints all deferred';
 
 // processEvents applies the query's events in one transaction, and reports whether there were any.
 async function processEvents(pool, [query, park], record = []) {
@@ -86,8 +90,12 @@ async function processEvents(pool, [query, park], record = []) {
       const { rows } = await client.query(query, [name, ...record]);
       for (const event of rows) {
         inHandler = event.event_id;
-        if (event.outcome === 'apply') await apply(client, event);
-        else if (event.outcome !== 'duplicate') console.warn(`event ${event.event_id}: ${event.outcome}`);
+        if (event.outcome === 'apply') {
+          await apply(client, event);
+          await client.query(probeSQL);
+        } else if (event.outcome !== 'duplicate') {
+          console.warn(`event ${event.event_id}: ${event.outcome}`);
+        }
       }
       inHandler = undefined;
       await client.query('COMMIT');
@@ -118,19 +126,34 @@ async function repeat(seconds, task) {
   while (seconds > 0) await sleep(seconds * 1000, null, { ref: false }).then(task).catch(console.warn);
 }
 
+// subscribe waits until the topic exists, which may take until its first event. It returns false if stopped first.
+async function subscribe(consumer, topic, stopped) {
+  for (;;) {
+    try {
+      await consumer.subscribe({ topic, fromBeginning: true });
+      return true;
+    } catch (error) {
+      if (error.type !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+      console.warn(`waiting for the topic ${topic}`);
+      if (await Promise.race([stopped, sleep(5000, false)])) return false;
+    }
+  }
+}
+
 async function consume(pool) {
   // kafkajs needs a codec for any compression but gzip: see its CompressionCodecs.
   const kafka = new Kafka({ brokers: process.env.KAFKA_BROKERS.split(','), logLevel: logLevel.WARN });
-  const consumer = kafka.consumer({ groupId: name });
-  const stopped = new Promise((resolve) => { process.once('SIGTERM', resolve); });
+  const consumer = kafka.consumer({ groupId: name, allowAutoTopicCreation: false });
+  const stopped = new Promise((resolve) => { process.once('SIGTERM', () => resolve(true)); });
   consumer.on(consumer.events.CRASH, ({ payload }) => { if (!payload.restart) process.exit(1); }); // kafkajs has logged why
   repeat(5, async () => { while (await processEvents(pool, retrySQL)); });
   // The 30 days must exceed the retention of both topic and outbox.
   repeat(Number(process.env.SWEEP_SECONDS ?? 3600), () => pool.query("call sweep_consumer($1, interval '30 days')", [name]));
   await consumer.connect();
-  await consumer.subscribe({ topic: process.env.TOPIC, fromBeginning: true });
-  await consumer.run({ eachMessage: (delivery) => receive(pool, delivery) });
-  await stopped;
+  if (await subscribe(consumer, process.env.TOPIC, stopped)) {
+    await consumer.run({ eachMessage: (delivery) => receive(pool, delivery) });
+    await stopped;
+  }
   await consumer.disconnect();
 }
 

@@ -3,6 +3,7 @@
 import json
 import logging
 import os
+import re
 import secrets
 import signal
 import sys
@@ -72,10 +73,14 @@ def uuid7() -> UUID:
 # ---- the consumer: copy this part
 
 NAME = os.environ.get("CONSUMER")
-OUTAGE = ("08", "25", "40", "53", "55", "57", "58")  # SQLSTATEs that are not the event's fault, such as a deadlock
+# SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
+OUTAGE = re.compile("(?!25P02)(08|25|40|53|55|57|58)")
 NOT_AN_EVENT = "22023"
 # Set from_beginning to false if the topic no longer has the first event of each aggregate.
 RECORD = "%s, %s, %s, %s, %s, %s, %s, to_timestamp(nullif(%s::bigint, -1) / 1000.0), from_beginning => true"
+# The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+# COMMIT would roll back the former without an error, and could not trace the latter to its event.
+PROBE = "set constraints all immediate; set constraints all deferred"
 
 
 def sqlstate(error: Exception) -> str:
@@ -94,13 +99,16 @@ def process(pool: ConnectionPool, query: str, park: str, *record: Any) -> bool:
                         in_handler = event.event_id
                         if event.outcome == "apply":
                             apply(db, event)
+                            db.execute(PROBE, prepare=False)
                         elif event.outcome != "duplicate":
                             logging.warning("event %s: %s", event.event_id, event.outcome)
                     in_handler = None
+                if in_handler:  # the block above swallows psycopg.Rollback
+                    raise RuntimeError("the handler rolled the transaction back")
                 return bool(events)
             except Exception as error:
                 # A retry has no record. It also backs off after a timeout, or it would block the other retries.
-                if in_handler is None or db.broken or (record and sqlstate(error).startswith(OUTAGE)):
+                if in_handler is None or db.broken or (record and OUTAGE.match(sqlstate(error))):
                     raise
                 db.execute(park, (NAME, in_handler, repr(error), *record))
                 logging.error("event %s is parked: %r", in_handler, error)
@@ -145,6 +153,8 @@ def consume(pool: ConnectionPool) -> None:
         "group.id": NAME,
         "auto.offset.reset": "earliest",
         "enable.auto.offset.store": False,  # only what is stored below is committed
+        "allow.auto.create.topics": False,
+        "topic.metadata.refresh.interval.ms": 10_000,  # by default, a new topic can go unnoticed for five minutes
     }
     with closing(Consumer(config)) as kafka:
         # With a callback, a partition is revoked inside poll, and not in the middle of a record.

@@ -3,6 +3,7 @@
 import json
 import logging
 import os
+import re
 import secrets
 import signal
 import sys
@@ -98,10 +99,14 @@ def uuid7() -> UUID:
 # ---- the consumer: copy this part
 
 NAME = os.environ.get("CONSUMER")
-OUTAGE = ("08", "25", "40", "53", "55", "57", "58")  # SQLSTATEs that are not the event's fault, such as a deadlock
+# SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
+OUTAGE = re.compile("(?!25P02)(08|25|40|53|55|57|58)")
 NOT_AN_EVENT = "22023"
 # Set from_beginning to false if the topic no longer has the first event of each aggregate.
 RECORD = "%s, %s, %s, %s, %s, %s, %s, to_timestamp(nullif(%s::bigint, -1) / 1000.0), from_beginning => true"
+# The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+# COMMIT would roll back the former without an error, and could not trace the latter to its event.
+PROBE = "set constraints all immediate; set constraints all deferred"
 
 
 def sqlstate(error: Exception) -> str:
@@ -119,14 +124,15 @@ def process(query: str, park: str, *record: Any) -> bool:
                     in_handler = event.event_id
                     if event.outcome == "apply":
                         apply(session, event)
-                        session.flush()  # an error at the commit could not be traced to its event
+                        session.flush()  # the probe checks only what the server has received
+                        session.connection().exec_driver_sql(PROBE)
                     elif event.outcome != "duplicate":
                         logging.warning("event %s: %s", event.event_id, event.outcome)
                 in_handler = None
             return bool(events)
         except Exception as error:
             # A retry has no record. It also backs off after a timeout, or it would block the other retries.
-            if in_handler is None or getattr(error, "connection_invalidated", False) or (record and sqlstate(error).startswith(OUTAGE)):
+            if in_handler is None or getattr(error, "connection_invalidated", False) or (record and OUTAGE.match(sqlstate(error))):
                 raise
             with engine.begin() as db:
                 db.exec_driver_sql(park, (NAME, in_handler, repr(error), *record))
@@ -172,6 +178,8 @@ def consume() -> None:
         "group.id": NAME,
         "auto.offset.reset": "earliest",
         "enable.auto.offset.store": False,  # only what is stored below is committed
+        "allow.auto.create.topics": False,
+        "topic.metadata.refresh.interval.ms": 10_000,  # by default, a new topic can go unnoticed for five minutes
     }
     with closing(Consumer(config)) as kafka:
         # With a callback, a partition is revoked inside poll, and not in the middle of a record.

@@ -12,15 +12,18 @@ import org.apache.kafka.common.header.Header;
 
 /** Applies each event once with plain JDBC. Copy it, and the loop in JdbcExample.consume. */
 public record Inbox(DataSource pool, String consumer, Handler handler) {
-    /** Applies the event in the current row, within the transaction of db. */
+    /** Applies the event in the current row, within the transaction of db, which it must not commit or roll back. */
     public interface Handler {
         void apply(Connection db, ResultSet event) throws Exception;
     }
 
     // Set from_beginning to false if the topic no longer has the first event of each aggregate.
     private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?::bigint, -1) / 1000.0), from_beginning => true";
-    // SQLSTATEs that are not the event's fault, such as a lost connection or a deadlock.
-    private static final String OUTAGE = "(08|25|40|53|55|57|58).*";
+    // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+    // COMMIT would roll back the former without an error, and could not trace the latter to its event.
+    private static final String PROBE = "set constraints all immediate; set constraints all deferred";
+    // SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
+    private static final String OUTAGE = "(?!25P02)(08|25|40|53|55|57|58).*";
 
     /** Applies or parks a record. Commit its offset only if this returns. */
     public void receive(ConsumerRecord<byte[], byte[]> r) throws SQLException {
@@ -54,15 +57,21 @@ public record Inbox(DataSource pool, String consumer, Handler handler) {
                 try {
                     while (event.next()) {
                         switch (event.getString("outcome")) {
-                            case "apply" -> handler.apply(db, event);
+                            case "apply" -> {
+                                handler.apply(db, event);
+                                db.createStatement().execute(PROBE);
+                            }
                             case "duplicate" -> { }
                             default -> System.err.println("event " + event.getString("event_id") + ": " + event.getString("outcome"));
                         }
                     }
-                } catch (Exception e) {
-                    // A retry has no record. It also backs off after a timeout, or it would block the other retries.
+                } catch (Exception | Error e) {
+                    // A retry has no record. It also backs off after a timeout or an Error, or it would block the other retries.
                     if (record.length > 0 && e instanceof SQLException sql && String.valueOf(sql.getSQLState()).matches(OUTAGE)) {
                         throw sql;
+                    }
+                    if (record.length > 0 && e instanceof Error fatal) {
+                        throw fatal; // the process exits
                     }
                     Object id = event.getObject("event_id");
                     db.rollback();

@@ -109,6 +109,7 @@ public final class JdbcExample {
                 "bootstrap.servers", System.getenv("KAFKA_BROKERS"),
                 "group.id", System.getenv("CONSUMER"),
                 "auto.offset.reset", "earliest",
+                "allow.auto.create.topics", false,
                 "enable.auto.commit", false, // or close() commits, also when an Error ends the loop
                 "max.poll.records", 1, // so that nothing stands behind a record that comes again
                 "key.deserializer", ByteArrayDeserializer.class,

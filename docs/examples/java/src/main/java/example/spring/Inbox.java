@@ -8,10 +8,13 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.header.Header;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.context.event.EventListener;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.kafka.annotation.KafkaListener;
+import org.springframework.kafka.event.ConsumerStoppedEvent;
 import org.springframework.scheduling.annotation.Scheduled;
-import org.springframework.transaction.TransactionException;
+import org.springframework.transaction.CannotCreateTransactionException;
+import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** A listener that applies each event once. Copy it, with inbox.properties and the beans of SpringKafkaExample. */
@@ -24,8 +27,11 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
     private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
     // Set from_beginning to false if the topic no longer has the first event of each aggregate.
     private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?::bigint, -1) / 1000.0), from_beginning => true";
-    // SQLSTATEs that are not the event's fault, such as a lost connection or a deadlock.
-    private static final String OUTAGE = "(08|25|40|53|55|57|58).*";
+    // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
+    // COMMIT would roll back the former without an error, and could not trace the latter to its event.
+    private static final String PROBE = "set constraints all immediate; set constraints all deferred";
+    // SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
+    private static final String OUTAGE = "(?!25P02)(08|25|40|53|55|57|58).*";
     private static final String NOT_AN_EVENT = "22023";
 
     /** Applies or parks a record. After an exception, the error handler delivers it again. */
@@ -40,9 +46,18 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
         } catch (RuntimeException e) {
             LOG.error("{}/{} offset {} is not applied: {}", r.topic(), r.partition(), r.offset(), e.getMessage());
             if (sqlState(e).equals(NOT_AN_EVENT)) {
-                new Thread(() -> System.exit(1)).start(); // the shutdown waits for this listener's thread
+                exit();
             }
             throw e;
+        }
+    }
+
+    /** Exits if Spring Kafka gives up on a listener. The process would otherwise live on and consume nothing. */
+    @EventListener
+    public void onStopped(ConsumerStoppedEvent event) {
+        if (event.getReason() != ConsumerStoppedEvent.Reason.NORMAL) {
+            LOG.error("the listener has stopped: {}", event.getReason());
+            exit();
         }
     }
 
@@ -68,6 +83,10 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
                         if (event.get("outcome").equals("apply")) {
                             inHandler.set(event.get("event_id"));
                             handler.apply(event);
+                            jdbc.sql(PROBE).update();
+                            if (status.isRollbackOnly()) { // as after a caught exception of a @Transactional method
+                                throw new IllegalStateException("the handler marked the transaction rollback-only");
+                            }
                             inHandler.set(null);
                         } else if (!event.get("outcome").equals("duplicate")) {
                             LOG.warn("event {}: {}", event.get("event_id"), event.get("outcome"));
@@ -75,9 +94,9 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
                     }
                     return !events.isEmpty();
                 });
-            } catch (RuntimeException e) {
+            } catch (RuntimeException | Error e) {
                 // A retry has no record. It also backs off after a timeout, or it would block the other retries.
-                if (inHandler.get() == null || e instanceof TransactionException || (record.length > 0 && sqlState(e).matches(OUTAGE))) {
+                if (inHandler.get() == null || (record.length > 0 && isOutage(e))) {
                     throw e;
                 }
                 var parking = jdbc.sql(park).params(consumer, inHandler.get(), e.toString().replace('\0', '\ufffd')).params(record);
@@ -85,6 +104,16 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
                 LOG.error("event {} is parked", inHandler.get(), e);
             }
         }
+    }
+
+    private static void exit() {
+        new Thread(() -> System.exit(1)).start(); // the shutdown waits for the listener's thread
+    }
+
+    /** Reports whether the database failed. After a lost connection, the rollback's exception replaces the handler's. */
+    private static boolean isOutage(Throwable e) {
+        return e instanceof TransactionSystemException || e instanceof CannotCreateTransactionException
+                || sqlState(e).matches(OUTAGE);
     }
 
     private static String sqlState(Throwable e) {

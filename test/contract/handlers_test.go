@@ -1,0 +1,122 @@
+package contract
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// handlerEdit changes one source file of an example, as a team that has copied the example would.
+type handlerEdit struct {
+	file  string
+	after map[string]string // the code to insert after each text
+	// failing are the accounts for which the handler fails in a way that is particular to its framework.
+	failing []string
+}
+
+// carelessHandlers end each example's handler with "call audit()", and catch that statement's error.
+var carelessHandlers = map[string]handlerEdit{
+	"Go": {
+		file: "test/contract/goexample/consume.go",
+		after: map[string]string{
+			"m.AggregateID, deposited.Amount)\n": "_, _ = tx.Exec(ctx, `call audit()`)\n",
+			"FirstVersion: outbox.FirstOne":      ", MaxAttempts: 2", // by default, it retries for hours before it parks
+		},
+	},
+	"Java JDBC": {
+		file: "docs/examples/java/src/main/java/example/jdbc/JdbcExample.java",
+		after: map[string]string{"upsert.executeUpdate();": `
+			try { db.createStatement().execute("call audit()"); } catch (SQLException ignored) { }
+			if (event.getString("aggregate_id").equals("error-in-retry")) {
+				if (Thread.currentThread().getName().equals("main")) throw new IllegalStateException();
+				throw new StackOverflowError();
+			}`},
+		failing: []string{"error-in-retry"},
+	},
+	"Java Spring Kafka": {
+		file: "docs/examples/java/src/main/java/example/spring/SpringKafkaExample.java",
+		after: map[string]string{"amount).update();": `
+			try { jdbc.sql("call audit()").update(); } catch (org.springframework.dao.DuplicateKeyException ignored) { }
+			if (event.get("aggregate_id").equals("error")) throw new StackOverflowError();
+			if (event.get("aggregate_id").equals("rollback-only")) {
+				try {
+					transaction.executeWithoutResult(inner -> { throw new IllegalStateException(); });
+				} catch (IllegalStateException ignored) { }
+			}`},
+		failing: []string{"error", "rollback-only"},
+	},
+	"Python psycopg": {
+		file: "docs/examples/python/psycopg_example.py",
+		after: map[string]string{"(event.aggregate_id, amount),\n    )": `
+    try:
+        db.execute("call audit()")
+    except psycopg.errors.UniqueViolation:
+        pass
+    if event.aggregate_id == "rollback":
+        raise psycopg.Rollback`},
+		failing: []string{"rollback"},
+	},
+	"Python SQLAlchemy": {
+		file: "docs/examples/python/sqlalchemy_example.py",
+		after: map[string]string{"view.events += 1": `
+    session.flush()
+    try:
+        session.connection().exec_driver_sql("call audit()")
+    except Exception:
+        pass
+    if event.aggregate_id == "rollback":
+        session.rollback()`},
+		failing: []string{"rollback"},
+	},
+	"Node.js": {
+		file:  "docs/examples/node/example.js",
+		after: map[string]string{".amount],\n  );": `await client.query('call audit()').catch(() => {});`},
+	},
+}
+
+// build returns a command that runs the edited file with the packages of the installed example.
+func (h handlerEdit) build(t *testing.T, c command) command {
+	t.Helper()
+	original, err := filepath.Abs(filepath.Join(root, h.file))
+	must.OK(t, err)
+	content, err := os.ReadFile(original)
+	must.OK(t, err)
+	source := string(content)
+	for text, code := range h.after {
+		if strings.Count(source, text) != 1 {
+			t.Fatalf("%s must contain %q once", h.file, text)
+		}
+		source = strings.Replace(source, text, text+code, 1)
+	}
+	dir := t.TempDir()
+	edited := filepath.Join(dir, filepath.Base(h.file))
+	must.OK(t, os.WriteFile(edited, []byte(source), 0o600))
+
+	c.run = slices.Clone(c.run)
+	switch filepath.Ext(edited) {
+	case ".go":
+		overlay, err := json.Marshal(map[string]map[string]string{"Replace": {original: edited}})
+		must.OK(t, err)
+		must.OK(t, os.WriteFile(edited+".json", overlay, 0o600))
+		c.run[0] = filepath.Join(dir, "example")
+		testkit.Build(t, c.run[0], filepath.Dir(h.file), "-overlay", edited+".json")
+	case ".java":
+		classPath := slices.Index(c.run, "-cp") + 1
+		startProcess(t, nil, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", c.run[classPath], "-d", dir, edited).must(0)
+		c.run[classPath] = dir + ":" + c.run[classPath]
+	case ".js":
+		for _, name := range []string{"package.json", "node_modules"} {
+			must.OK(t, os.Symlink(filepath.Join(filepath.Dir(c.run[1]), name), filepath.Join(dir, name)))
+		}
+		c.run[1] = edited
+	case ".py":
+		c.run[1] = edited
+	}
+	return c
+}
