@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
@@ -151,35 +148,5 @@ func (a *arena) expireRecords() {
 	must.OK(a.t, err)
 	for _, p := range response.Topics[0].Partitions {
 		must.OK(a.t, kerr.ErrorForCode(p.ErrorCode))
-	}
-}
-
-// runRecipe runs the code blocks between a heading of docs/recipes.md and the next, with the arena's names.
-func (a *arena) runRecipe(heading string) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "recipes.md"))
-	must.OK(a.t, err)
-	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n#")
-	section = strings.NewReplacer("balances", a.name, "outbox.event.account", a.topic, "kafka:9092", a.brokers[0], "\\\n", "").Replace(section)
-	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1)
-	if len(blocks) == 0 {
-		a.t.Fatalf("docs/recipes.md has no code below %q", heading)
-	}
-	for _, block := range blocks {
-		switch words := strings.Fields(block[1]); words[0] {
-		case "walpost":
-			a.walpost(words[1:]...).must(0)
-		case "kafka-consumer-groups.sh":
-			words[0] = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand" // the class that the script runs
-			tool, err := kafkaserver.JavaClient(a.t.Context(), a.t.Logf, words...)
-			must.OK(a.t, err)
-			reset := startProcess(a.t, nil, tool.Args...)
-			reset.must(0)
-			if a.committed() != 0 { // the tool also exits with 0 when it fails
-				a.t.Fatalf("the offsets are not reset:\n%s", reset.output())
-			}
-		default:
-			a.exec(block[1])
-		}
 	}
 }

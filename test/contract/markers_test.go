@@ -1,0 +1,68 @@
+package contract
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/fetch"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/internal/testkit/topic"
+)
+
+// TestCaughtUpRecipe checks that the commands of docs/recipes.md distinguish a relay's marker from an unread event.
+func TestCaughtUpRecipe(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	a := newArena(t, named(t, "Python psycopg").prepare(t))
+	relay := a.walpost("run", "--admin-listen", "127.0.0.1:0")
+	a.depositEverywhere(relay, 1)
+	must.OK(t, relay.stop())
+	relay = a.walpost("run", "--admin-listen", "127.0.0.1:0")
+	must.OK(t, relay.await("it writes its markers", func() bool {
+		offsets, err := topic.Count(t.Context(), a.brokers, a.topic)
+		return err == nil && offsets > accounts
+	}))
+	a.catchUp()
+
+	commands := a.recipe("Checking that a consumer has caught up")
+	description := a.runKafkaTool(commands[0])
+	lagging := regexp.MustCompile(`\.account +(\d+) +(\d+) +\d+ +1 `).FindStringSubmatch(description)
+	if lagging == nil {
+		t.Fatalf("no partition has a lag of 1:\n%s", description)
+	}
+	read := strings.NewReplacer("PARTITION", lagging[1], "CURRENT-OFFSET", lagging[2]).Replace(commands[1])
+	if output := a.runKafkaTool(read); !strings.Contains(output, " 0 messages") {
+		t.Errorf("with only a marker left:\n%s", output)
+	}
+	a.depositEverywhere(relay, 1)
+	if output := a.runKafkaTool(read); !strings.Contains(output, oneDeposit) {
+		t.Errorf("with an unread event:\n%s", output)
+	}
+}
+
+// TestOffsetAlerts runs promtool on the rules of docs/reference/consumer-alerts.md.
+func TestOffsetAlerts(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	rules := codeBlocks(t, "reference/consumer-alerts.md", "Offsets")[0]
+	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(rules, -1) {
+		if !strings.Contains(metrics.Reference(), "`"+name+"`") {
+			t.Errorf("there is no metric %s", name)
+		}
+	}
+	cache, err := fetch.Open(proc.Self(), t.Logf)
+	must.OK(t, err)
+	promtool, err := cache.Promtool(testkit.Context(t))
+	must.OK(t, err)
+	dir := t.TempDir()
+	must.OK(t, os.CopyFS(dir, os.DirFS("testdata/alerts")))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), []byte(rules), 0o600))
+	startProcess(t, nil, promtool, "test", "rules", filepath.Join(dir, "offsets.yaml")).must(0)
+}

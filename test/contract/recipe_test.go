@@ -1,0 +1,73 @@
+package contract
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// kafkaTools are the classes that Kafka's scripts run.
+var kafkaTools = map[string]string{
+	"kafka-consumer-groups.sh":  "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+}
+
+// codeBlocks returns the code between a heading of a page in docs and the next heading.
+func codeBlocks(t *testing.T, page, heading string) []string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	must.OK(t, err)
+	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	var blocks []string
+	for _, match := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("docs/%s has no code below %q", page, heading)
+	}
+	return blocks
+}
+
+// recipe returns the code blocks of a section of docs/recipes.md, with the arena's names.
+func (a *arena) recipe(heading string) []string {
+	names := strings.NewReplacer("balances", a.name, "outbox.event.account", a.topic, "kafka:9092", a.brokers[0], "\\\n", "")
+	blocks := codeBlocks(a.t, "recipes.md", heading)
+	for i, block := range blocks {
+		blocks[i] = names.Replace(block)
+	}
+	return blocks
+}
+
+// runRecipe runs the code blocks of a section of docs/recipes.md.
+func (a *arena) runRecipe(heading string) {
+	for _, block := range a.recipe(heading) {
+		switch words := strings.Fields(block); words[0] {
+		case "walpost":
+			a.walpost(words[1:]...).must(0)
+		case "kafka-consumer-groups.sh":
+			output := a.runKafkaTool(block)
+			if a.committed() != 0 { // the tool also exits with 0 when it fails
+				a.t.Fatalf("the offsets are not reset:\n%s", output)
+			}
+		default:
+			a.exec(block)
+		}
+	}
+}
+
+// runKafkaTool runs the command line of one of Kafka's scripts, and returns its output.
+func (a *arena) runKafkaTool(line string) string {
+	words := strings.Fields(line)
+	words[0] = kafkaTools[words[0]]
+	java, err := kafkaserver.JavaClient(a.t.Context(), a.t.Logf, words...)
+	must.OK(a.t, err)
+	tool := startProcess(a.t, nil, java.Args...)
+	tool.must(0)
+	return tool.output()
+}
