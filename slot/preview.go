@@ -25,6 +25,14 @@ type PreviewOptions struct {
 	Publication string
 	Messages    bool // logical messages too
 	LongMessage int  // as in StreamOptions
+
+	// RequireCopy makes it an error that no slot is free for the copy. The slot itself is then never read.
+	RequireCopy bool
+	// Follow waits for new transactions at the end of the WAL.
+	Follow bool
+	// Confirm advances the copy as it is read, so that it retains no WAL. It is ignored without RequireCopy.
+	// A session that confirms becomes a synchronous standby if synchronous_standby_names matches Application.
+	Confirm bool
 }
 
 // Previewed says how far a Preview came.
@@ -73,7 +81,7 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 		return p, describe("check slot "+quote(opt.Slot), err)
 	}
 	p.End = id.XLogPos
-	name, err := copySlot(ctx, repl, opt.Slot)
+	name, err := copySlot(ctx, repl, opt.Slot, opt.RequireCopy)
 	if err != nil {
 		return p, err
 	}
@@ -82,13 +90,18 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 		arguments = append(arguments, "messages 'true'")
 	}
 	err = pglogrepl.StartReplication(ctx, repl, pg.QuoteIdent(name), 0, pglogrepl.StartReplicationOptions{PluginArgs: arguments})
+	var reported time.Time
 	for err == nil && gone == nil {
 		var m Message
 		if m, err = nextMessage(ctx, repl, from); err != nil {
 			break
 		}
+		if opt.RequireCopy && (m.Keepalive || time.Since(reported) > time.Second) {
+			reported = time.Now()
+			err = reportPosition(repl, max(p.Reached, m.ServerWALEnd), opt.Confirm)
+		}
 		if p.Reached = max(p.Reached, m.WALStart); m.Keepalive {
-			if p.Reached = max(p.Reached, m.ServerWALEnd); p.Reached >= p.End {
+			if p.Reached = max(p.Reached, m.ServerWALEnd); p.Reached >= p.End && !opt.Follow {
 				p.All = true
 				return p, nil
 			}
@@ -111,14 +124,20 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 }
 
 // copySlot makes the copy, or gives the slot itself.
-func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string) (name string, err error) {
+func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bool) (name string, err error) {
 	name = fmt.Sprintf("walpost_preview_%d", repl.PID())
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(slot) + ", " + pg.QuoteLiteral(name) + ", true)"
 	_, err = repl.Exec(ctx, statement).ReadAll()
 	switch pg.SQLState(err) {
 	case "":
 	case pgerrcode.ConfigurationLimitExceeded: // no slot is free
-		return slot, nil
+		if !required {
+			return slot, nil
+		}
+		return "", withWay(&Error{
+			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
+			Text: "no replication slot is free for a temporary copy of slot " + quote(slot),
+		})
 	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
@@ -126,6 +145,16 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string) (name strin
 		return "", describe("copy slot "+quote(slot), err)
 	}
 	return name, nil
+}
+
+// reportPosition tells the server how far a copy has been read. Without that, a fast shutdown would wait for the reader.
+func reportPosition(repl *pgconn.PgConn, read pglogrepl.LSN, confirm bool) error {
+	var flush pglogrepl.LSN
+	if confirm {
+		flush = read
+	}
+	_, err := repl.Conn().Write(statusUpdate(read, flush, false))
+	return err
 }
 
 func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Message, error) {
