@@ -103,6 +103,10 @@ func (t *adoptedTables) add(table slot.Table, columns []column.Info) {
 
 func newRouter(opt Options) (*router.Router, error) {
 	o := opt.Spec.Router
+	converters := kafkaconnect.Options{JavaVersion: opt.JavaVersion, Limit: opt.ExpandLimit, Other: registry.New}
+	if opt.Spec.RegistersNothing {
+		converters.Other = registry.NewReadOnly
+	}
 	var err error
 	for _, c := range []struct {
 		role kafkaconnect.Role
@@ -113,7 +117,7 @@ func newRouter(opt Options) (*router.Router, error) {
 		{kafkaconnect.RoleValue, opt.Spec.Value, &o.Value},
 		{kafkaconnect.RoleHeader, opt.Spec.Header, &o.Header},
 	} {
-		if *c.into, err = kafkaconnect.New(c.spec.Class, c.role, c.spec.Options, kafkaconnect.Options{JavaVersion: opt.JavaVersion, Limit: opt.ExpandLimit, Other: registry.New}); err != nil {
+		if *c.into, err = kafkaconnect.New(c.spec.Class, c.role, c.spec.Options, converters); err != nil {
 			return nil, err
 		}
 	}

@@ -89,6 +89,8 @@ type Spec struct {
 	Tolerant bool
 	// StorageTopics are those in which Kafka Connect keeps its own state, where the files give them unusual names.
 	StorageTopics []string
+	// RegistersNothing makes the converters look schemas up where they would register them. No key sets it.
+	RegistersNothing bool
 
 	noContextHeaders bool
 

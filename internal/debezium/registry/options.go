@@ -62,6 +62,22 @@ func New(class string, role kafkaconnect.Role, options map[string]string, o kafk
 	return c, nil
 }
 
+// NewReadOnly is New for a converter that looks a schema up where the options say to register it. Turning registration
+// off in the options would not do, because that activates use.latest.version and find-latest.
+func NewReadOnly(class string, role kafkaconnect.Role, options map[string]string, o kafkaconnect.Options) (kafkaconnect.Converter, error) {
+	created, err := New(class, role, options, o)
+	if c, ok := created.(*converter); ok {
+		switch s := c.store.(type) {
+		case *confluent:
+			s.register = false
+		case *apicurio:
+			s.exactFirst = s.exactFirst || s.register && !s.canonical // as a registration compares
+			s.register = false
+		}
+	}
+	return created, err
+}
+
 func (c *converter) jsonSchema(r *reader, o kafkaconnect.Options) error {
 	own := map[string]string{"schemas.enable": "false", "replace.null.with.default": strconv.FormatBool(!c.dialect.keepNull)}
 	if format := r.text("decimal.format"); format != "" {
