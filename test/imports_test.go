@@ -71,6 +71,11 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
+	"internal/command/comparecmd": {
+		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
+		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange",
+		"internal/record/rows", "sink", "slot",
+	},
 	"internal/command/initcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/pg", "internal/record/event",
 		"internal/record/tablecheck", "internal/record/tables", "internal/relay/health", "internal/source", "internal/source/readers",

@@ -19,7 +19,7 @@ func newDebeziumCommand(a *app) *cobra.Command {
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
-	cmd.AddCommand(newExplainCommand(a), newConvertCommand(a), newTakeoverCommand(a))
+	cmd.AddCommand(newExplainCommand(a), newConvertCommand(a), newCompareCommand(a), newTakeoverCommand(a))
 	return cmd
 }
 

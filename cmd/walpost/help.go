@@ -41,6 +41,7 @@ var commonFlags = []string{"config", "dsn", "brokers", "output", "help"}
 var featuredFlags = map[string][]string{
 	"walpost init":              {"table"},
 	"walpost run":               {"table", "slot", "source", "snapshot", "topic", "topics-create", "sink", "debezium", "admin-listen", "log-level"},
+	"walpost debezium compare":  {"worker"},
 	"walpost debezium convert":  {"worker"},
 	"walpost debezium explain":  {"worker"},
 	"walpost debezium takeover": {"worker", "snapshot"},

@@ -154,6 +154,9 @@ func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnCo
 	if err != nil {
 		return err
 	}
+	if plan.Worst() != takeover.LevelDecision {
+		a.compareBriefly(cmd.Context(), cfg)
+	}
 	return planExit(plan)
 }
 

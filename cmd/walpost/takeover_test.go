@@ -161,7 +161,8 @@ func (r *planRig) connector(name string, more ...string) []string {
 		"slot.name", name, "publication.name", name, "database.hostname", r.cfg.Host, "database.port", fmt.Sprint(r.cfg.Port),
 		"database.user", r.cfg.User, "database.dbname", r.cfg.Database,
 	}, more...)...)
-	return []string{"debezium", "takeover", file, "--plan", "--worker", workerFile(r.t, stringConverters)}
+	worker := workerFile(r.t, strings.Replace(stringConverters, "kafka:9092", "127.0.0.1:1", 1)) // the plan tries to compare
+	return []string{"debezium", "takeover", file, "--plan", "--worker", worker}
 }
 
 var variablePlan = regexp.MustCompile(`\b0/[0-9A-F]+|PID \d+|from 127\.0\.0\.1|retained [0-9.]+ [KM]?B|[0-9.]+ [KM]?B of WAL|20\d\d-\d\d-\d\dT[\d:]+Z|/\S*/(connector\.json|worker\.properties|offsets\.dat)`)
@@ -250,6 +251,11 @@ func TestTakeoverPlan(t *testing.T) {
 		}
 		before := r.confirmed("free")
 		got := execute(t, nil, test.args...)
+		notCompared := regexp.MustCompile(`note: .*"walpost debezium compare .*\n`)
+		if (got.code == 0 || got.code == 3) && !notCompared.MatchString(got.stderr) {
+			t.Errorf("%s: without Kafka, the plan must name the comparison: %s", test.name, got.stderr)
+		}
+		got.stderr = notCompared.ReplaceAllString(got.stderr, "")
 		if got.code != test.code {
 			t.Errorf("%s: exit code %d, want %d", test.name, got.code, test.code)
 		}

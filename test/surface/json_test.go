@@ -22,6 +22,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.printConfig":                         "config print",
 	"cmd/walpost newConfigReferenceCommand":               "config reference",
 	"cmd/walpost newConfigValidateCommand":                "config validate",
+	"cmd/walpost app.printComparison":                     "debezium compare",
 	"cmd/walpost app.explain":                             "debezium explain",
 	"cmd/walpost app.printPlan":                           "debezium takeover --plan",
 	"cmd/walpost app.drillClean":                          "drill clean",

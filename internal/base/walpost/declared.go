@@ -106,6 +106,7 @@ var (
 
 // Commands that select no relay.
 var (
+	Compare         = declare("debezium compare", "FILE")
 	ConfigReference = declare("config reference", "")
 	DrillClean      = declare("drill clean", "")
 	DrillHelp       = declare("drill", "--help")

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/process"
+	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/command/comparecmd"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/relay/health"
+)
+
+func newCompareCommand(a *app) *cobra.Command {
+	var opt comparecmd.Options
+	cmd := &cobra.Command{
+		Use:   "compare FILE [flags]",
+		Short: "Compare walpost's records with a running Debezium's",
+		Long: `Build walpost's records for the events in a temporary copy of the connector's slot, and
+compare them with the records that Debezium publishes. Nothing is changed. It needs
+Debezium's role, one free replication slot and READ on the topics. The exit code is 3 if
+records differ, or if nothing could be compared.`,
+		Example: `  walpost debezium compare connector.json --worker connect.properties
+  walpost debezium compare connector.json --events 100000 --wait 1h -o json`,
+		Args: oneFile,
+		RunE: func(cmd *cobra.Command, args []string) error { return a.compareWithDebezium(cmd, args[0], opt) },
+	}
+	cmd.Flags().IntVar(&opt.Events, "events", 1000, "number of events to compare")
+	cmd.Flags().DurationVar(&opt.Wait, "wait", 2*time.Minute, "time limit for the comparison")
+	cmd.Flags().BoolVar(&opt.Payloads, "show-payloads", false, "show the part of a value that differs")
+	addRelayFlags(cmd)
+	return cmd
+}
+
+func (a *app) compareWithDebezium(cmd *cobra.Command, file string, opt comparecmd.Options) error {
+	if opt.Events <= 0 || opt.Wait <= 0 {
+		return cli.UsageError("--events and --wait must be greater than zero", "use values such as --events 1000 --wait 2m")
+	}
+	if err := cmd.Flags().Set("debezium", file); err != nil {
+		return err
+	}
+	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
+	if err != nil {
+		return err
+	}
+	process.CollectEarly()
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	result, err := comparecmd.Run(ctx, &a.App, cfg, opt)
+	if err != nil {
+		return err
+	}
+	if err := a.printComparison(result); err != nil {
+		return err
+	}
+	return comparisonError(result)
+}
+
+// comparisonError returns why a result does not prove that the records are equal, or nil.
+func comparisonError(r *comparecmd.Result) error {
+	err := &problem.Error{Code: cli.Findings}
+	switch {
+	case r.Equal < r.Compared:
+		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", thousands(r.Compared-r.Equal), thousands(r.Compared))
+		err.HintText = "check the named settings against the running connector and its worker; --show-payloads shows how values differ"
+	case r.Compared > 0:
+		return nil
+	case r.Pending > 0:
+		err.Text = "nothing was compared: no record of Debezium's was found for " + health.Plural(r.Pending, "event")
+		err.HintText = "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait"
+	default:
+		err.Text = "nothing was compared: the slot had no event to publish"
+		err.HintText = "compare while the application writes events, or increase --wait"
+	}
+	return err
+}
+
+func (a *app) printComparison(r *comparecmd.Result) error {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, r)
+	}
+	t := cli.NewTable(cli.Verbatim(a.Stdout))
+	if r.Compared > 0 {
+		t.Row(equalRecords(r))
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.Topics)) {
+		t.Row("  "+topic, fmt.Sprintf("%*s", len(thousands(r.Equal)), thousands(r.Topics[topic])))
+	}
+	if r.Pending > 0 {
+		t.Row(thousands(r.Pending) + " pending: no record was found, and Debezium has not confirmed them")
+	}
+	if r.Unpublished > 0 {
+		t.Row(thousands(r.Unpublished) + " published by neither")
+	}
+	for _, d := range r.Differences {
+		e := d.Example
+		place := e.Topic
+		if e.Offset >= 0 {
+			place += fmt.Sprintf(", partition %d, offset %d", e.Partition, e.Offset)
+		}
+		t.Row("")
+		t.Row(differenceTitle(d))
+		t.Row("  example", "event "+cmp.Or(cli.Printable([]byte(e.EventID)), "without id")+" in "+place)
+		t.Row("  Debezium", e.Debezium)
+		t.Row("  walpost", e.Walpost)
+		if d.Setting != "" {
+			t.Row("  check", d.Setting)
+		}
+	}
+	return t.Flush()
+}
+
+func equalRecords(r *comparecmd.Result) string {
+	return fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", thousands(r.Equal), thousands(r.Compared))
+}
+
+func differenceTitle(d *comparecmd.Difference) string {
+	return strings.TrimSpace(d.Kind+" "+cli.Printable([]byte(d.Header))) + ": " + health.Plural(d.Count, "event")
+}
+
+// compareBriefly compares the unconfirmed events for the takeover's plan, whose result and exit code it leaves alone.
+func (a *app) compareBriefly(ctx context.Context, cfg *config.Config) {
+	r, err := comparecmd.Run(ctx, &a.App, cfg, comparecmd.Options{Events: 1000, Wait: 5 * time.Second, Brief: true})
+	if err == nil {
+		err = comparisonError(r)
+	}
+	next := problem.Do("before the takeover, run %q with the same file and settings", walpost.Compare)
+	switch {
+	case err == nil:
+		a.Note(equalRecords(r))
+	case r == nil:
+		a.Note(fmt.Sprintf("the records were not compared with Debezium's: %v; %s", err, next))
+	case r.Compared == 0:
+		a.Note(fmt.Sprintf("no unconfirmed record of Debezium's was found to compare; %s", next))
+	default:
+		var kinds []string
+		for _, d := range r.Differences {
+			kinds = append(kinds, differenceTitle(d))
+		}
+		a.Warn(fmt.Sprintf("%v (%s)", err, strings.Join(kinds, "; ")), next)
+	}
+}

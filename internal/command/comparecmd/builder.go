@@ -1,0 +1,131 @@
+package comparecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// builder turns rows into what walpost would publish.
+type builder struct {
+	*command.Session
+	translator route.Translator
+	tables     map[*decoder.Relation]*table
+	payloads   bool
+}
+
+// table is the mapping of one version of a relation.
+type table struct {
+	selected bool
+	plan     route.Plan
+	unfit    error // why there is no plan
+}
+
+func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builder, error) {
+	opt := s.StartOptions(s.Config, s.ConnConfig, zap.NewNop())
+	opt.Application = application
+	opt.Look = true
+	opt.Spec.RegistersNothing = true
+	outbox, err := debezium.Start(ctx, opt)
+	if err != nil {
+		return nil, command.StartExit(err)
+	}
+	translator, err := outbox.NewTranslator()
+	return &builder{Session: s, translator: translator, tables: map[*decoder.Relation]*table{}, payloads: payloads}, err
+}
+
+// build returns the event of a row, or nil if the row is none.
+func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, error) {
+	t, err := b.findTable(ctx, row.Relation)
+	if err != nil || ctx.Err() != nil {
+		return nil, cmp.Or(err, ctx.Err())
+	}
+	var rec sink.Record
+	var publish bool
+	switch {
+	case t.unfit != nil:
+		err = t.unfit
+	case row.Long > 0:
+		publish, err = rowchange.LongRow(row, t.plan, &rec)
+	default:
+		publish, err = t.plan.Record(row, &rec)
+	}
+	if event.IsRegistryAway(err) {
+		return nil, err
+	}
+	if !publish && (!t.selected || row.Kind == decoder.KindUpdate && err == nil) {
+		return nil, nil
+	}
+	e := &expected{
+		id: b.eventID(rec.Headers), topic: rec.Topic, unselected: !t.selected,
+		commit: uint64(row.Transaction.CommitLSN), committed: row.Transaction.CommitTime,
+	}
+	if publish {
+		e.setRecord(&rec, b.payloads)
+		if e.unselected {
+			e.withheld = newDifference("dropped", "a record", "does not select table "+row.Relation.Namespace+"."+row.Relation.Name)
+		}
+		return e, nil
+	}
+	for i, column := range row.Relation.Columns {
+		if e.id == "" && !b.Outbox.NoID && column.Name == b.Outbox.IDColumn(row.Relation) {
+			e.id = string(row.New[i].Data)
+		}
+	}
+	e.withheld = newDifference("dropped", "a record", "a transform drops the event")
+	if err != nil {
+		e.row = row
+		e.withheld = newDifference("rejected", "a record", cli.Cut(err.Error()))
+	}
+	return e, nil
+}
+
+// eventID returns the id in a record's headers. It removes quotes, so that records pair although their header
+// converters differ.
+func (b *builder) eventID(headers []sink.Header) string {
+	return strings.Trim(route.EventID(b.translator, headers), `"`)
+}
+
+// findTable also maps a table that the file does not select, because the running connector may select it.
+func (b *builder) findTable(ctx context.Context, rel *decoder.Relation) (*table, error) {
+	if t := b.tables[rel]; t != nil {
+		return t, nil
+	}
+	index, selected := b.translator.Lookup(rel.Namespace, rel.Name)
+	if !selected {
+		root, _, _, err := slot.Root(ctx, b.Conn, b.Config.Postgres.Publication, rel.OID)
+		if err != nil {
+			return nil, err
+		}
+		root = cmp.Or(root, slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		adopted, err := b.translator.(route.Adopter).Adopt(ctx, rel, root.Schema, root.Name)
+		if err != nil {
+			return nil, err
+		}
+		index, selected = b.translator.Lookup(root.Schema, root.Name)
+		selected = selected || adopted
+	}
+	t := &table{selected: selected, unfit: errors.New("the connector selects no table")}
+	if len(b.translator.Tables()) > 0 {
+		t.plan, t.unfit = b.translator.Compile(ctx, rel, index)
+	}
+	if pg.IsLocked(t.unfit) {
+		return nil, t.unfit
+	}
+	b.tables[rel] = t
+	return t, nil
+}

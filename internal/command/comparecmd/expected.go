@@ -1,0 +1,82 @@
+package comparecmd
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/sink"
+)
+
+// expected is an event with what walpost would do about it.
+type expected struct {
+	id        string
+	commit    uint64
+	committed time.Time
+
+	topic     string
+	partition int32
+	record    codec.Record // has the value only if payloads are shown
+	value     digest
+	dated     bool // a column supplies the timestamp
+	payloads  bool
+
+	withheld   *Difference     // set if walpost would not publish the event; it counts if Debezium does
+	row        *decoder.Change // a rejected row, which is tried again
+	unselected bool            // the file does not select its table
+
+	sought bool // a round has ended without a verdict
+	pair   *pair
+}
+
+// pair is Debezium's record of an event.
+type pair struct {
+	Place
+	differences []*Difference
+}
+
+// digest stands for a value, so that large payloads do not fill the window.
+type digest struct {
+	sum  [sha256.Size]byte
+	size int
+	null bool
+}
+
+func digestOf(value []byte) digest { return digest{sha256.Sum256(value), len(value), value == nil} }
+
+func (d digest) String() string {
+	if d.null {
+		return "null"
+	}
+	return fmt.Sprintf("%d bytes", d.size)
+}
+
+func (e *expected) setRecord(r *sink.Record, payloads bool) {
+	borrowed := codec.Record{Key: r.Key, Headers: codec.CastHeaders[codec.Header](r.Headers), Time: r.Time}
+	if payloads {
+		borrowed.Value = r.Value
+	}
+	e.record = borrowed.Clone()
+	e.value = digestOf(r.Value)
+	e.partition = r.Partition
+	e.dated = r.Dated
+	e.payloads = payloads
+}
+
+func (e *expected) isEqual() bool { return e.pair != nil && len(e.pair.differences) == 0 }
+
+func (e *expected) isPairedInTopic() bool { return e.pair != nil && e.pair.Topic == e.topic }
+
+// memory estimates the event's bytes, including its index entries and differences.
+func (e *expected) memory() int {
+	n := 1500 + len(e.id) + e.record.Memory()
+	if e.row != nil {
+		for _, v := range slices.Concat(e.row.New, e.row.Old) {
+			n += len(v.Data)
+		}
+	}
+	return n
+}
