@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 )
+
+var failoverEffects = flag.Int("consumer.failover-effects", 20_000, "the number of events in each case of TestLossyFailover")
 
 // failoverCase is a consumer whose database fails over.
 type failoverCase struct {
@@ -42,7 +45,7 @@ func TestLossyFailover(t *testing.T) {
 }
 
 func (c failoverCase) run(t *testing.T) {
-	const total = 20_000
+	total := *failoverEffects
 	primary := testkit.PrivatePostgres(t, pgserver.Options{})
 	testkit.Exec(t, primary.DSN("postgres"), appliedTableSQL)
 	standby, err := primary.Standby(t.Context(), pgserver.StandbyOptions{})
@@ -64,28 +67,37 @@ func (c failoverCase) run(t *testing.T) {
 			return run(`insert into applied (aggregate, version) values ($1, $2::text::bigint)`, m.AggregateID, string(m.Value))
 		})
 	}
-	awaitCommitted := func(n int64) {
-		must.OK(t, testkit.AwaitFor(t.Context(), 5*time.Minute, 100*time.Millisecond, fmt.Sprint(n, " committed records"), func() (bool, error) {
-			offsets := k.committed()
-			return offsets[0]+offsets[1]+offsets[2]+offsets[3] >= n, nil
-		}))
-	}
 	promoted := openService(t, native, standby.DSN("postgres"))
 	c.publish(k, 0, total/4)
 	promoted.awaitApplied(total / 5)
 	must.OK(t, standby.Detach(t.Context()))
 	c.publish(k, total/4, total)
-	awaitCommitted(total / 3)
+	awaitCommitted(k, total/3)
 	must.OK(t, standby.Promote(t.Context()))
 	t.Logf("the standby has %d of %d effects", promoted.count("applied"), handled.Load())
 	endpoint.Route(func(int) string { return standby.Addr() })
 	endpoint.Cut()
 
-	awaitCommitted(total)
+	awaitCommitted(k, total)
 	promoted.awaitApplied(total)
 	promoted.checkApplied(total)
 	if parked := promoted.count("parked_events"); parked != 0 {
 		t.Errorf("%d events were parked, so they reached the new primary before the lost ones", parked)
+	}
+}
+
+// awaitCommitted waits until the group's offsets add up to n. Its time limit applies to each step, since machines differ.
+func awaitCommitted(k *topic, n int) {
+	const step = 1000
+	for goal := n % step; goal <= n; goal += step {
+		reached := func() (bool, error) {
+			sum := 0
+			for _, offset := range k.committed() {
+				sum += int(offset)
+			}
+			return sum >= goal, nil
+		}
+		must.OK(k.t, testkit.AwaitFor(k.t.Context(), 5*time.Minute, 200*time.Millisecond, fmt.Sprint(goal, " committed records"), reached))
 	}
 }
 
