@@ -14,13 +14,14 @@ const (
 	wakeFollowersSQL = `with others as not materialized (
   select event_id, aggregate_version, seq from {schema}parked_events
    where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid
+), earliest as (
+  update {schema}parked_events set next_attempt_at = now() where consumer = $1 and event_id = (
+    select event_id from {schema}parked_events where consumer = $1 and reason in ('gap', 'held') and next_attempt_at > now()
+       and event_id = (select event_id from others order by seq limit 1) for update skip locked)
 )
-update {schema}parked_events set next_attempt_at = now() where consumer = $1 and event_id = any (array(
-  select event_id from {schema}parked_events
-   where consumer = $1 and reason in ('gap', 'held') and next_attempt_at > now() and event_id in (
-         (select event_id from others order by seq limit 1),
-         (select event_id from others order by aggregate_version, seq limit 1))
-     for update skip locked))`
+update {schema}parked_events set next_attempt_at = now() where consumer = $1 and event_id = (
+  select event_id from {schema}parked_events where consumer = $1 and reason in ('gap', 'held') and next_attempt_at > now()
+     and event_id = (select event_id from others order by aggregate_version, seq limit 1) for update skip locked)`
 )
 
 // postponeBlocked hides a long queue of blocked events from Retry for up to an hour. It does nothing on older tables.

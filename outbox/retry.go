@@ -11,8 +11,9 @@ const preferIndexesSQL = `select set_config(name, 'off', true) from unnest(array
 // takeDueSQL returns the aggregates with an event that is due and not blocked, by the rule of the SQL function walpost_due.
 // It postpones those events by as long as they have been parked, so instances share the work.
 // A crashed event waits for an operator. Each event without a key is taken by itself.
+// The update finds its rows by ctid, because older servers may answer a list of ids by reading all of the consumer's rows.
 const takeDueSQL = `with ready as not materialized (
-  select event_id, reason, next_attempt_at from {schema}parked_events e
+  select ctid as place, reason, next_attempt_at from {schema}parked_events e
    where consumer = $1 and resolved_at is null and next_attempt_at <= now()
      and not case when {version} is null then aggregate_id <> '' and exists (
            select from {schema}parked_events o
@@ -24,14 +25,14 @@ const takeDueSQL = `with ready as not materialized (
               and p.version < e.aggregate_version - 1 offset 0)
          end
 ), due as (
-  (select event_id from ready where reason in ('gap', 'held') order by next_attempt_at desc)
+  (select place from ready where reason in ('gap', 'held') order by next_attempt_at desc)
   union all
-  (select event_id from ready where reason = 'failed' order by next_attempt_at)
+  (select place from ready where reason = 'failed' order by next_attempt_at)
   limit 1000
 ), taken as (
   update {schema}parked_events
      set next_attempt_at = now() + least(greatest(now() - parked_at, interval '1 minute'), interval '1 hour')
-   where consumer = $1 and event_id = any (array(select event_id from due)) and (resolved_at is null) is true and next_attempt_at <= now()
+   where ctid = any (array(select place from due)) and (resolved_at is null) is true and next_attempt_at <= now()
   returning aggregate_type, aggregate_id, event_id, seq
 )
 select aggregate_type, aggregate_id, case aggregate_id when '' then event_id::text else '' end from taken group by 1, 2, 3 order by min(seq)`
