@@ -163,7 +163,7 @@ func TestConsumerOnVersion10(t *testing.T) {
 }
 
 // TestRetryEventsInBulk releases 100,000 failed events while a consumer receives later events of their aggregates,
-// and the timers of both engines run. Every second aggregate has no versions.
+// and two timers of each engine run. Every second aggregate has no versions.
 func TestRetryEventsInBulk(t *testing.T) {
 	inTier2(t)
 	t.Parallel()
@@ -185,12 +185,12 @@ func TestRetryEventsInBulk(t *testing.T) {
 			}
 		}
 	})
-	deadline := time.Now().Add(10 * time.Minute)
-	for _, v := range []variant{{}, byRecord} {
+	const finished = `select (not exists (select from parked_events where resolved_at is null))::text`
+	for _, v := range []variant{{}, {}, byRecord, byRecord} {
 		running.Go(func() {
 			for range time.Tick(100 * time.Millisecond) {
 				b.tick(v, c)
-				if t.Failed() || time.Now().After(deadline) || b.text(`select count(*)::text from consumer_health`) == "0" {
+				if t.Failed() || b.text(finished) == "true" {
 					return
 				}
 			}
