@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net"
 	"strings"
 	"testing"
 
@@ -74,6 +75,33 @@ func TestInitWarnsOfNarrowing(t *testing.T) {
 		got := execute(t, []string{"WALPOST_DSN=" + dsn}, "init", "--debezium", file)
 		if got.code != 0 || strings.Contains(got.stderr, "debezium.md#tables-created-later") != c.warns {
 			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+// TestPlanAndCheckBeforeGrants uses a role that may not use the schema walpost, beside another reader of all tables.
+func TestPlanAndCheckBeforeGrants(t *testing.T) {
+	t.Parallel()
+	server := testkit.Postgres(t, 0)
+	db := testkit.Connect(t, server.NewDB(t))
+	name := testkit.Unique("connector")
+	testkit.ExecOn(t, db, `create table outbox (id uuid primary key, aggregatetype text, aggregateid text, type text, payload jsonb);
+		create publication p for all tables; create schema walpost; create table walpost.checkpoint ();
+		create role `+name+` login replication password 'x'; grant select on outbox to `+name)
+	for _, slot := range []string{name, name + "_lake"} {
+		testkit.ExecOn(t, db, "select pg_create_logical_replication_slot('"+slot+"', 'pgoutput')")
+	}
+	const converter = "org.apache.kafka.connect.storage.StringConverter"
+	file := takeoverFile(t, "publication.name", "p", "slot.name", name, "table.include.list", "public.outbox",
+		"key.converter", converter, "value.converter", converter)
+	broker, err := net.Listen("tcp", "127.0.0.1:0")
+	must.OK(t, err)
+	must.OK(t, broker.Close()) // neither finding needs Kafka
+	environ := []string{"WALPOST_DSN=" + server.DSNAs(db.Config().Database, name, "x"), "WALPOST_BROKERS=" + broker.Addr().String()}
+	for _, args := range [][]string{{"debezium", "takeover", file, "--plan"}, {"check", "--debezium", file}} {
+		got := execute(t, environ, args...)
+		if !strings.Contains(got.stdout, "grant usage on schema walpost") || !strings.Contains(got.stdout+got.stderr, name+"_lake") {
+			t.Errorf("%s does not name the grant and the other slot: %+v", args[0], got)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (p *planner) planSlotGaps() {
 		p.add(Step{Warning: &slot.Error{
 			Kind: slot.ErrTable,
 			Text: fmt.Sprintf("slot %q is older than walpost's tables. If earlier ones were dropped, the events in their quarantine are not in Kafka", p.Slot),
-			Fix:  problem.Do("no action is needed if this database never had them. Otherwise delete no rows yet, and run %q", walpost.Verify),
+			Fix:  problem.Do("no action is needed if this database never had them. Otherwise delete no rows yet, and run %q while the relay runs", walpost.Verify),
 		}})
 	}
 }
