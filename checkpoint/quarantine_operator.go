@@ -41,6 +41,11 @@ func OpenQuarantined(ctx context.Context, db Executor, slot string, limit int) (
 	return readEvents(ctx, db, bind("listOpenEvents", args{"slot": slot, "limit": limit}))
 }
 
+// FindQuarantined returns the open, discarded and replaced events that have one of the ids or keys, without their values.
+func FindQuarantined(ctx context.Context, db Executor, slot string, eventIDs []string, keys [][]byte, limit int) ([]Quarantined, error) {
+	return readEvents(ctx, db, bind("findEvents", args{"slot": slot, "event_ids": eventIDs, "keys": keys, "limit": limit}))
+}
+
 // ReadQuarantined returns the event with a number, in any state, or nil.
 func ReadQuarantined(ctx context.Context, db Executor, slot string, number int64) (*Quarantined, error) {
 	return first(readEvents(ctx, db, bind("readEventByNumber", args{"slot": slot, "number": number})))

@@ -81,6 +81,11 @@ var mayImport = map[string][]string{
 		"internal/record/tablecheck", "internal/record/tables", "internal/relay/health", "internal/source", "internal/source/readers",
 		"internal/source/setup", "slot",
 	},
+	"internal/command/locatecmd": {
+		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/debezium", "internal/kafka/codec",
+		"internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows",
+		"internal/record/tables", "internal/record/zone", "internal/relay/health", "internal/source", "outbox", "sink", "slot",
+	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/record/rows",
@@ -88,7 +93,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/quarantinecmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows",
-		"internal/relay/health", "internal/source/setup", "sink", "slot",
+		"internal/relay/health", "internal/source/setup", "outbox", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",

@@ -176,3 +176,11 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
              and h.state in ('refused', 'topic') and (@numbers::bigint[] is null or coalesce(h.number, h.id) = any (@numbers))
              and (@reason = '' or h.reason = @reason)))
  order by id limit @limit;
+
+-- name: findEvents
+-- findEvents returns the events with one of @event_ids or @keys, except those that were published without an operator's decision.
+select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+       record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
+  from walpost.quarantine
+ where slot = @slot and (event_id = any (@event_ids::text[]) or key = any (@keys::bytea[])) and (state <> 'published' or resolved_by is not null)
+ order by id limit @limit;

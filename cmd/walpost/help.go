@@ -30,7 +30,7 @@ var commandGroups = []struct {
 }{
 	{"Setup commands", []string{"init", "check", "require-event", "config", "debezium", "drill", "completion"}},
 	{"Run commands", []string{"run", "drain", "maintenance", "guard", "cleanup", "hold"}},
-	{"Inspection commands", []string{"status", "probe", "peek", "verify", "version", "help"}},
+	{"Inspection commands", []string{"status", "probe", "peek", "locate", "verify", "version", "help"}},
 	{"Repair commands", []string{"recover", "quarantine", "replay", "kafka-only", "slot"}},
 }
 

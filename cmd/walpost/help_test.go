@@ -158,7 +158,7 @@ func TestRelayFlagsAreAccepted(t *testing.T) {
 	config.AddFlags(relay, config.IsLocal)
 	for _, command := range []string{
 		"run", "config print", "config validate", "debezium takeover", "drain", "drill clean", "drill run", "quarantine discard",
-		"quarantine replace", "quarantine retry", "recover", "replay", "verify", "verify consumer",
+		"quarantine replace", "quarantine retry", "recover", "replay", "verify", "verify consumer", "locate",
 	} {
 		args := strings.Fields(command)
 		relay.VisitAll(func(f *pflag.Flag) { args = append(args, "--"+f.Name+"=1") })

@@ -23,6 +23,7 @@ func commands(a *app) []*cobra.Command {
 		newRequireEventCommand(a),
 		newStatusCommand(a),
 		newProbeCommand(a),
+		newLocateCommand(a),
 		newRecoverCommand(a), newQuarantineCommand(a), newKafkaOnlyCommand(a), newSlotCommand(a), newDrainCommand(a), newMaintenanceCommand(a),
 		newPeekCommand(a), newReplayCommand(a), newVerifyCommand(a), newCleanupCommand(a), newHoldCommand(a), newGuardCommand(a),
 		newConfigCommand(a),
@@ -41,7 +42,6 @@ log (WAL). Each event arrives at least once, in commit order per aggregate.
 
 Settings come from flags, then WALPOST_* environment variables, then ./walpost.yaml.
 Results go to stdout, everything else to stderr.
-
 Exit codes: 0 success, 1 run-time failure, 2 usage or configuration error, 3 a check
 found problems, 4 an operator must decide, 5 another instance took over.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table

@@ -56,6 +56,7 @@ var tableCommands = []struct {
 	{"check", "check", nil},
 	{"status", "status --admin-listen off", nil},
 	{"verify", "verify --from 1h --settle 0s", nil},
+	{"locate", "locate --aggregate order/none", nil},
 	{"replay plan", "replay --from 1h --plan", nil},
 	{"replay", "replay --from 1h", nil},
 	{"cleanup", "cleanup --plan --retention-published 1h --admin-listen off", nil},
@@ -91,6 +92,7 @@ var plainAnswers = tableAnswers{
 	"check":          {tables: "a b"},
 	"status":         {exit: 3, tables: "a b"}, // no relay is running
 	"verify":         {events: 11, tables: "a b"},
+	"locate":         {exit: 3, tables: "a b"}, // it lists the tables that it searched in vain
 	"replay plan":    {events: 11, tables: "a b"},
 	"replay":         {events: 11, tables: "a b"},
 	"cleanup":        {tables: "a b"},
@@ -119,12 +121,14 @@ var tableDifferences = []struct {
 	{"empty", "named, literal", "replay plan, replay, recover", tableAnswer{events: 1, tables: "a b"}},
 	{"empty", "pattern, expression", "replay plan, replay, recover", tableAnswer{events: 1, tables: "a b c"}},
 	{"empty", "pattern, expression", "init, check, cleanup, drop uncounted", tableAnswer{tables: "a b c"}},
-	{"empty", "pattern, expression", "status", tableAnswer{exit: 3, tables: "a b c"}},
+	{"empty", "pattern, expression", "status, locate", tableAnswer{exit: 3, tables: "a b c"}},
 
+	{"renamed", "all", "locate", tableAnswer{exit: 3, tables: "a b former"}},
 	{"renamed", "all", "verify, replay plan, replay", tableAnswer{events: 111, tables: "a b former"}},
 	{"renamed", "all", "recover", tableAnswer{events: 11, tables: "a b former"}},
 
 	{"unfit", "named", "verify, replay plan, replay, cleanup", tableAnswer{exit: 2, blames: "b"}},
+	{"unfit", "all", "locate", tableAnswer{exit: 3, tables: unchecked, blames: "b"}},
 	{"unfit", "named", "init", tableAnswer{exit: 2, tables: "a b", blames: "b"}},
 	{"unfit", "named", "check", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "mapping"}},
 	{"unfit", "named", "recover", tableAnswer{tables: "a b"}},
@@ -140,6 +144,7 @@ var tableDifferences = []struct {
 	{"unfit", "literal, expression", "check", tableAnswer{exit: 3, tables: "a b", blames: "b", codes: "publication"}},
 
 	{"refused", "all", "check", tableAnswer{exit: 3, tables: "b", blames: "b", codes: "table"}},
+	{"refused", "all", "locate", tableAnswer{exit: 3, tables: unchecked, blames: "b"}},
 	{"refused", "all", "release", tableAnswer{exit: 1, blames: "b"}},
 	{"refused", "named, literal", "validate, init, verify, replay plan, replay, cleanup, kafka-only", tableAnswer{exit: 1, blames: "b"}},
 	{"refused", "named, literal", "recover", tableAnswer{tables: "a b"}},
@@ -308,10 +313,11 @@ func (c *matrixCell) answer(command string) (answer tableAnswer, output string) 
 	args := strings.Fields(strings.ReplaceAll(command, "ROW", c.row))
 	stdout, stderr, exit := c.runPlain(slices.Concat(args, c.args, []string{"-o", "json"})...)
 	var result struct {
-		Events   any      // a number or a list
-		LeftOut  []string `json:"tables_left_out"`
-		Cost     struct{ Events int }
-		Findings []struct{ Code, Severity, Text string }
+		Events    any      // a number or a list
+		LeftOut   []string `json:"tables_left_out"`
+		Unchecked []string
+		Cost      struct{ Events int }
+		Findings  []struct{ Code, Severity, Text string }
 	}
 	if stdout != "" {
 		must.OK(c.t, json.NewDecoder(strings.NewReader(stdout)).Decode(&result)) // guard prints two objects
@@ -332,7 +338,7 @@ func (c *matrixCell) answer(command string) (answer tableAnswer, output string) 
 	if args[0] != "status" { // its errors repeat its findings
 		complaints = errorLine.FindAllString(stderr, -1)
 	}
-	complaints = append(complaints, result.LeftOut...)
+	complaints = slices.Concat(complaints, result.LeftOut, result.Unchecked)
 	for _, f := range result.Findings {
 		// Every cell has quarantined rows, and a column that is not mapped.
 		usual := f.Severity == "pass" || f.Code == "quarantined" || f.Code == "mapping" && f.Severity == "warn"

@@ -29,6 +29,7 @@ var (
 // Examining it.
 var (
 	Check             = declare("check", "")
+	LocateForConsumer = declare("locate", "--aggregate TYPE/ID --consumer NAME")
 	Status            = declare("status", "")
 	StatusShares      = declare("status", "--shares N")
 	StatusSlot        = declare("status", "--slot NAME")

@@ -309,7 +309,7 @@ func (r *Selected) Describe(ctx context.Context) (e Event, q *checkpoint.Quarant
 	if e, err = r.event(ctx, q); err != nil {
 		return e, nil, err
 	}
-	hint, err := r.hintFor(ctx, q)
+	hint, err := HintFor(ctx, r.Conn, r.slot, q)
 	e.Headers, e.Hint = headerLines(q), r.WithFlags(hint)
 	return e, q, err
 }
@@ -368,18 +368,18 @@ func (r *Selected) exportEvent(ctx context.Context, number int64) error {
 	return cli.WriteJSONLine(r.Stdout, e)
 }
 
-// hintFor says what to do about one event, in the words of status; empty: nothing.
-func (r *Selected) hintFor(ctx context.Context, q *checkpoint.Quarantined) (*problem.Remedy, error) {
+// HintFor returns the next step for an event in the quarantine of a slot or share, or nil if it needs none.
+func HintFor(ctx context.Context, db checkpoint.Executor, share string, q *checkpoint.Quarantined) (*problem.Remedy, error) {
 	switch q.State {
 	case checkpoint.StateBehind:
-		first, err := checkpoint.HeldBy(ctx, r.Conn, r.slot, q)
+		first, err := checkpoint.HeldBy(ctx, db, share, q)
 		if err != nil || first == 0 {
 			return nil, err
 		}
 		return problem.Do("event %d is blocked by event %d and is published automatically after it; %q shows the next step",
 			q.Number, first, walpost.QuarantineShow.With(first)), nil
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		all, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
+		all, err := checkpoint.ReadQuarantine(ctx, db, share)
 		if err != nil {
 			return nil, err
 		}

@@ -252,7 +252,7 @@ func (r *Selected) nothingSelected(ctx context.Context) error {
 	}
 	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
 		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
-			if hint, _ := r.hintFor(ctx, q); hint != nil {
+			if hint, _ := HintFor(ctx, r.Conn, r.slot, q); hint != nil {
 				return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, Fix: hint}
 			}
 		}

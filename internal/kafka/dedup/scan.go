@@ -34,6 +34,9 @@ type ScanOptions struct {
 	Show     func(done, of int64) // receives the progress in offsets; may be nil
 
 	Partitioner codec.Partitioner // decides Record.Home
+
+	// Skip reports whether to leave out a partition of a topic that has count of them. It may be nil.
+	Skip func(p Partition, count int) bool
 }
 
 // Span describes what Scan has read of a partition.
@@ -124,6 +127,9 @@ func (s *scan) plan(ctx context.Context) error {
 		}
 		for _, m := range t.Partitions {
 			p := Partition{Topic: t.Name, Number: m.PartitionIndex}
+			if s.opt.Skip != nil && s.opt.Skip(p, len(t.Partitions)) {
+				continue
+			}
 			partitions, s.spans[p] = append(partitions, p), &Span{Count: len(t.Partitions)}
 		}
 	}
