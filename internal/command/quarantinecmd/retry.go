@@ -189,6 +189,9 @@ func (r *Selected) Discard(ctx context.Context) error {
 	if large > 0 {
 		op.Plan = append(op.Plan, fmt.Sprintf("delete the stored data of %s that exceeded the size limit: retry cannot undo this", health.Plural(large, "row")))
 	}
+	if err := r.warnOfVersionGaps(ctx, events); err != nil {
+		return err
+	}
 	op.GivesUp = true
 	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
