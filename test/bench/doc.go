@@ -96,6 +96,8 @@
 // the table. Its part steady runs ten cleanups on a table whose new rows reuse the space of deleted ones. It needs
 // PostgreSQL 15 or later, and 6 GB in TMPDIR for 10 million rows. The floors are for a million rows or more.
 //
+// Its part locate publishes the largest size of -backlogs, and follows an aggregate, an event, and an event without a row.
+//
 // Its other parts publish one shared backlog of small rows for each size of -backlogs: restart from a slot and snapshot
 // as an initial snapshot, both killed after three quarters; poll with a cursor, and marks with a mark column. Each topic is
 // then checked for missing and doubled events. Blocks are those of the table and its indexes. Their growth is taken

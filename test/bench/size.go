@@ -14,6 +14,7 @@ import (
 const (
 	partJobs     = "jobs"
 	partSteady   = "steady"
+	partLocate   = "locate"
 	partRestart  = "restart"
 	partSnapshot = "snapshot"
 	partMarks    = "marks"
@@ -22,7 +23,7 @@ const (
 var (
 	// backlogParts share one backlog. Marks come last, because they update its rows.
 	backlogParts = []string{partRestart, partSnapshot, phasePoll, partMarks}
-	sizeParts    = append([]string{partJobs, partSteady}, backlogParts...)
+	sizeParts    = append([]string{partJobs, partSteady, partLocate}, backlogParts...)
 
 	colTables     = column{"heap_blocks_per_table", "heap blocks / table", 3}
 	colJobSeconds = column{"seconds", "seconds", 1}
@@ -81,6 +82,11 @@ func (r *rig) size(ctx context.Context, opt options) (*Report, error) {
 	if opt.wants(partSteady) {
 		if err := r.measureSteadyState(ctx, report); err != nil {
 			return nil, fmt.Errorf("steady state: %w", err)
+		}
+	}
+	if opt.wants(partLocate) {
+		if err := r.measureLocate(ctx, slices.Max(opt.backlogs), report); err != nil {
+			return nil, fmt.Errorf("locate: %w", err)
 		}
 	}
 	if slices.ContainsFunc(backlogParts, opt.wants) {
