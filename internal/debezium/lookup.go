@@ -1,30 +1,17 @@
 package debezium
 
 import (
-	"maps"
-
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
-// ForLookup returns a connector that registers no schema. Its records have the topics, keys and headers of spec's,
-// but may have other values.
+// ForLookup returns a connector that registers no schema. Its records have the topics, keys and ids of spec's.
+// Their values may differ, so that they need no schema registry.
 func ForLookup(spec *connectorconfig.Spec) *connectorconfig.Spec {
 	lookup := *spec
-	if needsRegistry(spec.Value, kafkaconnect.RoleValue) {
+	lookup.RegistersNothing = true
+	if _, err := kafkaconnect.New(spec.Value.Class, kafkaconnect.RoleValue, spec.Value.Options, kafkaconnect.Options{}); err != nil {
 		lookup.Value = connectorconfig.ConverterSpec{Class: kafkaconnect.ClassJSON}
 	}
-	if needsRegistry(spec.Key, kafkaconnect.RoleKey) {
-		lookup.Key.Options = map[string]string{}
-		maps.Copy(lookup.Key.Options, spec.Key.Options)
-		lookup.Key.Options["auto.register.schemas"] = "false"
-		lookup.Key.Options["apicurio.registry.auto-register"] = "false"
-	}
 	return &lookup
-}
-
-// needsRegistry reports whether a converter is not one of Kafka Connect's own.
-func needsRegistry(c connectorconfig.ConverterSpec, role kafkaconnect.Role) bool {
-	_, err := kafkaconnect.New(c.Class, role, c.Options, kafkaconnect.Options{})
-	return err != nil
 }
