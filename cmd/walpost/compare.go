@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -17,7 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/process"
-	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command/comparecmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -131,12 +129,12 @@ func differenceTitle(d *comparecmd.Difference) string {
 }
 
 // compareBriefly compares the unconfirmed events for the takeover's plan, whose result and exit code it leaves alone.
-func (a *app) compareBriefly(ctx context.Context, cfg *config.Config) {
-	r, err := comparecmd.Run(ctx, &a.App, cfg, comparecmd.Options{Events: 1000, Wait: 5 * time.Second, Brief: true})
+func (a *app) compareBriefly(cmd *cobra.Command, cfg *config.Config) {
+	r, err := comparecmd.Run(cmd.Context(), &a.App, cfg, comparecmd.Options{Events: 1000, Wait: 5 * time.Second, Brief: true})
 	if err == nil {
 		err = comparisonError(r)
 	}
-	next := problem.Do("before the takeover, run %q with the same file and settings", walpost.Compare)
+	next := problem.Do("before the takeover, run %q", a.compareCommand(cmd, cfg))
 	switch {
 	case err == nil:
 		a.Note(equalRecords(r))

@@ -155,7 +155,7 @@ func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnCo
 		return err
 	}
 	if plan.Worst() != takeover.LevelDecision {
-		a.compareBriefly(cmd.Context(), cfg)
+		a.compareBriefly(cmd, cfg)
 	}
 	return planExit(plan)
 }

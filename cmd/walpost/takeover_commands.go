@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 )
@@ -16,13 +17,7 @@ var unrepeatedFlags = []string{"plan", "dry-run", "output", "debezium", "snapsho
 
 // planCommands returns the commands that the plan prints for a slot. Each has those of the operator's flags that it accepts.
 func (a *app) planCommands(cmd *cobra.Command, cfg *config.Config, f takeoverFlags, slot string) takeover.Commands {
-	var selection string
-	if cmd.Flags().Changed("slot") || slot != a.Connector.SlotName {
-		selection += " --slot " + shell.Quote(slot)
-	}
-	if cmd.Flags().Changed("publication") || cfg.Postgres.Publication != a.Connector.PublicationName {
-		selection += " --publication " + shell.Quote(cfg.Postgres.Publication)
-	}
+	selection := a.selectionFlags(cmd, cfg, slot)
 	var once string
 	if f.snapshot != "" {
 		once += " --snapshot " + shell.Quote(f.snapshot)
@@ -40,6 +35,26 @@ func (a *app) planCommands(cmd *cobra.Command, cfg *config.Config, f takeoverFla
 		Status:   "walpost status --debezium " + file + repeatFlags(cmd, globalFlags) + selection,
 		Run:      "walpost run --debezium " + file + repeatFlags(cmd, runFlags) + selection,
 	}
+}
+
+// compareCommand returns the comparison that has the plan's settings.
+func (a *app) compareCommand(cmd *cobra.Command, cfg *config.Config) walpost.Command {
+	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(settings, config.IsLocal)
+	settings.AddFlagSet(cmd.Root().PersistentFlags())
+	flags := repeatFlags(cmd, settings) + a.selectionFlags(cmd, cfg, cfg.Postgres.Slot)
+	return walpost.Compare.With(config.Mask(cfg.Debezium.Config, false)).For(flags)
+}
+
+// selectionFlags names the slot and the publication, unless they come from the connector's file.
+func (a *app) selectionFlags(cmd *cobra.Command, cfg *config.Config, slot string) (selection string) {
+	if cmd.Flags().Changed("slot") || slot != a.Connector.SlotName {
+		selection += " --slot " + shell.Quote(slot)
+	}
+	if cmd.Flags().Changed("publication") || cfg.Postgres.Publication != a.Connector.PublicationName {
+		selection += " --publication " + shell.Quote(cfg.Postgres.Publication)
+	}
+	return selection
 }
 
 // repeatFlags returns the flags of cmd's command line that are in accepted and hold no secret, quoted for a shell.

@@ -83,7 +83,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	}
 	for i, column := range row.Relation.Columns {
 		if e.id == "" && !b.Outbox.NoID && column.Name == b.Outbox.IDColumn(row.Relation) {
-			e.id = string(row.New[i].Data)
+			e.id = strings.Trim(string(row.New[i].Data), `"`)
 		}
 	}
 	e.withheld = newDifference("dropped", "a record", "a transform drops the event")

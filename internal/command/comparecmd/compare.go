@@ -15,7 +15,7 @@ import (
 const (
 	application   = "walpost-compare"
 	roundInterval = 500 * time.Millisecond
-	shadowHint    = "If the slot cannot be copied, use a shadow run: see docs/reference/debezium-compare.md#limits"
+	shadowHint    = "If the slot cannot be copied, use a shadow run: see docs/reference/shadow-run.md"
 )
 
 // Options are the options of a comparison.
@@ -110,7 +110,7 @@ func (c *comparison) checkSlot(ctx context.Context) (slot.PreviewOptions, error)
 			"set slot.name to the slot of the running connector, which pg_replication_slots lists")
 	case info.Plugin != "pgoutput":
 		return source, cli.UsageError(fmt.Sprintf("slot %q uses plugin %q, and walpost reads only pgoutput", source.Slot, info.Plugin),
-			"use a shadow run instead: see docs/reference/debezium-compare.md#limits")
+			"use a shadow run instead: see docs/reference/shadow-run.md")
 	}
 	var synchronous bool
 	if err := c.Conn.QueryRow(ctx, maybeSynchronousSQL, application).Scan(&synchronous); err != nil {
@@ -182,7 +182,7 @@ func (c *comparison) judgeWindow(ctx context.Context) error {
 		if rebuilt != nil && rebuilt.row == nil {
 			*e = *rebuilt
 			readAgain = true
-		} else if e.pair != nil {
+		} else if e.pair != nil && c.window.isOverdue(e) {
 			e.row = nil // the rejection is final
 		}
 	}

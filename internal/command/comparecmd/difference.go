@@ -108,7 +108,7 @@ func headerDifferences(theirs, ours []codec.Header) (found []*Difference) {
 		if isTraceHeader(name) {
 			d.Setting = "records.trace_column"
 		} else if strings.HasPrefix(name, contextPrefix) {
-			d.Setting = "--debezium-version, extended.headers.enabled, topic.prefix, header.converter"
+			d.Setting = "--debezium-version, --debezium-context-headers, extended.headers.enabled, topic.prefix, header.converter"
 		}
 		found = append(found, d)
 	}

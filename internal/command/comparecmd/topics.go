@@ -46,6 +46,7 @@ func openTopics(ctx context.Context, c *comparison) (*topics, error) {
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	if _, err := reader.Metadata(ctx, []string{}); err != nil {
+		reader.CloseIdle()
 		return nil, command.KafkaStep(reader.Client, "read Debezium's records", err)
 	}
 	return &topics{comparison: c, reader: reader, known: map[string]bool{}, starts: map[dedup.Partition]int64{}, began: time.Now()}, nil

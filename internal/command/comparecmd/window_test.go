@@ -120,3 +120,18 @@ func TestPayloadsAreShownOnRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestEventThatBothDropIsNoDifference(t *testing.T) {
+	t.Parallel()
+	dropped, _ := bothSides("1", "", 0)
+	dropped.withheld = newDifference("dropped", "", "")
+	later, r := bothSides("2", "", 0)
+	w := newWindow()
+	w.add(dropped)
+	w.add(later)
+	judge(w, "2", r)
+	judge(w, "2")
+	if got := w.finish(); got.Unpublished != 1 || got.Compared != 1 || got.Equal != 1 {
+		t.Errorf("got %+v, want one equal and one unpublished event", got)
+	}
+}

@@ -1,0 +1,49 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+)
+
+// testCompare shows that "debezium compare" and the takeover's plan need READ on the topic, and no other ACL.
+func testCompare(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
+	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	o.table = "public.out"
+	o.debeziumTable("out", "json")
+	o.debeziumTable("other", "json")
+	o.must("init")
+	name := o.createTopic("order")
+	o.debeziumRows(1, 20, 3)
+	o.publishAs("order", 1, 20)
+	expect := func(command string, keys map[string]string, wantCode int, want string) {
+		t.Helper()
+		connector, worker := o.connectorFiles(keys)
+		flags := []string{connector, "--worker", worker, "--brokers", cluster.SASLAddr()[0], "--debezium-context-headers=false"}
+		stdout, stderr, code := o.runPlain(slices.Concat([]string{"debezium"}, strings.Fields(command), flags, login)...)
+		t.Log(stdout, stderr)
+		if code != wantCode || !strings.Contains(stdout+stderr, want) {
+			t.Errorf("%s with %v: exit code %d, want %d and %q", command, keys, code, wantCode, want)
+		}
+	}
+	for _, operation := range []kafka.ACLOperationType{kafka.ACLOperationTypeDescribe, kafka.ACLOperationTypeRead} {
+		expect("compare --events 20", nil, 1, "grant READ")
+		allow(t, cluster, "User:"+kafkaserver.User, name, operation)
+	}
+	testkit.Await(t, "the ACL to take effect", func() bool {
+		connector, worker := o.connectorFiles(nil)
+		args := []string{"debezium", "compare", connector, "--worker", worker, "--brokers", cluster.SASLAddr()[0], "--events", "1"}
+		_, _, code := o.runPlain(append(args, login...)...)
+		return code != 1
+	})
+	expect("compare --events 20", nil, 0, "20 of 20 records equal")
+	expect("takeover --plan", with("transforms.outbox.table.field.event.key", "type"), 0, "key: 20 events")
+	expect("compare --wait 5s", with("table.include.list", "public.other"), 3, "dropped: 20 events")
+	withoutID := with("transforms", "outbox,d", "transforms.d.type", "org.apache.kafka.connect.transforms.DropHeaders", "transforms.d.headers", "id")
+	expect("compare --events 20", withoutID, 3, "header id: 20 events")
+}
