@@ -19,9 +19,6 @@ import (
 // The grants are built without a connection, so that --print shows exactly what Apply runs. Where
 // one depends on the catalog, it is a block that queries the catalog.
 
-// grantEach returns a block that runs the statement in each row of the query.
-func grantEach(query string) string { return executeEach("walpost", query) }
-
 // accessGrants let a role connect and find the outbox. They skip what the role has, usually through
 // PUBLIC, because the owner of a table need not own its schema or the database.
 func accessGrants(d Desired, role string) []string {
@@ -34,7 +31,7 @@ func accessGrants(d Desired, role string) []string {
 			query += "\n  union all select format('grant usage on schema %I to %I', " + schema + ", " + name + ") where not has_schema_privilege(" + name + ", " + schema + ", 'usage')"
 		}
 	}
-	return []string{grantEach(query)}
+	return []string{executeEach("walpost", query)}
 }
 
 // Queries for the sequences that fill columns of a table.
@@ -44,8 +41,8 @@ const (
 )
 
 func grantOnSequences(privilege, role string, queries ...string) string {
-	return grantEach("select format('grant " + privilege + " on sequence %s to %I', oid::regclass, " + pg.QuoteLiteral(role) + ") from pg_class where relkind = 'S' and oid in (\n    " +
-		strings.Join(queries, "\n    union ") + ")")
+	return executeEach("walpost", "select format('grant "+privilege+" on sequence %s to %I', oid::regclass, "+pg.QuoteLiteral(role)+") from pg_class where relkind = 'S' and oid in (\n    "+
+		strings.Join(queries, "\n    union ")+")")
 }
 
 func relayGrants(d Desired, role string) []string {
@@ -68,7 +65,7 @@ func relayGrants(d Desired, role string) []string {
 		list = append(list, "grant "+privileges+" on "+pg.QuoteQualified(t.Schema, t.Name)+" to "+to,
 			grantOnSequences("select", role, identitySequences+regclass(t), defaultSequences+regclass(t)))
 		if d.Deletes { // cleanup deletes from the partitions directly
-			list = append(list, grantEach("select format('grant select, delete on %s to %I', relid, "+pg.QuoteLiteral(role)+")\n    from (select relid from pg_partition_tree("+regclass(t)+") union select "+regclass(t)+") t"))
+			list = append(list, executeEach("walpost", "select format('grant select, delete on %s to %I', relid, "+pg.QuoteLiteral(role)+")\n    from (select relid from pg_partition_tree("+regclass(t)+") union select "+regclass(t)+") t"))
 		}
 	}
 	return list
@@ -78,7 +75,7 @@ func writerGrants(d Desired, role string) []string {
 	name := pg.QuoteLiteral(role)
 	list := accessGrants(d, role)
 	if d.Source == Messages {
-		return append(list, grantEach("select format('grant execute on function %s to %I', oid::regprocedure, "+name+") from pg_proc\n"+
+		return append(list, executeEach("walpost", "select format('grant execute on function %s to %I', oid::regprocedure, "+name+") from pg_proc\n"+
 			"   where proname = 'pg_logical_emit_message' and pronamespace = 'pg_catalog'::regnamespace and not has_function_privilege("+name+", oid, 'execute')"))
 	}
 	// A role that writes these columns could choose the order of events, hide a row or stop the relay.
@@ -92,7 +89,7 @@ func writerGrants(d Desired, role string) []string {
 			"\n      or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) like 'nextval(%')"
 	}
 	for _, t := range d.Tables {
-		list = append(list, grantEach("select format('grant insert %s on %s to %I',\n"+
+		list = append(list, executeEach("walpost", "select format('grant insert %s on %s to %I',\n"+
 			"    case when bool_or(reserved) then '(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where not reserved) || ')' end, "+regclass(t)+", "+name+")\n"+
 			"    from pg_attribute, lateral (select "+reserved+") c (reserved)\n"+
 			"   where attrelid = "+regclass(t)+" and attnum > 0 and not attisdropped"),
@@ -108,9 +105,6 @@ select json_object_agg(rolname, rolsuper or rolreplication or exists (
   from pg_roles r where rolname = any ($1::text[])`
 
 func (o *observer) readRoles(ctx context.Context) error {
-	if len(o.grantees()) == 0 {
-		return nil
-	}
 	return failed("look up the roles", o.primary.QueryRow(ctx, rolesSQL, o.grantees()).Scan(&o.roles))
 }
 

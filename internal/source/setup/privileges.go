@@ -91,10 +91,7 @@ func Lacking(ctx context.Context, conn *pgx.Conn, d Desired) (list []Privilege, 
 			need(false, "walpost", name, "", "delete")
 		}
 	}
-	if err != nil {
-		return nil, failed("check the privileges", err)
-	}
-	return list, nil
+	return list, failed("check the privileges", err)
 }
 
 // ReadsRows reports whether the relay queries the outbox in normal operation, and not only for a backfill.
