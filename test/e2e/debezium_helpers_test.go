@@ -22,10 +22,18 @@ import (
 // runRealDebezium starts one, and does not wait for its stream.
 func (o *outbox) runRealDebezium(connector, dir, flush string) *debezium.Process {
 	o.t.Helper()
-	p, err := debezium.Start(testkit.Context(o.t), debezium.Options{
-		Connector: readConnector(o.t, connector), Brokers: o.brokers, Dir: dir, Heap: "512m", Log: o.t.Logf,
-		Worker: map[string]string{"offset.flush.interval.ms": flush},
+	return o.startConnect(debezium.Options{
+		Connector: readConnector(o.t, connector), Dir: dir, Worker: map[string]string{"offset.flush.interval.ms": flush},
 	})
+}
+
+// startConnect starts a worker for the outbox's brokers. It skips the test without Java or the jars.
+func (o *outbox) startConnect(opt debezium.Options) *debezium.Process {
+	o.t.Helper()
+	opt.Brokers = o.brokers
+	opt.Heap = "512m"
+	opt.Log = o.t.Logf
+	p, err := debezium.Start(testkit.Context(o.t), opt)
 	var noJava *kafkaserver.NoJavaError
 	var noJars *fetch.Error
 	if errors.As(err, &noJava) || errors.As(err, &noJars) {
