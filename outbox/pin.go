@@ -127,11 +127,13 @@ func (p *serverPin) verify(identity string) error {
 
 // verifyOffset breaks the pin unless a partition's stored offset is the one that was last noted. It may also
 // have moved towards next, because a write can succeed although its caller saw an error.
+// Another offset where there was none comes from a restore, which has loaded the table since it was read.
 func (p *serverPin) verifyOffset(key topicPartition, stored, next int64) error {
 	p.mu.Lock()
 	noted := p.offsets[key]
 	p.mu.Unlock()
-	if stored < min(noted, next) || stored > max(noted, next) {
+	appeared := noted < 0 && stored >= 0 && stored != next
+	if appeared || stored < min(noted, next) || stored > max(noted, next) {
 		return p.breakWith(errBookmarkChanged)
 	}
 	return nil

@@ -82,6 +82,23 @@ func TestPinnedBookmarkIsCompared(t *testing.T) {
 	}
 }
 
+// pg_restore creates the tables long before it loads their rows, and a partition can be opened in between.
+func TestPinnedBookmarkAppears(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for stored, want := range map[int64]error{0: errBookmarkChanged, 10: errBookmarkChanged, 20: nil} {
+		b.exec(`delete from consumer_starts`)
+		c := b.consumer(ConsumerOptions{})
+		must(c.PinServer(b.ctx, nil))
+		must(c.OpenPartition(b.ctx, "orders", 0, 0))
+		must(0, b.consumer(ConsumerOptions{}).SaveBookmark(b.ctx, Bookmark{Topic: "orders", Next: stored}))
+		if err := c.SaveBookmark(b.ctx, Bookmark{Topic: "orders", Next: 20}); !errors.Is(err, want) {
+			t.Errorf("from none to 20, with %d stored: %v, want %v", stored, err, want)
+		}
+		b.expect(fmt.Sprint(stored), `select next_offset::text from consumer_starts`)
+	}
+}
+
 func TestPinWithoutIdentity(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
