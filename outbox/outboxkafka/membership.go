@@ -1,8 +1,8 @@
 package outboxkafka
 
 import (
-	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -135,12 +135,21 @@ func (m *membership) sendHeartbeats(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// kafka-go decodes the two fields in the wrong order. Reading both stays safe if a service uses a corrected version.
-		if code := cmp.Or(int16(response.ThrottleTimeMs), response.ErrorCode); code != 0 {
-			return kafka.Error(code)
+		if err := heartbeatError(response); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
+}
+
+// heartbeatError returns the response's error. Kafka sends four bytes of throttle time and then the error code, but kafka-go
+// declares the fields in the opposite order. Encoding them again restores the bytes, also if a later kafka-go corrects that.
+func heartbeatError(response *heartbeat.Response) error {
+	wire, err := protocol.Marshal(1, *response)
+	if err != nil {
+		return err
+	}
+	return errorOfCode(int16(binary.BigEndian.Uint16(wire[4:])))
 }
 
 // leave ends the membership, also after ctx has ended.

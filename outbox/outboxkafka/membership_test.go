@@ -1,6 +1,9 @@
 package outboxkafka
 
 import (
+	"context"
+	"encoding/binary"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -8,6 +11,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/heartbeat"
 
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
@@ -72,4 +77,32 @@ func TestFirstBrokerIsDown(t *testing.T) {
 	r.publish(r.some(1, 3)...)
 	r.consumeTo(3, Options{})
 	r.check(3)
+}
+
+// throttledCoordinator answers each heartbeat with the next error code, in Kafka's wire format.
+type throttledCoordinator struct {
+	throttle time.Duration
+	codes    []kafka.Error
+}
+
+func (c *throttledCoordinator) RoundTrip(context.Context, net.Addr, kafka.Request) (kafka.Response, error) {
+	if len(c.codes) == 0 {
+		return nil, errors.New("a heartbeat followed the last answer")
+	}
+	wire := binary.BigEndian.AppendUint32(nil, uint32(c.throttle.Milliseconds()))
+	wire = binary.BigEndian.AppendUint16(wire, uint16(c.codes[0]))
+	c.codes = c.codes[1:]
+	response := &heartbeat.Response{}
+	return response, protocol.Unmarshal(wire, 1, response)
+}
+
+func TestThrottledHeartbeatIsNoError(t *testing.T) {
+	t.Parallel()
+	for _, throttle := range []time.Duration{0, time.Second, 100 * time.Second} {
+		coordinator := &throttledCoordinator{throttle, []kafka.Error{0, kafka.RebalanceInProgress}}
+		m := &membership{runner: &Runner{opt: Options{SessionTimeout: time.Second}}, coordinator: &kafka.Client{Transport: coordinator}}
+		if err := m.sendHeartbeats(t.Context()); !errors.Is(err, kafka.RebalanceInProgress) {
+			t.Errorf("throttled for %v: got %v, want the rebalance", throttle, err)
+		}
+	}
 }
