@@ -155,3 +155,18 @@ func TestSeveralTablesWithoutTopicOrKey(t *testing.T) {
 		t.Errorf("topic %q", got)
 	}
 }
+
+func TestTopicOfTablesWithQuotedNames(t *testing.T) {
+	t.Parallel()
+	for _, second := range []config.Table{
+		{Schema: "public", Name: "OutboxMessages"},
+		{Schema: "tenant-1", Name: "outbox"},
+		{Schema: "public", Name: "größe"},
+		{Schema: "public", Name: "out$box"},
+	} {
+		proposals := []*Proposal{{Table: config.Table{Schema: "public", Name: "outbox"}}, {Table: second}}
+		if got := Topics(proposals, "", false)[0].Template; got != "outbox.event.<table|safe>" {
+			t.Errorf("%s: topic %q", second, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"context"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -57,7 +58,19 @@ func Topics(tables []*Proposal, configured string, keep bool) []Topic {
 		}
 	}
 	if several {
-		return append(topics, Topic{Template: "outbox.event.<table>", Why: "one topic for each table" + changed})
+		return append(topics, Topic{Template: topicPerTable(tables), Why: "one topic for each table" + changed})
 	}
 	return append(topics, Topic{Template: fixedTopic(tables[0].Table), Why: "one topic for all tables" + changed})
+}
+
+// topicPerTable returns a template with the table's name as SQL writes it. It adds a filter if that name has
+// characters that Kafka refuses, or if a pattern could match such a name.
+func topicPerTable(tables []*Proposal) string {
+	for _, p := range tables {
+		name := slot.Table{Schema: p.Table.Schema, Name: p.Table.Name}.String()
+		if p.Table.MatchedBy != nil || strings.ContainsAny(name, `"$`) {
+			return "outbox.event.<table|safe>"
+		}
+	}
+	return "outbox.event.<table>"
 }
