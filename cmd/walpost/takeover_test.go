@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/slot"
 )
 
 var updatePlans = flag.Bool("update-plans", false, "write testdata/takeover/*.golden")
@@ -312,6 +313,23 @@ func TestConvertedFileSelectsTheSameTables(t *testing.T) {
 		must.OK(t, os.WriteFile(file, []byte(got.stdout), 0o600))
 		if got := execute(t, nil, "peek", "--config", file); got.code != 0 || !strings.Contains(got.stdout, "outbox.event.order") {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+// TestTakeoverPlanLeavesTheSlotUnread checks that a plan does not answer the relay's question about a snapshot that may
+// be unfinished. The relay asks it only if nothing was read from the slot.
+func TestTakeoverPlanLeavesTheSlotUnread(t *testing.T) {
+	tier.Long(t, tier.Core)
+	t.Parallel()
+	r := newPlanRig(t)
+	r.slot("unread", "create publication unread for table outbox")
+	for _, answer := range []string{"initial", "none"} {
+		got := execute(t, nil, append(r.connector("unread", "snapshot.mode", "initial"), "--snapshot", answer)...)
+		used, err := slot.Used(t.Context(), r.conn, "unread")
+		must.OK(t, err)
+		if got.code != 3 || used {
+			t.Errorf("--snapshot %s: exit code %d, slot was read: %t\n%s", answer, got.code, used, got.stderr)
 		}
 	}
 }

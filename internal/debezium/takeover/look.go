@@ -233,7 +233,8 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 func (p *Plan) lookAtStored(ctx context.Context, opt *Options) {
 	stored, o := readStored(ctx, opt)
 	p.Stored = stored
-	published, _, why := stored.published(o, opt.Spec)
+	published, known, why := stored.published(o, opt.Spec)
+	p.snapshotUnknown = !known && !p.settled(o)
 	switch {
 	case p.Protection.Snapshot == checkpoint.SnapshotBegun:
 		p.lookAtRows("walpost was stopped during its snapshot of the rows that predate the slot", opt.Snapshot)
@@ -282,6 +283,10 @@ func (p *Plan) lookAtBacklog(ctx context.Context, conn *pgx.Conn, opt *Options) 
 	}
 	if p.Worst() == LevelDecision {
 		p.Unknown = "not checked while a decision is pending"
+		return
+	}
+	if p.snapshotUnknown { // a preview counts as a read, which a relay takes as the sign of a finished snapshot
+		p.Unknown = "not checked while Debezium's snapshot may be unfinished"
 		return
 	}
 	first, err := slot.FirstUnconfirmed(ctx, conn, opt.Slot, opt.Publication)

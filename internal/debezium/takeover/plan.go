@@ -47,7 +47,8 @@ type Plan struct {
 	// Original is the connector's own slot, if that is not Slot and Debezium still reads it.
 	Original *slot.Info
 
-	selected start.Selected
+	selected        start.Selected
+	snapshotUnknown bool // nothing shows whether Debezium has finished its snapshot
 }
 
 // Publication is what there is against what is needed.
