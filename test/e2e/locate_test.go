@@ -150,7 +150,7 @@ func (l *locateRig) locate(code int, want string, flags ...string) (found locate
 var (
 	printedSetting   = regexp.MustCompile(`set (\S+)=(\d+) on topic (\S+)`)
 	printedCommand   = regexp.MustCompile(`walpost ([^"]+)`)
-	printedStatement = regexp.MustCompile(`(select|update) .+`)
+	printedStatement = regexp.MustCompile(`(begin;|select|update) .+`)
 )
 
 // follow carries out a printed step.
@@ -237,6 +237,14 @@ func TestLocateNextStep(t *testing.T) {
 		{name: "pending with polling", source: "poll", effects: "1 2", stage: (*locateRig).leavePending},
 		{name: "failed", effects: "1 2 3", stage: (*locateRig).failSecond},
 		{name: "failed in older tables", older: true, effects: "1 2 3", stage: (*locateRig).failSecond},
+		{name: "failed in another schema", effects: "1", stage: func(l *locateRig) {
+			l.failOn = "1"
+			l.emit(1)
+			l.deliver()
+			l.billing.exec("alter schema public rename to inbox")
+			l.follow(l.locate(3, "parked", "--schema", "inbox").Next)
+			l.billing.exec("alter schema inbox rename to public")
+		}},
 		{name: "too old", effects: "1", stage: (*locateRig).parkAsTooOld},
 		{name: "too old in older tables", older: true, effects: "1", stage: (*locateRig).parkAsTooOld},
 		{name: "quarantined", effects: "1 2 3", stage: func(l *locateRig) {
@@ -438,4 +446,19 @@ func TestLocateWithMarks(t *testing.T) {
 	l.exec(printedStatement.FindString(step))
 	l.wantEffects("1")
 	l.locate(0, "applied")
+}
+
+func TestLocateWithForgottenSource(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	l := newLocateRig(outboxOf(t, "poll"), false)
+	l.emit(1)
+	source := slices.Index(l.args, "--source")
+	l.args = slices.Delete(l.args, source, source+2)
+	if next := l.locate(3, "unknown").Next; !strings.Contains(next, "--source poll") {
+		t.Errorf("got the step %q", next)
+	}
+	l.command(0, "drain", "--source", "poll")
+	l.command(0, "init", "--source", "slot")
+	l.command(0, "locate", "--aggregate", "order/42") // the remaining cursor is no finding
 }

@@ -109,13 +109,13 @@ func staleStep(e *event) *problem.Remedy {
 }
 
 // retrySQL does the work of retry_events in tables that lack that function.
-const retrySQL = "update %s set reason = 'failed', next_attempt_at = now(), begun = 0 " +
+const retrySQL = "update parked_events set reason = 'failed', next_attempt_at = now(), begun = 0 " +
 	"where consumer = %s and event_id = '%s' and resolved_at is null"
 
 func (f *facts) parkedStep(e *event) *problem.Remedy {
 	retry := f.call("retry_events", e)
 	if !f.hasRepairs {
-		retry = problem.Literal(fmt.Sprintf(retrySQL, f.qualify("parked_events"), pg.QuoteLiteral(f.Consumer.Name), e.ID))
+		retry = f.inSchema(fmt.Sprintf(retrySQL, pg.QuoteLiteral(f.Consumer.Name), e.ID))
 	}
 	switch {
 	case e.receipt.NeverRetried:
@@ -141,13 +141,14 @@ func (f *facts) waitingStep(e *event) *problem.Remedy {
 
 // call returns the statement that calls one of the consumer's functions for an event.
 func (f *facts) call(function string, e *event) problem.Literal {
-	return problem.Literal(fmt.Sprintf("select %s(%s, '%s')", f.qualify(function), pg.QuoteLiteral(f.Consumer.Name), e.ID))
+	return f.inSchema(fmt.Sprintf("select %s(%s, '%s')", function, pg.QuoteLiteral(f.Consumer.Name), e.ID))
 }
 
-// qualify prefixes a name with the consumer's schema, unless that is the default.
-func (f *facts) qualify(name string) string {
+// inSchema runs a statement in the consumer's schema, unless that is the default. A qualified name is not enough,
+// because the functions from "init --print" find their tables by the search_path.
+func (f *facts) inSchema(statement string) problem.Literal {
 	if f.Consumer.Schema == "public" {
-		return name
+		return problem.Literal(statement)
 	}
-	return pg.QuoteIdent(f.Consumer.Schema) + "." + name
+	return problem.Literal(fmt.Sprintf("begin; set local search_path = %s; %s; commit;", pg.QuoteIdent(f.Consumer.Schema), statement))
 }

@@ -22,11 +22,14 @@ import (
 const confirmationWait = 3 * time.Second
 
 // readRelay returns the SQL condition for a row that the relay has yet to publish, also with an error. It fails if
-// the relay has other topics or another cluster than this command, where every event would seem to be missing.
+// the relay has another source, other topics or another cluster than this command, where events would seem to be stuck.
 func (s *search) readRelay(ctx context.Context, db *command.Session) (pending string, err error) {
 	s.publish = db.Source.PendingHint(ctx, func() (*pgx.Conn, error) { return db.ConnectAgain(ctx) })
 	const everyRow = "true"
 	pending = everyRow
+	if err := refuseForgottenSource(ctx, db); err != nil {
+		return pending, err
+	}
 	if marks := source.MarksOf(db.Config); marks.Column != "" {
 		pending = marks.Column + " is null"
 	} else {
@@ -54,6 +57,19 @@ func (s *search) readRelay(ctx context.Context, db *command.Session) (pending st
 		return pending, err
 	}
 	return pending, db.RefuseNewKafka(ctx)
+}
+
+// refuseForgottenSource returns an error if the command lacks --source poll. A cursor can remain after a switch to a slot.
+func refuseForgottenSource(ctx context.Context, db *command.Session) error {
+	forgotten := db.ForgottenSource(ctx)
+	if forgotten == nil {
+		return nil
+	}
+	info, err := db.Source.Inspect(ctx, db.Conn)
+	if err != nil || info.Exists {
+		return err
+	}
+	return forgotten
 }
 
 // readQuarantine collects the entries of the selected events from every share.

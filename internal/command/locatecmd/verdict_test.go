@@ -74,7 +74,7 @@ func TestVerdict(t *testing.T) {
 		{"older tables", []event{failed}, func(f *facts) { f.hasRepairs = false }, "published/parked", "update parked_events"},
 		{
 			"quoted names", []event{failed}, func(f *facts) { f.Consumer = Consumer{Name: "o'b", Schema: `A"b`} },
-			"published/parked", `"A""b".retry_events('o''b', `,
+			"published/parked", `search_path = "A""b"; select retry_events('o''b', `,
 		},
 		{"reused id", []event{received(receipt{Parked: "failed", Processed: true, NeverRetried: true})}, nil, "published/parked", "continue_at"},
 		{"version not found", []event{gap}, func(f *facts) { f.events[0].Version = 5 }, "published/waiting", "--from"},
