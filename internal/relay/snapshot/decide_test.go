@@ -22,6 +22,7 @@ import (
 // there, and by what a relay of ours has left.
 func TestChoose(t *testing.T) {
 	t.Parallel()
+	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t)) // its statistics show no read of the slot
 	const missing, there = false, true
 	const gap, question = "a gap", "a question"
 	nothing := left{snapshot: checkpoint.SnapshotNone}
@@ -114,7 +115,7 @@ func TestChoose(t *testing.T) {
 		if test.connector {
 			r.Outbox.SnapshotMode = modeInitial
 		}
-		what, err := r.choose(t.Context(), nil, test.mode, &slot.Info{Exists: test.slot}, test.left, false)
+		what, err := r.choose(t.Context(), conn, test.mode, &slot.Info{Exists: test.slot}, test.left, false)
 		var got any = what
 		switch {
 		case errors.Is(err, slot.ErrNotFound):
