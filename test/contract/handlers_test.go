@@ -26,7 +26,6 @@ var carelessHandlers = map[string]handlerEdit{
 		file: "test/contract/goexample/consume.go",
 		after: map[string]string{
 			"m.AggregateID, deposited.Amount)\n": "_, _ = tx.Exec(ctx, `call audit()`)\n",
-			"FirstVersion: outbox.FirstOne":      ", MaxAttempts: 2", // by default, it retries for hours before it parks
 		},
 	},
 	"Java JDBC": {
