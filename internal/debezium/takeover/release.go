@@ -37,6 +37,8 @@ type Release struct {
 	Log      *zap.Logger
 	// Held is set by Await where another program than walpost had the slot.
 	Held bool
+	// Taken is set by Await if it returned because another walpost has the slot.
+	Taken bool
 
 	conn  *pgx.Conn
 	said  string // of which holder was spoken
@@ -65,7 +67,7 @@ func (r *Release) hint() string {
 		return copyFirstHint
 	}
 	return "stop the connector (before Kafka Connect 3.5, delete it), because pausing it does not release the slot. " +
-		"If Strimzi's operator resumes it, set spec.state: stopped in its KafkaConnector"
+		"If Strimzi's operator resumes it, set spec.state: stopped in its KafkaConnector (untested)"
 }
 
 // Holder names the session that has the slot.
@@ -121,6 +123,7 @@ func (r *Release) Await(ctx context.Context) error {
 		case !info.Active:
 		case isOurs(info):
 			r.Log.Info("another walpost instance is using the slot; standing by", zap.String("slot", r.Slot), zap.String("holder", Holder(info)))
+			r.Taken = true
 			return nil
 		default:
 			free, r.Held = time.Time{}, true
@@ -222,7 +225,7 @@ select pg_terminate_backend(active_pid) from pg_replication_slots where slot_nam
 		return nil
 	}
 	r.Log.Warn("terminated the session that was using the slot again after it reconnected", append(fields,
-		zap.String("hint", "stop or pause the connector, otherwise it keeps reacquiring the slot; with Strimzi, set spec.state: stopped in its KafkaConnector"))...)
+		zap.String("hint", "stop or pause the connector, otherwise it keeps reacquiring the slot; with Strimzi, set spec.state: stopped in its KafkaConnector (untested)"))...)
 	return nil
 }
 

@@ -37,6 +37,10 @@ func (c *Checks) awaitRelease(ctx context.Context) error {
 	c.held.release.Config = c.Hosts.Config()
 	// The session meets any other error again, such as a missing slot, and handles it as configured.
 	_, stillHeld := errors.AsType[*takeover.HeldError](c.held.release.Await(ctx))
+	if c.held.release.Taken { // the checkpoint's producers are those of the active relay
+		c.held = nil
+		return nil
+	}
 	if err := c.countOtherProducers(ctx); err != nil {
 		c.Servers.Failed(c.Hosts.Config(), err)
 		return err
