@@ -157,7 +157,7 @@ func Stranger(info *Info) *Error {
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
 		Text: "walpost publishes nothing: another program is using slot " + quote(info.Name) + ". It is active" + holder(info),
 		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
-			Warn("During a migration from Debezium, this is expected until you stop the connector"),
+			Warn("If it is Debezium, follow docs/from-debezium.md instead, because stopping a connector with slot.drop.on.stop=true drops the slot"),
 	})
 }
 

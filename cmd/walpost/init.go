@@ -155,7 +155,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return err
 	}
-	return a.printSetup(result, a.followUp(cfg))
+	return a.printSetup(result, a.followUp(cmd, cfg))
 }
 
 // olderRows returns what the configuration does with the rows that precede a new slot or cursor.
@@ -255,7 +255,10 @@ func (a *app) printSetup(result *setup.Report, next string) error {
 }
 
 // followUp is the command that comes next, with the flags that init was given.
-func (a *app) followUp(cfg *config.Config) string {
+func (a *app) followUp(cmd *cobra.Command, cfg *config.Config) string {
+	if a.Connector != nil && initcmd.NeedsTakeover(cmd.Context(), &a.App, cfg) {
+		return a.takeoverAfterInit(cmd, cfg)
+	}
 	if len(cfg.Kafka.Brokers) == 0 && cfg.Sink == config.SinkKafka {
 		return a.Textf("%s", walpost.RunBrokers)
 	}

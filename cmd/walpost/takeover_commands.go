@@ -37,6 +37,22 @@ func (a *app) planCommands(cmd *cobra.Command, cfg *config.Config, f takeoverFla
 	}
 }
 
+// takeoverAfterInit returns the takeover that has init's settings.
+func (a *app) takeoverAfterInit(cmd *cobra.Command, cfg *config.Config) string {
+	next := "walpost debezium takeover " + shell.Quote(config.Mask(cfg.Debezium.Config, false))
+	next += repeatFlags(cmd, cmd.Root().PersistentFlags()) + a.selectionFlags(cmd, cfg, cfg.Postgres.Slot)
+	if cmd.Flags().Changed("snapshot") {
+		next += " --snapshot " + cfg.Postgres.Snapshot
+	}
+	if len(cfg.Kafka.Brokers) == 0 {
+		next += " --brokers HOST:9092"
+	}
+	if a.Connector.SlotDropOnStop { // other steps must come first
+		next += " --plan"
+	}
+	return next
+}
+
 // compareCommand returns the comparison that has the plan's settings.
 func (a *app) compareCommand(cmd *cobra.Command, cfg *config.Config) walpost.Command {
 	settings := pflag.NewFlagSet("", pflag.ContinueOnError)

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// TestAdviceWhileDebeziumStreams checks that init names no command that publishes beside Debezium, and that status
+// warns of a connector that drops its slot.
+func TestAdviceWhileDebeziumStreams(t *testing.T) {
+	tier.Long(t, tier.Core)
+	t.Parallel()
+	r := newPlanRig(t)
+	r.slot("held", "create publication held for table outbox")
+	stop := r.hold("held")
+	r.exec("select pg_copy_logical_replication_slot('held', 'copied', false)")
+	filesOf := func(keys ...string) []string {
+		plan := r.connector("held", keys...)
+		return []string{"--debezium", plan[2], "--worker", plan[5]}
+	}
+	expectNext := func(want string, files []string, flags ...string) {
+		t.Helper()
+		got := execute(t, nil, slices.Concat([]string{"init"}, files, flags)...)
+		if got.code != 0 || !strings.HasSuffix(steady(got.stdout), "next: "+want+"\n") {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+	const takeover = "walpost debezium takeover connector.json --worker worker.properties"
+	dropping := filesOf("slot.drop.on.stop", "true")
+	expectNext(takeover, filesOf(), "--wait=1m", "--dsn", r.cfg.ConnString())
+	expectNext(takeover+" --slot copied", filesOf(), "--slot=copied")
+	expectNext(takeover+" --plan", dropping)
+
+	status := execute(t, []string{"WALPOST_ADMIN_LISTEN=off"}, append([]string{"status"}, dropping...)...)
+	if !strings.Contains(status.stdout+status.stderr, "slot.drop.on.stop") {
+		t.Errorf("status does not warn of slot.drop.on.stop: %+v", status)
+	}
+
+	stop()
+	expectNext("walpost run --debezium connector.json --worker worker.properties", filesOf())
+}
