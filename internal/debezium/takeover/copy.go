@@ -15,7 +15,7 @@ const (
 	// copyFirstHint replaces the advice to stop the connector where that would drop the slot.
 	copyFirstHint = "leave the connector running and unchanged, and take over a copy of its slot, as the takeover's --plan describes"
 	// keepCopyText is the step that keeps walpost from dropping the copy.
-	keepCopyText = "set slot.drop.on.stop=false in walpost's own copy of the connector's file, and use that file from here on. " +
+	keepCopyText = "set slot.drop.on.stop=false in a copy of the connector's file that only walpost reads, and put the copy's name into every walpost command. " +
 		"Never change the key in Kafka Connect: that restarts the task, which drops the slot"
 )
 

@@ -42,9 +42,11 @@ func stopStep(spec *connectorconfig.Spec, terminate bool) Step {
 		strimzi = setState("stopped")
 	}
 	command := strimzi
-	if !spec.Strimzi {
+	if spec.Strimzi {
+		text += "; this step has not been tested with Strimzi"
+	} else {
 		command = rest
-		text += "; with Strimzi, do that through its KafkaConnector, or the operator restarts it"
+		text += "; with Strimzi (untested), do that through its KafkaConnector, or the operator restarts it"
 	}
 	if spec.Name == "" {
 		return Step{Who: You, Text: text}
