@@ -157,7 +157,7 @@ func (t *term) runBackfill(intake, delivery context.Context, streamed *term, pla
 	if err := t.noteSwaps(intake, rows); err != nil {
 		return 0, err
 	}
-	if err := t.refreshTables(intake, plan.Gaps); err != nil {
+	if due, err := t.refreshGaps(intake, plan.Gaps); !due {
 		return 0, err
 	}
 	postponed, err := streamed.tablesToPostpone(intake, plan.Gaps)
@@ -189,19 +189,23 @@ func (t *term) runBackfill(intake, delivery context.Context, streamed *term, pla
 	return t.concludeBackfill(intake, job, result, end)
 }
 
-// refreshTables adds the dropped and swapped tables that were found after a backfill was planned.
-func (t *term) refreshTables(ctx context.Context, gaps []checkpoint.Gap) error {
+// refreshGaps adds the dropped and swapped tables that were found after a backfill was planned. It reports whether the
+// gaps are still due, because another replica may have backfilled them before this one got the snapshot's lock.
+func (t *term) refreshGaps(ctx context.Context, gaps []checkpoint.Gap) (due bool, err error) {
 	if err := t.gaps.Reload(ctx); err != nil {
-		return err
+		return false, err
 	}
-	for _, now := range t.gaps.Open() {
-		if i := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool { return g.ID == now.ID }); i >= 0 {
-			gaps[i].Dropped = now.Dropped
-			gaps[i].Replaced = now.Replaced
-			gaps[i].Others = now.Others
+	open := t.gaps.Open()
+	for i, planned := range gaps {
+		at := slices.IndexFunc(open, func(g checkpoint.Gap) bool { return g.ID == planned.ID && g.Requested == planned.Requested })
+		if at < 0 {
+			return false, nil
 		}
+		gaps[i].Dropped = open[at].Dropped
+		gaps[i].Replaced = open[at].Replaced
+		gaps[i].Others = open[at].Others
 	}
-	return nil
+	return true, nil
 }
 
 // recordFailures keeps a gap open for each table that the backfill has not read.

@@ -374,3 +374,33 @@ func TestI2OnlyOwnReplacementsDelayAGap(t *testing.T) {
 		}
 	}
 }
+
+// TestBackfillFinishedByAnotherReplica closes the gap between the plan and the lock of a backfill.
+// Running it anyway would fence the replica that has closed it.
+func TestBackfillFinishedByAnotherReplica(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.useStore(refilling{l})
+		closed := make(chan error, 1)
+		b.useRows(func() backfill.Rows {
+			closed <- refilling{l}.close()
+			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}
+		})
+		b.start()
+		_, end := b.commit(row{"1", "a", "first"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		l.gaps = []checkpoint.Gap{{ID: 1, To: end, Reason: checkpoint.AnotherKafka, Requested: true}}
+		l.mu.Unlock()
+		<-closed
+		_, end = b.commit(row{"3", "a", "second"})
+		b.awaitConfirmed(end)
+		b.kafka.mu.Lock()
+		defer b.kafka.mu.Unlock()
+		if len(b.kafka.records) != 2 {
+			t.Errorf("got %d records, want only the 2 of the stream", len(b.kafka.records))
+		}
+	})
+}
