@@ -20,7 +20,7 @@ func (m *migration) refuseForeignProcessedEvents(ctx context.Context, table pgx.
 	}
 	return withWay(&Error{
 		Text: "the table exists, but was not created by walpost",
-		HintText: "rename the table, or set the option Schema to keep walpost's tables in another schema; " +
+		HintText: "stop the service, then rename the table or set the option Schema to keep walpost's tables in another schema; " +
 			"to carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer",
 	})
 }

@@ -57,7 +57,7 @@ func (r otherReaders) warning() *slot.Error {
 		"including quarantined payloads: a connector can fail on them, and a subscriber stops",
 		strings.Join(r.publications, ", "), strings.Join(r.slots, ", "))
 	return newError(slot.ErrPublication, text, "first add walpost to schema.exclude.list of each connector without an include list, "+
-		"and give each subscriber a publication that lists its tables: see "+otherReadersPage)
+		"unless it has slot.drop.on.stop=true, and give each subscriber a publication that lists its tables: see "+otherReadersPage)
 }
 
 // planOtherReaders makes the warning the first step if walpost's tables are about to be created.
