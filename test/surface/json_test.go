@@ -25,6 +25,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.printComparison":                     "debezium compare",
 	"cmd/walpost app.explain":                             "debezium explain",
 	"cmd/walpost app.printPlan":                           "debezium takeover --plan",
+	"cmd/walpost app.printLocated":                        "locate",
 	"cmd/walpost app.drillClean":                          "drill clean",
 	"cmd/walpost app.drillList":                           "drill list",
 	"cmd/walpost app.drillRun":                            "drill run",
