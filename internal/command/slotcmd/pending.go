@@ -97,7 +97,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	if len(users) == 0 && !r.info.Active {
 		return nil
 	}
-	who := "PID " + health.Holder(r.info)
+	who := health.Holder(r.info)
 	if len(users) > 0 {
 		list := make([]string, len(users))
 		for i, u := range users {
