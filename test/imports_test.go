@@ -226,8 +226,16 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
 		"internal/relay/retention", "sink", "slot",
 	},
-	"internal/relay/job":  {"checkpoint", "internal/pg", "internal/relay/health", "slot"},
-	"internal/relay/poll": {"checkpoint", "internal/pg", "slot"},
+	"internal/relay/job": {"checkpoint", "internal/pg", "internal/relay/health", "slot"},
+	"internal/relay/poll": {
+		"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/marks", "internal/relay/poll/position",
+		"internal/relay/poll/scan", "internal/relay/poll/window", "slot",
+	},
+	"internal/relay/poll/cursor":   {"checkpoint", "internal/pg", "internal/relay/poll/position", "slot"},
+	"internal/relay/poll/marks":    {"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
+	"internal/relay/poll/position": {},
+	"internal/relay/poll/scan":     {"internal/pg", "internal/relay/poll/cursor", "slot"},
+	"internal/relay/poll/window":   {"internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/quarantine": {
 		"checkpoint", "decoder", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rowchange",
 		"internal/relay/continuity", "internal/relay/health", "sink", "slot",
@@ -292,7 +300,7 @@ var onlyIn = []struct {
 		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
+			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll/...", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/source/watch", "internal/relay/job", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables", "internal/record/zone",
 		}},
@@ -310,6 +318,7 @@ var pure = []string{
 	"decoder", "internal/record/event", "internal/record/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
 	"internal/record/rowchange", "internal/config/template", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored", "internal/pg/streaming",
+	"internal/relay/poll/position",
 }
 
 // testOnly modules never reach the product's binary.

@@ -24,13 +24,13 @@ func TestMutants(t *testing.T) {
 	for _, m := range []struct{ name, file, right, wrong, pkg, test, says string }{
 		{
 			name: "O4: transactions that commit late are forgotten",
-			file: "internal/relay/poll/window.go", right: `if running != "" {`, wrong: `if false {`,
-			test: "TestO4/13", says: " behind ",
+			file: "internal/relay/poll/window/query.go", right: `if running != "" {`, wrong: `if false {`,
+			pkg: "internal/relay/poll", test: "TestO4/13", says: " behind ",
 		},
 		{
 			name: "O5: an instance writes the cursor after its lease",
-			file: "internal/relay/poll/cursor.go", right: `and epoch = %d and`, wrong: `and epoch >= %d and`,
-			test: "TestO5Lease", says: "an instance without the lease",
+			file: "internal/relay/poll/cursor/cursor.go", right: `and epoch = %d and`, wrong: `and epoch >= %d and`,
+			pkg: "internal/relay/poll", test: "TestO5Lease", says: "an instance without the lease",
 		},
 		{
 			name: "O9: cleanup does not wait for the cursors of other relays",

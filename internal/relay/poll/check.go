@@ -12,25 +12,23 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
 )
 
 // Check says why Open would refuse the table or the cursor, and changes nothing. Open makes the same two calls, so that commands
 // give the reason of a relay that has ended. Of opt it needs Cursor, Table, Marks, Fits and Key.
 func Check(ctx context.Context, conn *pgx.Conn, opt Options) error {
-	_, _, err := outboxOf(ctx, conn, opt)
+	_, _, err := checkedReader(ctx, conn, opt)
 	if err == nil {
 		_, err = find(ctx, conn, opt.Cursor, opt.Table, opt.Marks)
 	}
 	return err
 }
 
-// outboxOf looks at the table of a session.
-func outboxOf(ctx context.Context, conn *pgx.Conn, opt Options) (*outbox, *slot.Definition, error) {
-	o, def, err := columnsOf(ctx, conn, opt.Table, opt.Marks, opt.Fits)
-	if err == nil {
-		err = o.share(opt.Cursor, def, opt.Key)
-	}
+// checkedReader is newReader, but blames --mark-column if the cursor was created with another one.
+func checkedReader(ctx context.Context, conn *pgx.Conn, opt Options) (reader, *scan.Table, error) {
+	r, t, err := newReader(ctx, conn, opt)
 	if errors.Is(err, slot.ErrTable) { // the table may lack only what the wrong --mark-column needs
 		var marks string
 		const sql = "select mark_column from walpost.poll_cursor where source = $1 and outbox = $2"
@@ -38,7 +36,7 @@ func outboxOf(ctx context.Context, conn *pgx.Conn, opt Options) (*outbox, *slot.
 			err = otherMarks(opt.Cursor, marks, opt.Marks)
 		}
 	}
-	return o, def, err
+	return r, t, err
 }
 
 // unclaimed is a cursor before a session takes it.

@@ -24,14 +24,24 @@ func (m *Monitor) Cursor() *checkpoint.Cursor {
 	if s == nil {
 		return nil
 	}
-	return s.state()
+	saved := s.cursor.Saved()
+	left := s.cursor.LeaseLeft()
+	now := s.scanner.ServerNow()
+	c := &checkpoint.Cursor{
+		Outbox: s.opt.Table.String(), Owner: s.cursor.Owner, Epoch: s.cursor.Epoch, Windows: saved.Windows,
+		Held: s.ctx.Err() == nil && !s.opt.Unmoved && left > 0, LeaseUntil: now.Add(left),
+	}
+	if c.Held && !saved.Oldest.IsZero() {
+		c.WindowAge = max(now.Sub(saved.Oldest), 0)
+	}
+	return c
 }
 
 // Undated says that rows are not published that do not tell when they were written. Then the time of their transaction is that at which
 // the relay has found them, or began to look: they may wait for longer.
 func (m *Monitor) Undated() bool {
 	s := m.stream.Load()
-	return s != nil && s.below() < s.undated.Load()
+	return s != nil && s.confirmed.Load() < s.undated.Load()
 }
 
 // Unmarked says why published rows get no marks; nil: they do.
@@ -40,12 +50,7 @@ func (m *Monitor) Unmarked() error {
 	if s == nil {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.unmarked == nil {
-		return nil // not a typed one
-	}
-	return s.unmarked
+	return s.reader.Problem()
 }
 
 // Run waits for the end: a session learns by itself of what happens to the server.

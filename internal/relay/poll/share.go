@@ -14,36 +14,44 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// The cursor of a share takes only rows of its own aggregates: see checkpoint.Shares. The column that gives the records their
-// key tells the share. So all events of a key have one writer at a time, and one quarantine.
-
-// Key names the column of a table that gives the key; empty: there is none.
-type Key func(*slot.Definition) string
-
-// share limits the rows to those of the cursor's share.
-func (o *outbox) share(cursor string, def *slot.Definition, key Key) error {
-	_, share, of := checkpoint.ShareOf(cursor)
-	o.shares = of
-	if of == 1 {
+// checkShareKey refuses a share without a column that assigns rows to it. That column gives the records their key,
+// so all events of a key have one writer at a time, and one quarantine. See checkpoint.Shares.
+func checkShareKey(opt Options, column string) error {
+	if _, _, shares := checkpoint.ShareOf(opt.Cursor); shares == 1 || column != "" {
 		return nil
 	}
-	column := ""
-	if key != nil && o.marks != "" {
-		column = key(def)
+	return &slot.Error{
+		Kind: slot.ErrTable, Text: "the rows of " + opt.Table.String() + " cannot be divided into shares without a mark column and an aggregate id column",
+		HintText: "set the mark column with --mark-column and the aggregate id column in postgres.tables",
 	}
-	if column == "" {
-		return &slot.Error{
-			Kind: slot.ErrTable, Text: "the rows of " + o.table.String() + " cannot be divided into shares without a mark column and an aggregate id column",
-			HintText: "set the mark column with --mark-column and the aggregate id column in postgres.tables",
-		}
-	}
-	// md5 is the same in every version of PostgreSQL. Without the case, the server expects so few rows that it sorts all that wait, for each look.
-	o.ours = fmt.Sprintf(" and case when ('x' || left(md5(coalesce(%s::text, '')), 7))::bit(28)::integer %% %d = %d then true else false end", pg.QuoteIdent(column), of, share-1)
-	return nil
 }
 
-// waits is a condition: a row has no mark, and is of our share.
-func (o *outbox) waits() string { return pg.QuoteIdent(o.marks) + " is null" + o.ours }
+// CheckMarks refuses a second cursor for the same marks: a row that one relay has published, and marked, is none for the other. used
+// says that only those cursors count from which a relay has polled. Shares of one cursor have different rows, if their number is the same.
+func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, column string, used bool) error {
+	if column == "" {
+		return nil
+	}
+	others, err := checkpoint.PollersOf(ctx, conn, table.String())
+	if err != nil {
+		return err
+	}
+	cursor, _, of := checkpoint.ShareOf(name)
+	for _, other := range others {
+		switch same, _, was := checkpoint.ShareOf(other.Source); {
+		case same == cursor && was == of, other.MarkColumn != column, used && !other.Used:
+		case same == cursor:
+			return otherNumber(name, other.Source)
+		default:
+			return &slot.Error{
+				Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q already uses mark column %s of table %s: with a second cursor, each relay would publish only some of the rows", other.Source, column, table),
+				HintText: "to replace the other relay, reuse its cursor and quarantine: " + checkpoint.RelayFlags(other.Source) +
+					"; for a second relay that publishes all rows, add another mark column and set --mark-column to it",
+			}
+		}
+	}
+	return checkFinished(ctx, conn, name)
+}
 
 // otherNumber refuses shares beside a cursor of the same name that is divided in another way: an aggregate would have two writers.
 func otherNumber(name, other string) error {

@@ -1,30 +1,39 @@
-package poll
+package scan
 
 import (
 	"encoding/binary"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
-// The messages are those of pgoutput (src/backend/replication/logical/proto.c).
-
 var bigEndian = binary.BigEndian
 
-func appendBegin(b []byte, position int64, committed time.Time, xid uint32) []byte {
-	b = bigEndian.AppendUint64(append(b, 'B'), uint64(position))
-	b = bigEndian.AppendUint64(b, uint64(committed.Sub(pg.Epoch).Microseconds()))
-	return bigEndian.AppendUint32(b, xid)
+// layout locates the table's columns in the result of a Query.
+type layout struct {
+	width     int
+	number    int // the column that is null only if the row came without values
+	published []int
+	names     []string // of the published columns
 }
 
-func appendCommit(b []byte, position int64, committed time.Time) []byte {
-	b = bigEndian.AppendUint64(append(b, 'C', 0), uint64(position))
-	b = bigEndian.AppendUint64(b, uint64(position+1))
-	return bigEndian.AppendUint64(b, uint64(committed.Sub(pg.Epoch).Microseconds()))
+// newLayout leaves out generated columns, as pgoutput does, and walpost_digest, which a query may add.
+func newLayout(t *Table, columns []pgconn.FieldDescription) layout {
+	l := layout{width: max(len(columns), leadingColumns)}
+	for i := leadingColumns; i < len(columns); i++ {
+		name := columns[i].Name
+		generated := slices.ContainsFunc(t.Generated, func(c slot.Column) bool { return c.Name == name })
+		if !generated && name != "walpost_digest" {
+			l.published = append(l.published, i)
+			l.names = append(l.names, name)
+		}
+		if name == t.Number {
+			l.number = i
+		}
+	}
+	return l
 }
 
 func appendText0(b []byte, text string) []byte { return append(append(b, text...), 0) }

@@ -1,0 +1,178 @@
+package poll
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/poll/cursor"
+	"github.com/walpost/walpost/internal/relay/poll/scan"
+	"github.com/walpost/walpost/slot"
+)
+
+// DefaultLease is how long the other instances wait after one has died.
+const DefaultLease = 10 * time.Second
+
+// Options say what to read.
+type Options struct {
+	Config      *pgx.ConnConfig // with pg.Pooled
+	Cursor      string          // its name
+	Application string          // application_name
+	Instance    string          // who takes the lease
+	Table       slot.Table
+	// Fits says whether the table's columns make an event; may be nil.
+	Fits func(*slot.Definition) error
+	// Begin decides where the session begins. Nil: where the cursor is.
+	Begin slot.Begin
+	// Timeline is that of the server; may be nil.
+	Timeline func() int32
+	// Initial takes also the rows that were there before the cursor, if no relay has polled yet.
+	Initial bool
+	// Marks is the column with the time when a row was published, for a table without a column tx. Empty: there is none.
+	Marks string
+	// Key is needed where Cursor is the name of a share.
+	Key Key
+	// ID names the column with the id of the event, which tells rows with marks apart; may be nil.
+	ID Key
+	// Payload names the column with the payload; may be nil.
+	Payload Key
+	// Unmoved looks without taking: no lease, and the cursor stays where it is.
+	Unmoved bool
+	// LongMessage is the size above which a row is handed over as a Reader. Zero: none is.
+	LongMessage int
+	// ConfirmInterval is the shortest time between two writes of the same window; default 100 ms.
+	ConfirmInterval time.Duration
+	Lease           time.Duration // default DefaultLease
+	Log             *zap.Logger
+}
+
+// Key returns the name of one of a table's columns, or "" if there is no such column.
+type Key func(*slot.Definition) string
+
+func (k Key) of(def *slot.Definition) string {
+	if k == nil {
+		return ""
+	}
+	return k(def)
+}
+
+// Open takes the lease, and starts a session at the position that opt.Begin chooses.
+func Open(ctx context.Context, opt Options) (*Stream, error) {
+	opt.Lease = cmp.Or(max(opt.Lease, 0), DefaultLease)
+	opt.ConfirmInterval = cmp.Or(max(opt.ConfirmInterval, 0), 100*time.Millisecond)
+	opt.Log = cmp.Or(opt.Log, zap.NewNop())
+	if opt.Begin != nil {
+		if err := opt.Begin.Before(); err != nil {
+			return nil, err
+		}
+	}
+	conn, err := pg.Connect(ctx, opt.Config, opt.Application)
+	if err != nil {
+		return nil, err
+	}
+	s := &Stream{opt: opt, done: make(chan struct{}), wakeKeeper: make(chan struct{}, 1), wakeReader: make(chan struct{}, 1)}
+	s.cursor = &cursor.Cursor{Name: opt.Cursor, Owner: opt.Instance, Lease: opt.Lease, Unmoved: opt.Unmoved}
+	if err := s.open(ctx, conn); err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = conn.Close(ctx)
+		if s.cursor.Conn != nil {
+			_ = s.cursor.Conn.Close(ctx)
+		}
+		return nil, err
+	}
+	s.cursor.NoteSaved() // an unmoved session never writes
+	s.ctx, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	go s.keep()
+	return s, nil
+}
+
+// open checks the table, claims the cursor and resumes the reader, whose queries use conn.
+func (s *Stream) open(ctx context.Context, conn *pgx.Conn) error {
+	r, t, err := checkedReader(ctx, conn, s.opt)
+	if err != nil {
+		return err
+	}
+	s.reader = r
+	if s.scanner, err = scan.NewScanner(ctx, conn, t, s.cursor, s.opt.Payload.of(t.Definition), s.opt.LongMessage); err != nil {
+		return err
+	}
+	s.cursor.ServerNow = s.scanner.ServerNow
+	if s.cursor.Conn, err = pg.Connect(ctx, s.opt.Config, s.opt.Application); err != nil {
+		return err
+	}
+	if err := s.claim(ctx); err != nil {
+		return needsPrimary(err)
+	}
+	claimed := time.Now()
+	err = s.whileRenewing(ctx, func(ctx context.Context) error { return s.resume(ctx, conn, t) })
+	if err == nil && !s.opt.Unmoved {
+		err = s.cursor.Write(ctx, false)
+	}
+	s.scanner.SetTimeout(time.Since(claimed))
+	if err != nil && !s.opt.Unmoved {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = s.cursor.Write(ctx, true)
+	}
+	return err
+}
+
+// resume starts the reader, unless a migration has changed the order or the payloads of the waiting rows.
+// Such a migration ends a running session, so checking at the start is enough.
+func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) error {
+	pending := s.reader.Pending(s.cursor.Done.Snapshot, s.cursor.Newest().Snapshot)
+	if err := t.CheckOrder(ctx, conn, pending); err != nil {
+		return err
+	}
+	if payload := s.opt.Payload.of(t.Definition); payload != "" {
+		check := func() error { return slot.RefuseEmptiedRows(ctx, conn, t.Definition, payload, pending.Unpublished) }
+		if err := scan.WithoutTimeouts(ctx, conn, check); err != nil {
+			return err
+		}
+	}
+	pinned, err := s.scanner.Pin(ctx)
+	if err != nil {
+		return err
+	}
+	s.published = &slot.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
+		Publication: slot.Publication{Name: "poll", Insert: true}, Tables: []slot.PublishedTable{pinned}, SystemID: s.history.SystemID,
+	}
+	s.startEnd, err = s.reader.Resume(ctx, scan.Session{
+		Scanner: s.scanner, Cursor: s.cursor, Start: s.chooseStart, Confirmed: s.confirmed.Load, AwaitConfirmation: s.awaitConfirmation,
+	})
+	return err
+}
+
+// chooseStart returns the session's first position. The cursor covers the rows before end.
+func (s *Stream) chooseStart(end int64) (int64, error) {
+	if s.opt.Timeline != nil {
+		s.history.Timeline = max(s.opt.Timeline(), 1)
+	}
+	start := s.cursor.Position
+	s.confirmed.Store(start)
+	if s.opt.Begin != nil {
+		from, delivered, err := s.opt.Begin.At(slot.Found{
+			SystemID: s.history.SystemID, Timeline: s.history.Timeline, WALEnd: pglogrepl.LSN(end), Slot: pglogrepl.LSN(start),
+			Synced:    true, // the cursor is replicated with the database
+			Published: s.published,
+			Ended:     func(int32) (pglogrepl.LSN, bool, error) { return 0, false, nil },
+			Unused:    func(time.Time) (bool, error) { return false, nil },
+		})
+		if err != nil {
+			return 0, err
+		}
+		start = max(start, int64(from))
+		if delivered {
+			s.confirmed.Store(start)
+		}
+	}
+	s.received.Store(start)
+	s.history.LSN = pglogrepl.LSN(start)
+	return start, nil
+}
