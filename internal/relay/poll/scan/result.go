@@ -177,7 +177,10 @@ func (r *Result) addRow(values [][]byte) error {
 	if r.Snapshot == "" {
 		r.Snapshot = cursor.Snapshot(values[0])
 	}
-	row := Row{Written: parseMicros(values[4])}
+	var row Row
+	if values[4] != nil {
+		row.Written = parseMicros(values[4])
+	}
 	if err := parseIntegers(values[1:], &row.Key, &row.Number, &row.Identity); err != nil {
 		return err
 	}

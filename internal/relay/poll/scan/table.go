@@ -32,7 +32,8 @@ type Tracking struct {
 }
 
 // SQL fills in a statement's placeholders. The first definition of a name counts, and inserted text is never
-// expanded again. {table}, {number}, {identity} and Tracking.Names are always defined.
+// expanded again. {table}, {number}, {identity} and Tracking.Names are always defined. An undefined name panics,
+// so the statement itself must contain no text of a user.
 func (t *Table) SQL(statement string, args ...Args) string {
 	args = append(args, t.Tracking.Names, Args{
 		"table": pg.QuoteQualified(t.Table.Schema, t.Table.Name), "number": pg.QuoteIdent(t.Number), "identity": t.Tracking.Identity,
