@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -27,25 +28,30 @@ create index on outbox_events (seq) where published_at is null`
 var pollingKinds = []pollingKind{
 	{name: "window", flags: []string{"--source", "poll"}},
 	{name: "marks", alter: addMarkColumn, flags: []string{"--source", "poll", "--mark-column", "published_at"}},
+	{name: "shares", alter: addMarkColumn, flags: []string{"--source", "poll", "--mark-column", "published_at", "--shares", "2"}},
 }
 
-// TestFromBinariesWhilePolling kills a polling relay that has quarantined events, and continues with another version.
+// TestFromBinariesWhilePolling kills a polling relay that has quarantined events or a backlog, and continues with another version.
 func TestFromBinariesWhilePolling(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
 	for direction, binary := range versionChanges(t, lastRelease) {
 		for _, kind := range pollingKinds {
-			t.Run(direction+"/"+kind.name, func(t *testing.T) { newSite(t, false).handOverPolling(binary, kind) })
+			t.Run(direction+"/"+kind.name+"/quarantine", func(t *testing.T) {
+				t.Parallel()
+				newSite(t, false).handOverPolling(binary, kind)
+			})
+			t.Run(direction+"/"+kind.name+"/backlog", func(t *testing.T) {
+				t.Parallel()
+				newSite(t, false).handOverBacklog(binary, kind)
+			})
 		}
 	}
 }
 
 func (s *site) handOverPolling(binary versionChange, kind pollingKind) {
 	t := s.t
-	_, err := outbox.Migrate(t.Context(), s.db, outbox.MigrateOptions{})
-	must.OK(t, err)
-	s.exec(kind.alter)
-	s.must(binary.first, s.owner, append([]string{"init"}, kind.flags...)...)
+	s.installPolling(binary.first, kind)
 	flags := slices.Concat(kind.flags, s.invoiceFlags(), []string{"--quarantine-topic-missing-after", "1s"})
 
 	r := s.start(binary.first, flags...)
@@ -75,4 +81,86 @@ func (s *site) handOverPolling(binary versionChange, kind pollingKind) {
 	if want := []string{"1", "2", "3"}; !slices.Equal(invoices, want) {
 		t.Errorf("Kafka has the invoices %v, want %v", invoices, want)
 	}
+}
+
+// installPolling creates the outbox and its cursors.
+func (s *site) installPolling(binary string, kind pollingKind) {
+	_, err := outbox.Migrate(s.t.Context(), s.db, outbox.MigrateOptions{})
+	must.OK(s.t, err)
+	s.exec(kind.alter)
+	s.must(binary, s.owner, append([]string{"init"}, kind.flags...)...)
+}
+
+// addGate adds a column that stops the relay at a row until this connection releases its advisory lock.
+// Polling casts such a column to text, to measure the row.
+const addGate = `
+create type gate as (closed boolean);
+create function pass(g gate) returns text language plpgsql as $$ begin
+  if g.closed then perform pg_advisory_xact_lock_shared(1); end if;
+  return '';
+end $$;
+create cast (gate as text) with function pass(gate);
+alter table outbox_events add gate gate;
+select pg_advisory_lock(1)`
+
+// insertGated writes the events 1..$1, with a closed gate after $2.
+const insertGated = `
+insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, gate)
+select gen_random_uuid(), 'order', 'order-' || n % 3, 'Changed', to_json(n), now(), row(n > $2)::gate
+  from generate_series(1, $1::int) n`
+
+// handOverBacklog kills the first binary's relay in the middle of a backlog, and lets the second finish.
+func (s *site) handOverBacklog(binary versionChange, kind pollingKind) {
+	const events, beforeGate, beforeKill = 12_000, 9000, 4000
+	t := s.t
+	s.installPolling(binary.first, kind)
+	s.exec(addGate)
+	testkit.ExecOn(t, s.db, insertGated, events, beforeGate)
+
+	r := s.start(binary.first, kind.flags...)
+	s.await(r, "Kafka has a part of the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, beforeKill) })
+	r.End(syscall.SIGKILL)
+	if got := len(s.inKafka()); got > beforeGate {
+		t.Fatalf("the relay passed the gate, and published %d events", got)
+	}
+	s.exec("select pg_advisory_unlock(1)")
+
+	r = s.start(binary.second, kind.flags...)
+	s.await(r, "Kafka has the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, events) })
+	r.End(syscall.SIGTERM)
+	wantOnceInOrder(t, "Kafka", s.inKafka(), events)
+}
+
+// TestPollingFormats stages the same history for the last release and for this checkout, and compares the positions
+// of all events and the cursor's row after each step.
+func TestPollingFormats(t *testing.T) {
+	tier.Long(t, tier.Upgrade)
+	t.Parallel()
+	released := lastRelease.buildFixture(t, "polling")
+	current := testkit.Program(t, "test/upgrade/testdata/polling/cmd/polling")
+	for _, kind := range pollingKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			t.Parallel()
+			want := newSite(t, false).stageHistory(released, kind)
+			got := newSite(t, false).stageHistory(current, kind)
+			for i := range min(len(got), len(want)) {
+				if got[i] != want[i] {
+					t.Fatalf("line %d is\n%s\nwant\n%s", i+1, got[i], want[i])
+				}
+			}
+			if len(got) != len(want) || len(got) < 2000 {
+				t.Errorf("got %d lines, and the release has %d; want the same, and a backlog among them", len(got), len(want))
+			}
+		})
+	}
+}
+
+// stageHistory runs a build of testdata/polling on the first cursor, and returns the lines that it prints.
+func (s *site) stageHistory(program string, kind pollingKind) []string {
+	s.installPolling(today(s.t), kind)
+	s.exec("drop trigger if exists walpost_append_only on outbox_events")
+	var cursor, markColumn string
+	const sql = "select source, mark_column from walpost.poll_cursor order by source limit 1"
+	must.OK(s.t, s.db.QueryRow(s.t.Context(), sql).Scan(&cursor, &markColumn))
+	return strings.Split(string(outputOf(s.t, program, s.admin, cursor, markColumn)), "\n")
 }
