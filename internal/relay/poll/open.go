@@ -99,11 +99,13 @@ func (s *Stream) open(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	s.reader = r
-	if s.scanner, err = scan.NewScanner(ctx, conn, t, s.cursor, s.opt.Payload.of(t.Definition), s.opt.LongMessage); err != nil {
+	s.scanner, err = scan.NewScanner(ctx, conn, t, s.cursor, s.opt.Payload.of(t.Definition), s.opt.LongMessage)
+	if err != nil {
 		return err
 	}
 	s.cursor.ServerNow = s.scanner.ServerNow
-	if s.cursor.Conn, err = pg.Connect(ctx, s.opt.Config, s.opt.Application); err != nil {
+	s.cursor.Conn, err = pg.Connect(ctx, s.opt.Config, s.opt.Application)
+	if err != nil {
 		return err
 	}
 	if err := s.claim(ctx); err != nil {

@@ -164,7 +164,12 @@ func (c *Cursor) Saved() Saved { return *c.saved.Load() }
 func (c *Cursor) Renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Lease/2)
 	defer cancel()
-	return c.exec(ctx, c.RenewSQL())
+	sent := time.Now()
+	err := c.exec(ctx, c.RenewSQL())
+	if err == nil {
+		c.Renewed(sent)
+	}
+	return err
 }
 
 // RenewSQL returns the statement that extends the lease. It changes no row if the lease is lost.

@@ -74,7 +74,8 @@ func (r *Reader) Resume(ctx context.Context, session scan.Session) (end int64, e
 	r.Session = session
 	r.claimed = r.Cursor.Saved()
 	end = r.Cursor.Position + int64(len(r.Cursor.Entries))
-	if r.next, err = r.Start(end); err != nil {
+	r.next, err = r.Start(end)
+	if err != nil {
 		return 0, err
 	}
 	r.inherited = r.Cursor.EntriesFrom(r.next)

@@ -68,7 +68,8 @@ func (r *Reader) Resume(_ context.Context, session scan.Session) (end int64, err
 		}
 		after = stored.End
 	}
-	if r.next, err = r.Start(r.startEnd); err != nil {
+	r.next, err = r.Start(r.startEnd)
+	if err != nil {
 		return 0, err
 	}
 	for len(r.queued) > 1 && r.next >= r.queued[1].Start.Position {
