@@ -45,9 +45,11 @@ func TestMemberUnderAnotherName(t *testing.T) {
 					case slices.Contains(names, "event_type"):
 						hidden = hidden && j > 0
 					}
+					// Applications send these two in the headers column, and released relays publish such rows.
+					exempt := member != given && (member == "ce_type" || member == "event-type")
 					rel, c := setup(row...)
 					err := plan(t, table, rel).Event(c, &Event{})
-					if _, refused := errors.AsType[*Reject](err); refused == hidden {
+					if _, refused := errors.AsType[*Reject](err); refused == (hidden || exempt) {
 						t.Errorf("member %s, where a column gives %s = %v: %v", member, given, value, err)
 					}
 				}
