@@ -174,7 +174,7 @@ func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox
 		return "", &slot.Error{
 			Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its mark column %s does not exist", def.Table, column),
 			HintText: fmt.Sprintf("if the column was renamed: alter table %s rename NEW_NAME to %s; otherwise set --mark-column to a nullable timestamptz column",
-				pg.QuoteQualified(def.Table.Schema, def.Table.Name), pg.QuoteIdent(column)),
+				pg.QuoteQualified(def.Schema, def.Name), pg.QuoteIdent(column)),
 		}
 	}
 	if !strings.HasPrefix(kind, "timestamp") || strings.HasSuffix(kind, "not null") {

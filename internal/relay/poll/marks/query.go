@@ -78,7 +78,7 @@ func pendingRows(t *scan.Table) scan.Pending {
 		From:        t.SQL("{table} w where {mark} is null{and_share}"),
 		Unpublished: t.SQL("{mark} is null{and_share}"),
 		Movable:     t.SQL("{mark} is null"),
-		Unread:      t.SQL(unread, scan.Args{"name": pg.QuoteLiteral(t.Table.String())}),
+		Unread:      t.SQL(unread, scan.Args{"name": pg.QuoteLiteral(t.String())}),
 		Writer:      "xmin", Younger: "age(xmin) < age('%d'::xid)",
 	}
 }

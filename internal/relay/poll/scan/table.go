@@ -36,7 +36,7 @@ type Tracking struct {
 // so the statement itself must contain no text of a user.
 func (t *Table) SQL(statement string, args ...Args) string {
 	args = append(args, t.Tracking.Names, Args{
-		"table": pg.QuoteQualified(t.Table.Schema, t.Table.Name), "number": pg.QuoteIdent(t.Number), "identity": t.Tracking.Identity,
+		"table": pg.QuoteQualified(t.Schema, t.Name), "number": pg.QuoteIdent(t.Number), "identity": t.Tracking.Identity,
 	})
 	parts := strings.Split(statement, "{")
 	for i := 1; i < len(parts); i++ {
