@@ -93,14 +93,17 @@ func TestPlanAndCheckBeforeGrants(t *testing.T) {
 	}
 	const converter = "org.apache.kafka.connect.storage.StringConverter"
 	file := takeoverFile(t, "publication.name", "p", "slot.name", name, "table.include.list", "public.outbox",
-		"key.converter", converter, "value.converter", converter)
+		"database.user", name, "key.converter", converter, "value.converter", converter)
 	broker, err := net.Listen("tcp", "127.0.0.1:0")
 	must.OK(t, err)
 	must.OK(t, broker.Close()) // neither finding needs Kafka
 	environ := []string{"WALPOST_DSN=" + server.DSNAs(db.Config().Database, name, "x"), "WALPOST_BROKERS=" + broker.Addr().String()}
-	for _, args := range [][]string{{"debezium", "takeover", file, "--plan"}, {"check", "--debezium", file}} {
+	for grant, args := range map[string][]string{
+		"--grant-relay " + name:         {"debezium", "takeover", file, "--plan"},
+		"grant usage on schema walpost": {"check", "--debezium", file},
+	} {
 		got := execute(t, environ, args...)
-		if !strings.Contains(got.stdout, "grant usage on schema walpost") || !strings.Contains(got.stdout+got.stderr, name+"_lake") {
+		if !strings.Contains(got.stdout, grant) || !strings.Contains(got.stdout+got.stderr, name+"_lake") {
 			t.Errorf("%s does not name the grant and the other slot: %+v", args[0], got)
 		}
 	}

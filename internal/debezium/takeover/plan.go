@@ -122,4 +122,6 @@ type Protection struct {
 	Had bool
 	// Snapshot is what it has noted of the rows from before the slot.
 	Snapshot checkpoint.Snapshot
+
+	hasTables bool
 }

@@ -43,6 +43,7 @@ func protect(ctx context.Context, conn *pgx.Conn, store *checkpoint.Store) (Prot
 	if err != nil {
 		return p, pg.Describe(err)
 	}
+	p.hasTables = tables
 	switch {
 	case !tables:
 		p.Text = "the checkpoint tables are missing: " + lostProtection

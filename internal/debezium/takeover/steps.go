@@ -76,7 +76,8 @@ func (p *Plan) addReleaseSteps(opt *Options) {
 
 func (p *Plan) addInitStep(opt *Options, slotName string) {
 	command := opt.Commands(slotName).Init
-	if opt.Config.User != opt.Spec.Database.User { // init grants to the connector's user by default
+	// By default, init grants only to the connector's user, and only on tables that it creates.
+	if opt.Config.User != opt.Spec.Database.User || p.Protection.hasTables && !p.Protection.Usable {
 		command += " --grant-relay " + shell.Quote(opt.Config.User)
 	}
 	p.addStep(You, "set up walpost's tables; add --dsn to connect as the owner of the database and the outbox, or --print for the SQL", command)
