@@ -2,6 +2,7 @@
 package reading
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -38,7 +39,8 @@ func Compare(t *testing.T, conn *pgx.Conn, topic string, key, value []byte, name
 	err := conn.QueryRow(t.Context(), receiveSQL, topic, key, value, names, values).Scan(
 		&got.ID, &got.Type, &got.AggregateType, &got.AggregateID, &got.Version, &got.Value, &got.SchemaVersion,
 		&got.OccurredAt, &got.TenantID, &got.Traceparent, &got.Tracestate, &gotNames, &gotValues, &got.Topic, &got.Key)
-	if refusal != nil && pg.SQLState(err) == "22023" {
+	isTombstone := key != nil && value == nil && errors.Is(err, pgx.ErrNoRows)
+	if refusal != nil && (pg.SQLState(err) == "22023" || isTombstone) {
 		return false
 	}
 	must.OK(t, refusal)
