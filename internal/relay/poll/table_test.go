@@ -42,6 +42,18 @@ func TestAnotherTable(t *testing.T) {
 	}
 }
 
+// TestColumnNamedNow checks that a query's rows are not taken for the result of the statement that precedes it.
+func TestColumnNamedNow(t *testing.T) {
+	t.Parallel()
+	dsn := database(t, 0)
+	db := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, db, "alter table outbox_events add now timestamptz")
+	testkit.ExecOn(t, db, insertSQL, "a", 1)
+	if e := read(open(t, options(t, dsn, "one"))).await(t); e.aggregate != "a" {
+		t.Errorf("got %+v", e)
+	}
+}
+
 // TestReplayOfTheOldTable: rows wait when another table takes the name of theirs, and nothing is written to the new one yet.
 // "walpost replay" finds them, because they are not among those that the relay is to publish.
 func TestReplayOfTheOldTable(t *testing.T) {

@@ -116,7 +116,7 @@ func (r *Result) start(results *pgconn.MultiResultReader, read func() error) err
 			_, _ = r.rows.Close()
 			continue
 		}
-		if columns[len(columns)-1].Name != "now" {
+		if columns[len(columns)-1].Name != "walpost_now" {
 			r.layout = newLayout(r.table, columns)
 			r.Relation = appendRelation(nil, r.table.OID, r.table.Table, columns, r.layout.published)
 			return read()

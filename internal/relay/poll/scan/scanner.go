@@ -24,7 +24,7 @@ const noTimeoutsSQL = pg.LocalSettings +
 // a migration, and then read what that has left.
 const headerSQL = `{access}; ` + noTimeoutsSQL + ` as walpost_settings;
 select set_config('statement_timeout', '{timeout}', true), pg_current_snapshot()::text, ` + pg.ServerSQL + `,
-       coalesce(({form}), ''), (extract(epoch from clock_timestamp()) * 1000000)::bigint as now
+       coalesce(({form}), ''), (extract(epoch from clock_timestamp()) * 1000000)::bigint as walpost_now
  where not exists (select from {table} where false);
 {planner}; `
 
