@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/poll/marks"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/internal/relay/poll/window"
 	"github.com/walpost/walpost/slot"
@@ -33,171 +33,127 @@ func findTable(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Definiti
 		Fix: problem.Do("name it with --table, or run %q", walpost.InitPoll.And(walpost.InitCreateTable))}
 }
 
-// Outbox says what a table has that polling needs.
+// Outbox describes the columns and indexes that polling needs.
 type Outbox struct {
-	Number  string // the column with a number that grows with every insert
-	Started string // the column with the time at which the transaction started
-	Unique  bool   // Number has a unique index
-	Ordered bool   // Number has an index
-	Tx      bool   // there is a column tx that the server fills
-	Indexed bool   // the column tx has an index
-	// Partitioned says that no index can make Number unique.
-	Partitioned bool
-	foreign     bool  // its column tx is something else
-	nullable    bool  // its column tx may be null
-	txAt        int16 // the place of that column
-	sequence    scan.Sequence
+	scan.Table
+	Tx        bool   // there is a column tx that the server fills
+	Prepared  bool   // the table has that column and both indexes
+	tracking  column // tx, or the mark column
+	eventTime string // a column with a time that the application sets, if any
 }
 
-// IsPrepared reports whether the table has the column tx and both indexes.
-func (o *Outbox) IsPrepared() bool {
-	return o.Tx && o.Indexed && (o.Unique || o.Partitioned && o.Ordered)
+// column is a column's definition. It is zero if the table has no such column.
+type column struct {
+	attnum      int16
+	typeName    string
+	notNull     bool
+	defaultExpr string
 }
 
-const txSQL = `
-select coalesce((select format_type(a.atttypid, -1) from pg_attribute a where a.attrelid = $1::bigint::oid and a.attname = 'tx' and not a.attisdropped), ''),
-       exists (select from pg_attrdef d join pg_attribute a on a.attrelid = d.adrelid and a.attnum = d.adnum
-                where d.adrelid = $1::bigint::oid and a.attname = 'tx' and pg_get_expr(d.adbin, d.adrelid) like '%pg_current_xact_id()'),
-       exists (select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
-                where i.indrelid = $1::bigint::oid and a.attname = 'tx' and i.indisvalid and i.indpred is null),
-       exists (select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
-                where i.indrelid = $1::bigint::oid and a.attname = $2 and i.indisvalid and i.indisunique and i.indnkeyatts = 1 and i.indpred is null),
-       exists (select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
-                where i.indrelid = $1::bigint::oid and a.attname = $2 and i.indisvalid and i.indpred is null),
-       exists (select from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx' and not attnotnull),
-       coalesce((select attnum from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx'), 0)::smallint`
+const outboxSQL = `
+with indexed as (
+  select attname, indisunique and indnkeyatts = 1 as is_unique
+    from pg_index join pg_attribute on attrelid = indrelid and attnum = indkey[0]
+   where indrelid = $1::bigint::oid and indisvalid and indpred is null)
+select coalesce(attnum, 0)::smallint, coalesce(format_type(atttypid, -1), ''), attnotnull is true,
+       coalesce((select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = attnum), ''),
+       exists (select from indexed where attname = 'tx'),
+       exists (select from indexed where attname = $2),
+       exists (select from indexed where attname = $2 and is_unique),
+       coalesce((select attname::text from pg_attribute where attrelid = c.oid and attname in ('created_at', 'occurred_at')
+                    and atttypid = 'timestamptz'::regtype order by attnotnull desc, attname limit 1), '')
+  from (select $1::bigint::oid) c (oid) left join pg_attribute on attrelid = c.oid and attname = $3 and attnum > 0`
 
-// Columns looks at a table. One without a sequence column is an error.
-func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outbox, err error) {
-	o = &Outbox{Partitioned: def.Partitioned}
-	if o.Number, o.Started, err = slot.NumberColumns(ctx, conn, def); err != nil {
-		return nil, err
+// Columns inspects a table, and refuses one that "walpost init" cannot prepare. markColumn may be empty.
+func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition, markColumn string) (o Outbox, err error) {
+	o.Definition = def
+	o.Number, o.Written, err = slot.NumberColumns(ctx, conn, def)
+	if err != nil {
+		return o, err
 	}
-	if o.sequence, err = scan.FindSequence(ctx, conn, def, o.Number); err != nil {
-		return nil, err
+	o.Sequence, err = scan.FindSequence(ctx, conn, def, o.Number)
+	if err != nil {
+		return o, err
 	}
 	if o.Number == "" {
-		return nil, noSequenceError(def)
+		return o, noSequenceError(def)
 	}
-	var kind string
-	if err := conn.QueryRow(ctx, txSQL, int64(def.OID), o.Number).Scan(&kind, &o.Tx, &o.Indexed, &o.Unique, &o.Ordered, &o.nullable, &o.txAt); err != nil {
-		return nil, pg.Describe(err)
+	c := &o.tracking
+	var txIndexed, numberIndexed bool
+	err = conn.QueryRow(ctx, outboxSQL, int64(def.OID), o.Number, cmp.Or(markColumn, "tx")).
+		Scan(&c.attnum, &c.typeName, &c.notNull, &c.defaultExpr, &txIndexed, &numberIndexed, &o.Unique, &o.eventTime)
+	o.Tx = c.typeName == "xid8" && strings.HasSuffix(c.defaultExpr, "pg_current_xact_id()")
+	o.Prepared = o.Tx && txIndexed && (o.Unique || o.Partitioned && numberIndexed) // no unique index can span partitions
+	switch {
+	case err != nil:
+		return o, pg.Describe(err)
+	case markColumn != "":
+		return o, o.checkMarkColumn(markColumn)
+	case c.attnum != 0 && !o.Tx:
+		return o, unpollable(def, "its column tx is not defined as xid8 default pg_current_xact_id()", seeTheTable)
 	}
-	o.foreign = kind != "" && (kind != "xid8" || !o.Tx)
 	return o, nil
 }
 
-// Unfit says why the column tx cannot be added; empty: it can.
-func (o *Outbox) Unfit() string {
-	if o.foreign {
-		return "its column tx is not defined as xid8 default pg_current_xact_id()"
-	}
-	return ""
+var seeTheTable = problem.Plain(`see "The table" in docs/polling.md`)
+
+func unpollable(def *slot.Definition, reason string, fix *problem.Remedy) error {
+	return &slot.Error{Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: %s", def.Table, reason), Fix: fix}
 }
 
-// lacks says without what nothing can be read, or two events could be taken for one.
-func (o *Outbox) lacks() string {
+// checkTx refuses a table in which a window could miss a row, or take two rows for one.
+func (o *Outbox) checkTx() error {
+	runInit := problem.Do("run %q to add the missing column or index if possible", walpost.InitPoll)
 	switch {
-	case o.foreign:
-		return o.Unfit()
 	case !o.Tx:
-		return "it has no column tx with the transaction's id"
+		return unpollable(o.Definition, "it has no column tx with the transaction's id", runInit)
 	case !o.Unique && !o.Partitioned:
-		return "its column " + o.Number + " has no unique index"
-	}
-	return ""
-}
-
-func (o *Outbox) table(def *slot.Definition) *scan.Table {
-	return &scan.Table{Definition: def, Number: o.Number, Unique: o.Unique, Written: o.Started, Sequence: o.sequence}
-}
-
-// unpollable returns the error for what a table lacks, or nil if fault is empty.
-func unpollable(table slot.Table, fault string) error {
-	if fault == "" {
-		return nil
-	}
-	return &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + fault,
-		Fix: problem.Do("run %q to add the missing column or index if possible", walpost.InitPoll)}
-}
-
-// checkTx refuses a column tx that may be null, since no search finds such a row.
-func (o *Outbox) checkTx(table slot.Table) error {
-	if !o.nullable {
-		return nil
-	}
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: its column tx may be null, and such rows are never published",
-		Fix: problem.Do("to publish them: alter table %s alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null",
-			pg.QuoteQualified(table.Schema, table.Name)).
-			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
-	}
-}
-
-// Ahead is an error where a table has rows that did not get their transaction ids here.
-func Ahead(ctx context.Context, conn *pgx.Conn, table slot.Table) error {
-	var there bool
-	if err := conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(table.Schema, table.Name)+" where tx >= pg_snapshot_xmax(pg_current_snapshot()))").Scan(&there); err != nil {
-		return pg.Describe(err)
-	}
-	if there {
-		return window.AheadError(table)
+		return unpollable(o.Definition, "its column "+o.Number+" has no unique index", runInit)
+	case !o.tracking.notNull:
+		const fillSQL = "alter table {table} alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null"
+		fix := problem.Do("to publish them: %s", o.SQL(fillSQL)).
+			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`)
+		return unpollable(o.Definition, "its column tx may be null, and such rows are never published", fix)
 	}
 	return nil
 }
 
-// A row needs a time that stays: how long events wait is told by it. Where no default says when a row was written, this is the
-// application's.
-const writtenSQL = `
-select coalesce((select attname::text from pg_attribute where attrelid = $1::bigint::oid and attname in ('created_at', 'occurred_at')
-  and atttypid = 'timestamptz'::regtype and not attisdropped order by attnotnull desc, attname limit 1), '')`
-
-const markColumnSQL = `
-select coalesce((select format_type(atttypid, -1) || case when attnotnull then ' not null' else '' end
-  from pg_attribute where attrelid = $1::bigint::oid and attname = $2 and attnum > 0 and not attisdropped), ''),
-       exists (select from pg_attribute a where attrelid = $1::bigint::oid and attname = $2 and ` + marks.HasDefaultSQL + `)`
-
-// Marked says why a table cannot have its mark in a column; empty: it can. A default of the column is an error, which has a hint of its own.
-func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox, column string) (problem string, err error) {
-	if !o.Unique && !o.Partitioned { // no index can span partitions: the digests tell rows with one number apart
-		return "", notUniqueError(def.Table, o.Number)
+// checkMarkColumn refuses a table whose new rows cannot be found by the given column.
+func (o *Outbox) checkMarkColumn(name string) error {
+	def, c := o.Definition, o.tracking
+	args := scan.Args{"mark": pg.QuoteIdent(name)}
+	isTime := strings.HasPrefix(c.typeName, "timestamp")
+	switch {
+	case !o.Unique && !o.Partitioned: // in partitions, the digests distinguish rows with the same number
+		fix := problem.Do("create unique index concurrently on %s (%s)", def.Table, pg.QuoteIfNeeded(o.Number))
+		return unpollable(def, "its column "+o.Number+" has no unique index", fix)
+	case c.attnum == 0:
+		fix := problem.Do("if the column was renamed: %s; otherwise set --mark-column to a nullable timestamptz column",
+			o.SQL("alter table {table} rename NEW_NAME to {mark}", args))
+		return unpollable(def, "its mark column "+name+" does not exist", fix)
+	case isTime && c.defaultExpr != "" && !strings.HasPrefix(c.defaultExpr, "NULL::"):
+		const clearSQL = "begin; alter table {table} alter {mark} drop default, alter {mark} drop not null; " +
+			"update {table} set {mark} = null where {mark} >= 'TIME'; commit"
+		fix := problem.Do("drop the default and clear the marks that it set, in one transaction: %s", o.SQL(clearSQL, args)).
+			Warn("TIME is any time before the default was added; an earlier time only causes duplicates")
+		return unpollable(def, "its column "+name+" has a default, so new rows are marked on insert and never published", fix)
+	case !isTime || c.notNull:
+		return unpollable(def, "it has no nullable column "+name+" of type timestamptz", seeTheTable)
 	}
-	var kind string
-	var filled bool
-	if err := conn.QueryRow(ctx, markColumnSQL, int64(def.OID), column).Scan(&kind, &filled); err != nil {
-		return "", pg.Describe(err)
-	}
-	if filled && strings.HasPrefix(kind, "timestamp") {
-		return "", markedAtBirth(def.Table, column)
-	}
-	if kind == "" {
-		return "", &slot.Error{
-			Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its mark column %s does not exist", def.Table, column),
-			HintText: fmt.Sprintf("if the column was renamed: alter table %s rename NEW_NAME to %s; otherwise set --mark-column to a nullable timestamptz column",
-				pg.QuoteQualified(def.Schema, def.Name), pg.QuoteIdent(column)),
-		}
-	}
-	if !strings.HasPrefix(kind, "timestamp") || strings.HasSuffix(kind, "not null") {
-		return "it has no nullable column " + column + " of type timestamptz", nil
-	}
-	if o.Started == "" {
-		if err := conn.QueryRow(ctx, writtenSQL, int64(def.OID)).Scan(&o.Started); err != nil {
-			return "", pg.Describe(err)
-		}
-	}
-	return "", nil
+	return nil
 }
 
-// markedAtBirth says that new rows get their mark from a default. No look finds such a row.
-func markedAtBirth(table slot.Table, column string) error {
-	name, mark := pg.QuoteQualified(table.Schema, table.Name), pg.QuoteIdent(column)
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its column %s has a default, so new rows are marked on insert and never published", table, column),
-		Fix: problem.Do("drop the default and clear the marks that it set, in one transaction: begin; "+
-			"alter table %s alter %s drop default, alter %s drop not null; update %s set %s = null where %s >= 'TIME'; commit",
-			name, mark, mark, name, mark, mark).
-			Warn("TIME is any time before the default was added; an earlier time only causes duplicates"),
+// CheckTransactions refuses a table with rows whose transaction ids this server has not reached.
+func (o *Outbox) CheckTransactions(ctx context.Context, conn *pgx.Conn) error {
+	const aheadSQL = "select exists (select from {table} where tx >= pg_snapshot_xmax(pg_current_snapshot()))"
+	var found bool
+	if err := conn.QueryRow(ctx, o.SQL(aheadSQL)).Scan(&found); err != nil {
+		return pg.Describe(err)
 	}
+	if found {
+		return window.AheadError(o.Definition.Table)
+	}
+	return nil
 }
 
 // noSequenceError gives the statement that adds a sequence column to a table.
@@ -213,16 +169,5 @@ func noSequenceError(def *slot.Definition) error {
 		remark += ". Then index the column, and grant the writers USAGE on its sequence"
 	}
 	sql := fmt.Sprintf("alter table %s add column %s %s", def.Table, name, column)
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: it has no column filled by a sequence with cache 1 and increment 1", def.Table),
-		Fix: problem.SQL(sql).Warn("%s", remark),
-	}
-}
-
-// notUniqueError gives the statement that indexes a table's sequence column.
-func notUniqueError(table slot.Table, column string) error {
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its column %s has no unique index", table, column),
-		HintText: fmt.Sprintf("create unique index concurrently on %s (%s)", table, pg.QuoteIfNeeded(column)),
-	}
+	return unpollable(def, "it has no column filled by a sequence with cache 1 and increment 1", problem.SQL(sql).Warn("%s", remark))
 }

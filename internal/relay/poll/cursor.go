@@ -3,7 +3,7 @@ package poll
 import (
 	"context"
 	"fmt"
-	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -19,24 +19,43 @@ import (
 
 const systemIDSQL = `select coalesce(system_identifier::text, 'unknown') from pg_control_system()`
 
-const findSQL = `
-select outbox, mark_column, system_identifier, database_oid = (select oid from pg_database where datname = current_database()), owner, isfinite(lease_until), done_at, ` + strangeSQL + `
-  from walpost.poll_cursor c where source = $1`
+// storedCursor is a cursor's row, as read without its lease.
+type storedCursor struct {
+	outbox, markColumn string
+	systemID           string
+	sameDatabase       bool
+	owner              string
+	leased             bool // the owner has not released the lease
+	done               cursor.Edge
+	newest             cursor.Snapshot
+	firstFound         *time.Time // when a relay found the first unpublished row, if it has
+	foreignXIDs        bool
+}
 
-// strangeSQL says that a cursor's transaction ids are those of another server: a physical copy that logical replication has fed
-// since has the same system identifier. Here the cursor is written by a transaction that is younger than what the cursor
-// says, but for the one that made it, which may have begun before.
-const strangeSQL = `(select s::text <> '` + string(cursor.Origin) + `' and (pg_snapshot_xmax(s) > pg_snapshot_xmax(pg_current_snapshot()) or
-  (c.xmin::text::bigint - (case when c.epoch = 0 then pg_snapshot_xmin(s) else pg_snapshot_xmax(s) end)::text::bigint) & 4294967295 >= 2147483648)
-  from (select coalesce(c.window_end[cardinality(c.window_end)], c.done_snapshot) as s) newest)`
+// cursorSQL also detects the transaction ids of another server. The system identifier is not enough, since a physical
+// copy that logical replication then feeds keeps it. But on its own server, the row's writer is younger than the
+// stored snapshot. Only the transaction that created the row may have begun earlier.
+const cursorSQL = `
+select outbox, mark_column, system_identifier, database_oid = (select oid from pg_database where datname = current_database()),
+       owner, isfinite(lease_until), done_snapshot::text, done_at, s::text, window_at[1],
+       s::text <> $2 and (pg_snapshot_xmax(s) > pg_snapshot_xmax(pg_current_snapshot()) or
+         (c.xmin::text::bigint - (case when epoch = 0 then pg_snapshot_xmin(s) else pg_snapshot_xmax(s) end)::text::bigint)
+         & 4294967295 >= 2147483648)
+  from walpost.poll_cursor c, coalesce(window_end[cardinality(window_end)], done_snapshot) s where source = $1`
 
-// SystemID names the database cluster. Where the server refuses to say, it is unknown.
+func readCursor(ctx context.Context, conn *pgx.Conn, name string) (c storedCursor, err error) {
+	err = conn.QueryRow(ctx, cursorSQL, name, string(cursor.Origin)).Scan(&c.outbox, &c.markColumn, &c.systemID, &c.sameDatabase,
+		&c.owner, &c.leased, &c.done.Snapshot, &c.done.At, &c.newest, &c.firstFound, &c.foreignXIDs)
+	return c, err
+}
+
+// SystemID returns the cluster's system identifier, or "unknown" if the server refuses the query.
 func SystemID(ctx context.Context, conn *pgx.Conn) (id string, err error) {
 	err = pg.InquireRow(ctx, conn, systemIDSQL).Scan(&id)
 	return id, err
 }
 
-// Missing says that the cursor is not there, or that it was made with another number of shares.
+// Missing returns the error for a cursor that does not exist, or exists with another number of shares.
 func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 	base, _, of := checkpoint.ShareOf(name)
 	all, _ := checkpoint.Cursors(ctx, conn) // they only make the hint better
@@ -52,7 +71,7 @@ func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 	}
 }
 
-// Renamed is an error, unless the table of a cursor is this one, and has another name now.
+// Renamed returns an error unless the cursor's table, which was called outbox, has been renamed to table.
 func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slot.Table) error {
 	was, err := slot.ParseTable(outbox)
 	if err != nil {
@@ -74,21 +93,24 @@ func RenameSQL(name string, table slot.Table) string {
 	return "update walpost.poll_cursor set outbox = " + pg.QuoteLiteral(table.String()) + " where source = " + pg.QuoteLiteral(name)
 }
 
-// CreateSQL makes the cursor of a table, which begins now: what is committed from here on is
-// published. It leaves one alone that is there. After one that was deleted it keeps its distance: events
-// in quarantine have their positions. It begins at no position that a relay can have confirmed last, which would
-// count as one that no operator has moved: those are 5 modulo 8.
+const createSQL = `with made as (
+insert into walpost.poll_cursor (source, outbox, mark_column, system_identifier, database_oid, done_snapshot, position)
+select %s, %s, %s, %s, oid, %s,
+       1 + (select coalesce(trunc(max(lsn - '0/0') / 8) * 8 + %d, 0) from walpost.checkpoint where slot = %[1]s and lsn > '0/0')
+  from pg_database where datname = current_database()
+on conflict do nothing returning *),
+`
+
+// CreateSQL returns the statement that creates a missing cursor. checkpoint.BeginSQL must follow it.
 //
-// A checkpoint of that name tells that there was a cursor before. What waited for that one is not published: that is a
-// gap (I9). Then the checkpoint goes on where the new cursor begins. One of another server is left to the relay,
-// which notes the gap. So checkpoint.BeginSQL comes after this.
+// If a checkpoint shows that the cursor existed before, the rows that were waiting become a gap (I9); the relay records
+// that gap if the checkpoint is another server's. The new positions are far from the old ones, which quarantined events
+// keep. The first is never 5 modulo 8, which would mean that a relay had confirmed it and no operator had moved it.
 func CreateSQL(name string, table slot.Table, marks, systemID string) string {
-	begins := "pg_current_snapshot()"
+	start := "pg_current_snapshot()"
 	if marks != "" {
-		begins = pg.QuoteLiteral(string(cursor.Origin)) + "::pg_snapshot" // the marks tell
+		start = cursor.Origin.SQL() + "::pg_snapshot"
 	}
-	return "with made as (\ninsert into walpost.poll_cursor (source, outbox, mark_column, system_identifier, database_oid, done_snapshot, position)\n" +
-		"select " + pg.QuoteLiteral(name) + ", " + pg.QuoteLiteral(table.String()) + ", " + pg.QuoteLiteral(marks) + ", " + systemID + ", oid, " + begins + ",\n" +
-		"       1 + (select coalesce(trunc(max(lsn - '0/0') / 8) * 8 + " + strconv.Itoa(position.Gap) + ", 0) from walpost.checkpoint where slot = " + pg.QuoteLiteral(name) + " and lsn > '0/0')\n" +
-		"  from pg_database where datname = current_database()\non conflict do nothing returning *),\n" + checkpoint.AnewSQL
+	return fmt.Sprintf(createSQL, pg.QuoteLiteral(name), pg.QuoteLiteral(table.String()), pg.QuoteLiteral(marks),
+		systemID, start, position.Gap) + checkpoint.AnewSQL
 }

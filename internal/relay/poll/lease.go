@@ -16,12 +16,12 @@ import (
 // claim checks the cursor and takes its lease.
 func (s *Stream) claim(ctx context.Context) error {
 	c := s.cursor
-	found, err := find(ctx, c.Conn, c.Name, s.opt.Table, s.opt.Marks)
+	found, err := checkedCursor(ctx, c.Conn, s.opt)
 	if err != nil {
 		return err
 	}
 	err = pg.InTransaction(ctx, c.Conn, func() error {
-		if found.renamed && !c.Unmoved {
+		if found.outbox != s.opt.Table.String() && !c.Unmoved {
 			if _, err := c.Conn.Exec(ctx, RenameSQL(c.Name, s.opt.Table)); err != nil {
 				return err
 			}

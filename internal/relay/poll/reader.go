@@ -33,17 +33,16 @@ func newReader(ctx context.Context, conn *pgx.Conn, opt Options) (reader, *scan.
 	if err != nil {
 		return nil, nil, err
 	}
-	o, err := Columns(ctx, conn, def)
+	o, err := Columns(ctx, conn, def, opt.Marks)
 	if err != nil {
 		return nil, nil, err
 	}
+	t := &o.Table
 	if opt.Marks == "" {
-		t := o.table(def)
-		return window.New(t, o.txAt, opt.Initial), t, cmp.Or(unpollable(opt.Table, o.lacks()), o.checkTx(opt.Table), checkShareKey(opt, ""))
+		return window.New(t, o.tracking.attnum, opt.Initial), t, cmp.Or(o.checkTx(), checkShareKey(opt, ""))
 	}
-	fault, err := Marked(ctx, conn, def, o, opt.Marks)
-	t := o.table(def)
+	t.Written = cmp.Or(t.Written, o.eventTime) // without snapshots, only the row can show how long it has waited
 	key := opt.Key.of(def)
 	r := marks.New(t, marks.Options{Cursor: opt.Cursor, Column: opt.Marks, ID: opt.ID.of(def), Key: key, Log: opt.Log})
-	return r, t, cmp.Or(err, unpollable(opt.Table, fault), checkShareKey(opt, key))
+	return r, t, checkShareKey(opt, key)
 }

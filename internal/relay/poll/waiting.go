@@ -9,15 +9,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
 )
 
 const (
-	progressSQL = `select done_snapshot::text, coalesce(window_end[cardinality(window_end)], done_snapshot)::text,
-       mark_column, done_at, window_at[1], ` + strangeSQL + ` from walpost.poll_cursor c where source = $1`
-
 	waitingSQL = `select count(*), min(started) from (select {written} as started from {pending} limit {limit}) r`
 
 	checksumSQL = `encode(sha256(convert_to((to_jsonb(w.*) - {mark_name})::text, getdatabaseencoding())), 'hex')`
@@ -30,28 +26,23 @@ const (
 // unpublished describes the rows that a cursor has not passed.
 type unpublished struct {
 	scan.Pending
-	table      *scan.Table
-	markColumn string
-	found      *time.Time // when a relay found the first of them, if it has
+	storedCursor
+	table *scan.Table
 }
 
-func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key) (u unpublished, err error) {
-	var done, newest cursor.Snapshot
-	var doneAt time.Time
-	var foreign bool
-	if err := conn.QueryRow(ctx, progressSQL, name).Scan(&done, &newest, &u.markColumn, &doneAt, &u.found, &foreign); err != nil {
-		return u, pg.Describe(err)
-	}
-	if foreign {
-		return u, stranger(name, doneAt)
-	}
-	r, t, err := newReader(ctx, conn, Options{Cursor: name, Table: table, Marks: u.markColumn, Key: key})
+func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key) (unpublished, error) {
+	c, err := readCursor(ctx, conn, name)
 	if err != nil {
-		return u, err
+		return unpublished{}, pg.Describe(err)
 	}
-	u.table = t
-	u.Pending = r.Pending(done, newest)
-	return u, nil
+	if c.foreignXIDs {
+		return unpublished{}, foreignXIDsError(name, c.done.At)
+	}
+	r, t, err := newReader(ctx, conn, Options{Cursor: name, Table: table, Marks: c.markColumn, Key: key})
+	if err != nil {
+		return unpublished{}, err
+	}
+	return unpublished{r.Pending(c.done.Snapshot, c.newest), c, t}, nil
 }
 
 // Waiting counts the rows that a cursor has not passed, up to limit. It also returns when the oldest was written, or
@@ -78,7 +69,7 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 	if err != nil {
 		return 0, since, pg.Describe(err)
 	}
-	if known := cmp.Or(oldest, u.found); known != nil && rows > 0 {
+	if known := cmp.Or(oldest, u.firstFound); known != nil && rows > 0 {
 		since = *known
 	}
 	return rows, since, nil

@@ -73,7 +73,7 @@ func (o *observer) readEarlierPolling(ctx context.Context, t slot.Table) error {
 			return o.primary.QueryRow(ctx, sql, o.Slot).Scan(&s.proven)
 		}
 	case s.columns.Tx:
-		s.unfit = poll.Ahead(ctx, o.primary, t)
+		s.unfit = s.columns.CheckTransactions(ctx, o.primary)
 		s.touched = o.own.lacking && mayHaveRows("tx > '"+beforeAll+"'")
 		if s.touched {
 			return o.primary.QueryRow(ctx, "select "+polledTable{Table: t}.hasCommentSQL()).Scan(&s.proven)
@@ -94,18 +94,7 @@ func polledColumns(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn
 	if err != nil {
 		return poll.Outbox{}, err
 	}
-	columns, err := poll.Columns(ctx, conn, def)
-	if err != nil {
-		return poll.Outbox{}, err
-	}
-	why := columns.Unfit()
-	if markColumn != "" {
-		why, err = poll.Marked(ctx, conn, def, columns, markColumn)
-	}
-	if err == nil && why != "" {
-		err = newError(slot.ErrTable, "table "+t.String()+" cannot be polled: "+why, `see "The table" in docs/polling.md`)
-	}
-	return *columns, err
+	return poll.Columns(ctx, conn, def, markColumn)
 }
 
 const droppedTablesSection = `see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -30,7 +31,7 @@ func installed(source Source) *scenario {
 	s.tables = map[slot.Table]tableState{box: {def: &slot.Definition{Table: box}}}
 	s.publication.found = &slot.Publication{Insert: true}
 	s.slot = slotState{info: slot.Info{Exists: true}, stored: &checkpoint.Checkpoint{PublishedBefore: "7"}}
-	s.polling.columns = poll.Outbox{Tx: true, Indexed: true, Unique: true}
+	s.polling.columns = poll.Outbox{Tx: true, Prepared: true}
 	s.polling.cursors = map[string]*checkpoint.Cursor{"s": {Outbox: box.String()}}
 	return s
 }
@@ -200,7 +201,7 @@ func TestRiskWarnings(t *testing.T) {
 		"by done":                     of(risks{partitionKeys: []partitionKey{{Column: "created_at"}, {Column: "done"}, {Column: "done"}}}),
 		"partition rest":              of(risks{defaultPartitions: []string{"rest", "more"}}),
 		"PostgreSQL 14":               of(risks{attachLoses: true}),
-		"box (n) where sent is null":  {markIndexWarning(box, poll.Outbox{Number: "n"}, "sent", []string{"box"})},
+		"box (n) where sent is null":  {markIndexWarning(box, poll.Outbox{Table: scan.Table{Definition: &slot.Definition{}, Number: "n"}}, "sent", []string{"box"})},
 		"walpost recover":             {neighbour{Neighbour: old}.describe("s", false)},
 		"--leave-gap":                 {neighbour{Neighbour: old, exists: true}.describe("s", false)},
 		"walpost.poll_cursor":         {neighbour{Neighbour: cursor, exists: true}.describe("s", false)},

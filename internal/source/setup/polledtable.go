@@ -113,7 +113,7 @@ func (p *planner) planTxColumn(t slot.Table, step *Step) {
 	if p.tables[t].def == nil {
 		const why = "-- The transaction id tx identifies new rows, and the sequence column seq determines their order.\n"
 		step.sql = append(step.sql, why+table.addColumnSQL(), table.addIndexesSQL())
-	} else if !p.polling.columns.IsPrepared() {
+	} else if !p.polling.columns.Prepared {
 		step.State = Upgraded
 		p.add(Step{phase: preparing, run: table.upgrade})
 	}

@@ -126,7 +126,7 @@ func TestPollScriptIsPlainSQL(t *testing.T) {
 			must.OK(t, err)
 			indexes := selectOne[int](t, db, "select count(*) from pg_indexes where tablename = 'outbox_events'")
 			newRows := selectOne[int](t, db, "select count(*) from outbox_events where tx > '3'")
-			if !has.IsPrepared() || indexes != 2 || newRows != 1 {
+			if !has.Prepared || indexes != 2 || newRows != 1 {
 				t.Errorf("the table has %+v, %d indexes and %d new rows", has, indexes, newRows)
 			}
 		})

@@ -14,11 +14,8 @@ import (
 )
 
 const (
-	// HasDefaultSQL is the condition that the pg_attribute a has a default other than null.
-	HasDefaultSQL = `(a.atthasdef and exists (select from pg_attrdef d
- where d.adrelid = a.attrelid and d.adnum = a.attnum and pg_get_expr(d.adbin, d.adrelid) not like 'NULL::%'))`
-
-	intactSQL = `select 0 from pg_attribute a where attrelid = c.oid and attname = {name} and not attnotnull and not ` + HasDefaultSQL
+	intactSQL = `select 0 from pg_attribute where attrelid = c.oid and attname = {name} and not attnotnull and not (atthasdef and exists (
+select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) not like 'NULL::%'))`
 
 	// shareSQL is {and_share}. md5 is the same in every version of PostgreSQL. Without the case, the server expects
 	// so few rows that it sorts all waiting ones in each search.

@@ -101,7 +101,7 @@ func (t *Table) readValue(ctx context.Context, conn *pgx.Conn, args Args) (value
 	return value, size, err
 }
 
-// closing is the end of a row, after which its connection is not needed.
+// closing is an empty reader at the end of a row, which closes the row's connection.
 type closing func()
 
 func (end closing) Read([]byte) (int, error) {
@@ -109,7 +109,7 @@ func (end closing) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// pieces reads a long value. One query gives them all: to print the value for each would take long.
+// pieces reads a long value with a single query, so that the server prints the value only once.
 type pieces struct {
 	ctx  context.Context
 	conn *pgx.Conn
