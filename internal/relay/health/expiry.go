@@ -63,9 +63,13 @@ func (f *Facts) AddLossyTopics(lossy []string, keptEvents func(topic string) boo
 		}
 		report := func(code Code, topics []string) Finding {
 			alter := "kafka-configs.sh " + toolFlags + " --alter --entity-type topics --entity-name " + shell.Quote(topics[0]) + " --add-config " + rule.fix
-			return finding(code, rule.text+" in "+Plural(len(topics), "topic")+": "+FirstNames(topics),
-				problem.Do(`run "%s", and republish deleted events with %q`, problem.Literal(alter), walpost.Replay).
-					Or("if the setting is intended, list the topic in topics.lossy"))
+			const accept = "if the setting is intended, list the topic in topics.lossy"
+			correct := problem.Do(`run "%s", and republish deleted events with %q`, problem.Literal(alter), walpost.Replay)
+			hint := correct.Or(accept)
+			if code == TopicLossy { // ending an intended compaction would expire the last value of every key
+				hint = problem.Do(accept).Else("otherwise %s", correct)
+			}
+			return finding(code, rule.text+" in "+Plural(len(topics), "topic")+": "+FirstNames(topics), hint)
 		}
 		if topics := switched[true]; topics != nil {
 			f.Found = append(f.Found, report(rule.code, topics))

@@ -60,6 +60,7 @@ func TestIncidentAlerts(t *testing.T) {
 		"compaction":         {TopicCompacted, Page, "--entity-name t ", "", topic("compact", time.Minute, true)},
 		"short retention":    {TopicRetention, Page, "--entity-name t ", "", topic("delete", time.Minute, true)},
 		"always compacted":   {TopicLossy, Ticket, "--entity-name t ", "", topic("compact,delete", time.Hour, false)},
+		"meant to compact":   {TopicLossy, Ticket, "topics.lossy", "", topic("compact", time.Hour, false)},
 		"expiring certificate": {CertificateExpiring, Ticket, RenewBroker, "", func(f *Facts) {
 			f.NoteExpiry(Postgres, RenewServer, &x509.Certificate{NotAfter: noon.AddDate(0, 1, 0)})
 			f.NoteExpiry(Kafka, RenewBroker, &x509.Certificate{NotAfter: noon.AddDate(0, 0, 3)})
