@@ -94,7 +94,7 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 		}
 	}
 	if !p.Protection.Usable {
-		p.find(LevelFinding, p.Protection.Text, problem.Do("run init as the plan's steps show; events that Debezium has published are deduplicated either way"))
+		p.find(LevelFinding, p.Protection.Text, problem.Do("once no decision is pending, the plan's steps show how to run init; events that Debezium has published are deduplicated either way"))
 	}
 	if err := p.lookAtOtherReaders(ctx, conn, &opt); err != nil {
 		return nil, err
