@@ -33,6 +33,7 @@ const (
 	Compatible Shard = "compatible" // a real Debezium, and the examples in other languages
 	Builds     Shard = "builds"     // the image, a release, mutants and the test kit's own servers
 	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
+	Recipes    Shard = "recipes"    // the procedures of the manual, taken from their pages
 )
 
 // Long skips the test unless tier 2 is enabled.
