@@ -62,7 +62,11 @@ func ExampleStatements() {
 func ExampleFS() {
 	files, err := outbox.FS(outbox.SchemaOptions{Parts: outbox.Consumption})
 	check(err)
-	f, err := files.Open("00001_walpost_consumer.up.sql") // goose.SetBaseFS(files)
+	// Each part needs its own version table, because its files are numbered from 1:
+	//
+	//	goose.NewProvider(goose.DialectPostgres, db, files,
+	//		goose.WithTableName("walpost_consumption_version"), goose.WithDisableGlobalRegistry(true))
+	f, err := files.Open("00001_walpost_consumer.up.sql")
 	check(err)
 	fmt.Println(f.Close())
 	// Prints:

@@ -222,6 +222,12 @@ func text(list []string) string {
 // as goose, golang-migrate and Atlas take them. There are no files that go back:
 // dropping an outbox loses events. Choose between a tool's bookkeeping and
 // Migrate's; Migrate takes over what it finds.
+//
+// Call FS once for Writing and once for Consumption, and give each its own version table:
+// goose.WithTableName, or MigrationsTable in golang-migrate. The files are numbered from 1, so in a
+// table shared with other migrations, a tool silently skips those whose numbers it has recorded.
+// The numbers also depend on Parts, so never change the Parts of a version table.
+// See docs/examples/migrations/README.md, which also shows how to leave a shared table.
 func FS(o SchemaOptions) (fs.FS, error) {
 	objects, err := o.objects()
 	if err != nil {
