@@ -1,0 +1,90 @@
+package contract
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// TestAlembicRecipe creates walpost's tables in a revision, as docs/recipes.md describes. With that page's filter,
+// the next generated revision changes only the service's own tables.
+func TestAlembicRecipe(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	alembic := example{
+		name:    "Alembic",
+		needs:   []string{"python3", "pip3"},
+		dir:     "test/contract/testdata/alembic",
+		install: pipInstall,
+		env:     []string{"PYTHONPATH={home}/packages"},
+	}.prepare(t)
+	dsn := asURL(t, testkit.Postgres(t, 0).NewDB(t))
+	dir := t.TempDir()
+	env := append(alembic.env, "DATABASE_URL="+dsn, "PROJECT="+dir, "RELAY="+program(t, "cmd/walpost"))
+	shell := func(script string) string {
+		t.Helper()
+		const prelude = `cd "$PROJECT"; walpost() { "$RELAY" "$@"; }; alembic() { python3 -m alembic "$@"; }; `
+		p := startProcess(t, env, "bash", "-ec", prelude+script)
+		p.must(0)
+		return p.output()
+	}
+	write := func(name, text string) {
+		must.OK(t, os.WriteFile(filepath.Join(dir, "migrations", name), []byte(text), 0o644))
+	}
+	propose := func() []string {
+		text := shell("alembic revision --autogenerate --rev-id 2 -m next; cat migrations/versions/2_next.py")
+		upgrade, _, _ := strings.Cut(text, "def downgrade")
+		return regexp.MustCompile(`op\.\w+\([^,)]*`).FindAllString(upgrade, -1)
+	}
+	general := codeBlocks(t, "recipes.md", "Migration tools and test databases")
+	python := codeBlocks(t, "recipes.md", "Alembic")
+	environment, err := os.ReadFile("testdata/alembic/env.py")
+	must.OK(t, err)
+
+	shell("alembic init migrations; cd migrations/versions; " + general[0])
+	write("env.py", string(environment))
+	write("versions/1_walpost.py", "revision = '1'\ndown_revision = None\n"+python[0])
+	shell(`alembic upgrade head; walpost init --dsn "$DATABASE_URL"`)
+	testkit.Exec(t, dsn, "create table obsolete (id int)")
+	unfiltered := propose()
+	if !slices.Contains(unfiltered, "op.drop_table('processed_events'") {
+		t.Errorf("without the filter, got %q, want the consumer's tables dropped", unfiltered)
+	}
+
+	shell("rm migrations/versions/2_next.py")
+	write("env.py", strings.Replace(string(environment), "include_object = None  # FILTER", python[1], 1))
+	got := propose()
+	want := []string{"op.create_table('account'", "op.drop_table('obsolete'"}
+	if !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+
+	// SQLAlchemy and psycopg must not have taken a colon or a percent sign for a parameter.
+	const functionsSQL = `select prosrc from pg_proc where pronamespace = 'public'::regnamespace or proname = 'append_only'`
+	conn := testkit.Connect(t, dsn)
+	rows, err := conn.Query(t.Context(), functionsSQL)
+	must.OK(t, err)
+	bodies, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	must.OK(t, err)
+	printed := shell("cat migrations/versions/*.sql")
+	for _, body := range bodies {
+		if !strings.Contains(printed, body) {
+			t.Errorf("this function differs from the printed one:\n%s", body)
+		}
+	}
+
+	_, err = conn.Exec(t.Context(), "truncate outbox_events")
+	if err == nil {
+		t.Error("the migration's outbox allows TRUNCATE")
+	}
+	testkit.Exec(t, dsn, general[1], "truncate outbox_events")
+}

@@ -1,0 +1,24 @@
+"""Alembic's environment for a service with one table. The test inserts the manual's filter."""
+
+import os
+
+from alembic import context
+from sqlalchemy import Column, MetaData, Table, Text, Uuid, create_engine, make_url
+
+metadata = MetaData()
+Table("account", metadata, Column("id", Text, primary_key=True))
+# Like the SQLAlchemy example, the service maps only some columns of the outbox.
+Table("outbox_events", metadata, Column("event_id", Uuid, primary_key=True))
+
+include_object = None  # FILTER
+
+url = make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg")
+with create_engine(url).connect() as connection:
+    context.configure(
+        connection=connection,
+        target_metadata=metadata,
+        include_schemas=True,
+        include_object=include_object,
+    )
+    with context.begin_transaction():
+        context.run_migrations()
