@@ -130,6 +130,7 @@ func TestFloors(t *testing.T) {
 		return []Drain{
 			drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byDiscard, 0, 1),
 			drainOf(phaseBacklog, byKafka, 0, 1), drainOf(phaseBig, byKafka, 0, 1),
+			drainOf(phaseSingle, byReceiver, 0, 1), drainOf(phaseSingle, byKafka, 0, 1),
 		}
 	}
 	for _, tt := range []struct {
@@ -206,6 +207,7 @@ CPU with crash protection against without, steady load                        �
 latency p99 with crash protection against without                             –   ≤ 1.25  not measured
 slowest start after kill -9, small transactions, 100,000 records of tail      –    ≤ 2 s  not measured
 duplicates after kill -9                                                      –      ≤ 0  not measured
+single rows: rate against fastest reader                                      –    ≥ 0.9  not measured
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("report (-want +got):\n%s", diff)

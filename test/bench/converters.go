@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/testkit/registry"
@@ -81,32 +82,31 @@ func (r *rig) startConnector(ctx context.Context, j job, topicName string, more 
 	return r.launch(ctx, topicName, []string{"--debezium", file, "--brokers", strings.Join(r.cluster.Addr(), ",")})
 }
 
-// formatFloors are the goals for a connector file or CloudEvents; none if that was not measured.
-func formatFloors(r *Report) (floors []Floor) {
-	if row := r.row(phaseSingle, byText); row.Runs > 0 {
-		floors = append(floors,
-			Floor{Name: "single rows: rate against fastest reader", Least: true, Limit: 0.9, Value: median(r.row(phaseSingle, byKafka).Ratio)},
-			Floor{Name: "single rows, " + byText + ": rate against fastest reader", Least: true, Limit: 0.8, Value: median(row.Ratio)})
+// formatFloors returns the goals of a row that used a connector file or CloudEvents.
+func formatFloors(row Row) []Floor {
+	name := row.Consumer
+	if row.Phase == phaseSingle {
+		name = "single rows, " + name
 	}
-	if row := r.row(phaseBacklog, byCloudEvents); row.Runs > 0 {
-		floors = append(floors, Floor{Name: byCloudEvents + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)})
+	rate := Floor{Name: name + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)}
+	cpu := Floor{Name: name + ": CPU against own routing", Limit: 1.3, Value: median(row.CPURatio)}
+	allocs := Floor{Name: name + ": allocations per event", Limit: 1, Value: median(row.Allocs)}
+	peak := Floor{Name: name + ": peak RSS", Limit: 50, Unit: " MB", Value: median(row.PeakRSSMB)}
+	if row.Consumer == byCloudEvents {
+		return []Floor{rate}
 	}
-	for _, f := range formats {
-		row := r.row(phaseBacklog, f.walpost)
-		if row.Runs == 0 {
-			continue
-		}
-		cpu, allocs := 1.3, 1.0
-		if f.expanded {
-			cpu, allocs = 2.5, 3
-		}
-		floors = append(floors,
-			Floor{Name: f.walpost + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)},
-			Floor{Name: f.walpost + ": CPU against own routing", Limit: cpu, Value: median(row.CPURatio)},
-			Floor{Name: f.walpost + ": allocations per event", Limit: allocs, Value: median(row.Allocs)},
-			Floor{Name: f.walpost + ": peak RSS", Limit: 50, Unit: " MB", Value: median(row.PeakRSSMB)})
+	i := slices.IndexFunc(formats, func(f format) bool { return f.walpost == row.Consumer })
+	if i < 0 {
+		return nil
 	}
-	return floors
+	if formats[i].expanded {
+		cpu.Limit = 2.5
+		allocs.Limit = 3
+	}
+	if row.Phase == phaseSingle && row.Consumer == byText {
+		rate.Limit = 0.8
+	}
+	return []Floor{rate, cpu, allocs, peak}
 }
 
 // formatTable has one line of medians for each row. Rates include the start.

@@ -107,7 +107,8 @@
 // the whole process from its start to its last event, its memory the peak of the
 // resident set. Anonymous memory is that peak without the binary's pages.
 // At the end the floors are checked; the exit code is 1 if one is
-// missed.
+// missed. Rates include the start, so a small backlog can miss its floor. With -quick -baseline,
+// only the comparison decides the exit code.
 //
 // # Optimizations that did not help
 //

@@ -1,9 +1,6 @@
 package main
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Floor is a value that must not be missed.
 type Floor struct {
@@ -35,18 +32,22 @@ func (f *Floor) bound() string {
 	return fmt.Sprintf("%s %g%s", sign, f.Limit, f.Unit)
 }
 
+// maxLatencyP99 is the goal, in milliseconds, for rates up to latencyRate.
+const maxLatencyP99 = 20
+
 // checkFloors compares a report with what must hold on any machine.
 func checkFloors(r *Report) []Floor {
 	floors := []Floor{
 		{Name: "discarding sink against fastest reader, backlog", Least: true, Limit: 0.45, Value: r.Ratios.Discard},
 		{Name: "CPU per event into Kafka, backlog", Limit: 12, Unit: " µs", Value: r.Walpost.CPUMicros},
 		{Name: "peak RSS, one large transaction", Limit: 80, Unit: " MB", Value: r.Walpost.BigRSSMB},
-		{Name: "latency p99", Limit: 20, Unit: " ms"},
+		{Name: "latency p99", Limit: maxLatencyP99, Unit: " ms"},
 		{Name: "CPU with crash protection against without, backlog", Limit: 1.03},
 		{Name: "CPU with crash protection against without, steady load", Limit: 1.03},
 		{Name: "latency p99 with crash protection against without", Limit: 1.25},
 		{Name: "slowest start after kill -9, small transactions, 100,000 records of tail", Limit: 2, Unit: " s"},
 		{Name: "duplicates after kill -9", Limit: 0},
+		{Name: "single rows: rate against fastest reader", Least: true, Limit: 0.9, Value: r.Ratios.SingleKafka},
 	}
 	if r.Latency != nil {
 		floors[3].Value = &r.Latency.P99
@@ -57,10 +58,17 @@ func checkFloors(r *Report) []Floor {
 			floors[4+i].Value = v
 		}
 	}
-	if goals := formatFloors(r); len(goals) > 0 {
-		return append(slices.DeleteFunc(floors, func(f Floor) bool { return f.Value == nil }), goals...)
+	for _, l := range r.Latencies {
+		if l.Rate <= latencyRate {
+			name := fmt.Sprintf("latency p99 at %d events/s", l.Rate)
+			floors = append(floors, Floor{Name: name, Limit: maxLatencyP99, Unit: " ms", Value: &l.P99})
+		}
 	}
-	return floors
+	for _, row := range r.Rows {
+		floors = append(floors, formatFloors(row)...)
+	}
+	floors = append(floors, applicationFloors(r.Application)...)
+	return append(floors, lifeFloors(r)...)
 }
 
 // lifeFloors are those of the phases cleanup and verify.

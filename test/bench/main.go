@@ -121,7 +121,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 				code = 1
 			}
 		}
-		return code // its floors are for the full size
+		if opt.quick {
+			return code // the floors are for the full size
+		}
 	}
 	for _, f := range report.Floors {
 		if f.missed() {
@@ -139,7 +141,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
 	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
-	flags.IntVar(&opt.single, "single", 100_000, "transactions of one row")
+	flags.IntVar(&opt.single, "single", 250_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction, or of the update of -busy")
 	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s")
 	flags.DurationVar(&opt.away, "away", 0, "stop Kafka for so long while the rows of -events are written, look at the relay's memory, and measure nothing else that -only does not name; 0 not at all")
@@ -488,6 +490,6 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		}
 	}
 	report.Latencies, report.Growth, report.Application = latencies, grown, application
-	report.Floors = append(append(report.Floors, applicationFloors(application)...), lifeFloors(report)...)
+	report.Floors = checkFloors(report)
 	return report, nil
 }

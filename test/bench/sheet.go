@@ -96,7 +96,8 @@ func sheetReport(floors []Floor, sheets ...*Sheet) *Report {
 	var peaks []float64
 	for _, s := range sheets {
 		for _, row := range s.Rows {
-			if peak := row.Values[colMemory.key]; row.Consumer == byKafka && peak != nil {
+			peak := row.Values[colMemory.key]
+			if peak != nil && slices.Contains([]string{byKafka, byProtocol1, byFallback}, row.Consumer) {
 				peaks = append(peaks, peak.Median)
 			}
 		}
