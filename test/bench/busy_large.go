@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/testkit/debezium"
 )
 
 // The relays of the part "large", besides byTuned and byKafka, which runs with --streaming here.
@@ -72,8 +71,7 @@ func (b *busyBench) runLargeTrial(ctx context.Context, trial largeTrial, name st
 	if err = errors.Join(err, b.offsets.create(ctx, timedTopic(name, partitions))); err != nil {
 		return err
 	}
-	worker, err := debezium.Start(ctx, debezium.Options{Connector: config, Brokers: b.cluster.Addr(), Log: b.say,
-		Worker: map[string]string{"connector.client.config.override.policy": "All"}})
+	worker, err := b.startDebezium(ctx, name, config)
 	if err != nil {
 		return err
 	}

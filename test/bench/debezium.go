@@ -11,6 +11,9 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
+// debeziumVersion is the release that startDebezium runs.
+const debeziumVersion = "3.7.1.Final"
+
 // tuned is what raises Debezium's rate and lowers its latency.
 func tuned() map[string]string {
 	return map[string]string{
@@ -40,6 +43,19 @@ func (r *rig) connector(slotName, topicName string, more map[string]string) (map
 	return config, nil
 }
 
+// startDebezium starts a Connect worker with one connector, and notes the version for the report.
+func (r *rig) startDebezium(ctx context.Context, name string, config map[string]string) (*debezium.Process, error) {
+	r.debezium = debeziumVersion
+	return debezium.Start(ctx, debezium.Options{
+		Name:      name,
+		Connector: config,
+		Brokers:   r.offsets.brokers,
+		Version:   debeziumVersion,
+		Worker:    map[string]string{"connector.client.config.override.policy": "All"},
+		Log:       r.say,
+	})
+}
+
 // drainDebezium runs a Connect worker with one connector. Its CPU and memory are
 // those of the JVM from its launch to the last record; the time that a JVM takes
 // to start is in the whole rate, not in the rate from the first record to the
@@ -54,9 +70,7 @@ func (r *rig) drainDebezium(ctx context.Context, j job, d *Drain, more map[strin
 		return err
 	}
 	d.Start = time.Now()
-	p, err := debezium.Start(ctx, debezium.Options{Connector: config, Brokers: r.cluster.Addr(), Log: r.say, Worker: map[string]string{
-		"connector.client.config.override.policy": "All",
-	}})
+	p, err := r.startDebezium(ctx, j.slot, config)
 	if err != nil {
 		return err
 	}

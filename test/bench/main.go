@@ -15,8 +15,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/walpost/walpost/internal/testkit/debezium"
 )
 
 // The phases, in the order in which they run.
@@ -383,11 +381,6 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		report = &Report{At: time.Now().UTC(), Machine: machine, Application: application, Floors: applicationFloors(application)}
 		return report, nil
 	}
-	if opt.debezium || opt.tuned { // a download must not count as its start
-		if _, err := debezium.Jars(ctx, "", say); err != nil {
-			return nil, err
-		}
-	}
 	r, err := newRig(ctx, opt, say)
 	defer func() { err = errors.Join(err, r.close()) }()
 	if err != nil {
@@ -412,11 +405,17 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		if report, err = measure(ctx, opt); err != nil {
 			return nil, err
 		}
+		machine.Debezium = r.debezium
 		report.At, report.Machine = time.Now().UTC(), machine
 		return report, nil
 	}
 	plain := append(r.readers(), byKafka)
 	want := opt.wants
+	if opt.debezium || opt.tuned { // downloading its jars, or reading them from disk, must not count as its start
+		if _, err := r.backlog(ctx, phase{"download", rowsPerTx, rowsPerTx, 1, []string{byTuned}}); err != nil {
+			return nil, err
+		}
+	}
 	if opt.warmUp > 0 {
 		if _, err := r.backlog(ctx, phase{"warmup", opt.warmUp, rowsPerTx, 1, plain}); err != nil {
 			return nil, err
@@ -468,6 +467,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 			return nil, err
 		}
 	}
+	machine.Debezium = r.debezium
 	report = newReport(machine, drains, latency, crash)
 	if opt.away > 0 {
 		if report.Away, err = r.away(ctx, opt.events, opt.away); err != nil {

@@ -46,6 +46,7 @@ type Machine struct {
 	Go       string `json:"go"`
 	Postgres string `json:"postgres"`
 	Kafka    string `json:"kafka"`
+	Debezium string `json:"debezium,omitempty"`
 	Receiver string `json:"receiver"` // programs that stand for the walsender's limit
 	LoadAvg  string `json:"load_average_at_start"`
 }

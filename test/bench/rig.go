@@ -35,6 +35,7 @@ type rig struct {
 	offsets  *offsets
 	walpost  string // the product's binary
 	other    string // the binary of -other
+	debezium string // the version that startDebezium has run, if any
 	discard  string // ours
 	loop     string // what people write who have no relay
 	receiver string // pg_recvlogical; empty if there is none

@@ -80,6 +80,9 @@ func optional(v *float64, digits int) string {
 func (r *Report) print(w io.Writer) error {
 	m := r.Machine
 	servers := m.Postgres
+	if m.Debezium != "" {
+		servers += ", Debezium " + m.Debezium
+	}
 	if m.Kafka != "" {
 		servers += ", " + m.Kafka + "; limit measured with " + m.Receiver
 	}
