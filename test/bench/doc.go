@@ -103,6 +103,9 @@
 // then checked for missing and doubled events. Blocks are those of the table and its indexes. Their growth is taken
 // against at least one scan of the table.
 //
+// The parts poll and marks also take -repeat and -other. The builds alternate, each on a new backlog. In the median
+// of the rounds, this build must reach 0.95 of the other's rate, and read no more blocks.
+//
 // The relay is always a process of its own: its CPU is user and system time of
 // the whole process from its start to its last event, its memory the peak of the
 // resident set. Anonymous memory is that peak without the binary's pages.

@@ -153,7 +153,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic")
-	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; use -repeat 20 or more")
+	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; use -repeat 20 or more, or 6 with -size")
 	flags.BoolVar(&opt.tls, "tls", true, "readers and relays connect to PostgreSQL over TLS")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
@@ -277,11 +277,11 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	if opt.size {
 		known, opt.only = sizeParts, sizeParts
-		if err := opt.restrict(flags, "size", 0, "rows", "backlogs", "binary"); err != nil {
+		if err := opt.restrict(flags, "size", 0, "rows", "backlogs", "binary", "other"); err != nil {
 			return opt, err
 		}
-		if opt.runs > 1 || opt.latency > 0 || opt.profiles != "" {
-			return opt, errors.New("-repeat, -latency and -profile cannot be used with -size")
+		if opt.latency > 0 || opt.profiles != "" {
+			return opt, errors.New("-latency and -profile cannot be used with -size")
 		}
 		if opt.sizes == nil {
 			opt.sizes = []int{1_000_000, 10_000_000}
@@ -297,6 +297,13 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		for _, name := range opt.only {
 			if !slices.Contains(known, name) {
 				return opt, fmt.Errorf("there is no phase %q; there are %s", name, strings.Join(known, ", "))
+			}
+		}
+	}
+	if opt.size && opt.runs > 1 { // -other implies several rounds
+		for _, part := range opt.only {
+			if part != phasePoll && part != partMarks {
+				return opt, errors.New("with -size, -repeat and -other need -only poll, marks or both")
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,6 +28,8 @@ var (
 	colTemporary   = column{"temporary_files_mb", "temporary MB", 0}
 	colMissing     = column{"missing", "missing", 0}
 	colDoubled     = column{"doubled", "doubled", 0}
+	colRateRatio   = column{"rate_against_other_build", "rate", 3}
+	colBlocksRatio = column{"blocks_against_other_build", "blocks", 4}
 )
 
 // createNumbered creates a narrow outbox, and a procedure that writes events whose payload is their number.
@@ -52,9 +55,9 @@ type backlogJob struct {
 	run     step // publishes the backlog
 }
 
-// newBacklogJob returns the job of one of backlogParts.
-func (r *rig) newBacklogJob(part string, events int) backlogJob {
-	o := &largeOutbox{rig: r, name: fmt.Sprintf("bench_%s_%d", part, events), rows: historyRows + events}
+// newBacklogJob returns the job of one of backlogParts. The trial's number makes its name unique.
+func (r *rig) newBacklogJob(part string, events, trial int) backlogJob {
+	o := &largeOutbox{rig: r, name: fmt.Sprintf("bench_%s_%d_%d", part, events, trial), rows: historyRows + events}
 	settle := o.command("drain")
 	interrupt := inOrder()
 	switch part {
@@ -73,37 +76,109 @@ func (r *rig) newBacklogJob(part string, events int) backlogJob {
 	return backlogJob{o, part, inOrder(publish(historyRows), o.stopRelay), inOrder(interrupt, publish(o.rows))}
 }
 
-// measureLargeBacklogs adds the sheet and the floors of the selected backlogParts to the report.
+// backlogSheets collects the rounds of the backlogParts.
+type backlogSheets struct {
+	own, other, ratios *Sheet
+}
+
+func newBacklogSheets() backlogSheets {
+	columns := []column{colJobSeconds, colEventMicros, colEventBlocks, colTemporary, colMissing, colDoubled, colMemory, colAnonymous}
+	return backlogSheets{
+		own:    newSheet("a large backlog, starts included", columns...),
+		other:  newSheet("the same with the other build", columns...),
+		ratios: newSheet("this build against the other, round by round", colRateRatio, colBlocksRatio),
+	}
+}
+
+// add records one round of a part. Without -other, other is nil.
+func (s backlogSheets) add(size, part string, own, other values) {
+	s.own.add(size, part, own)
+	if other == nil {
+		return
+	}
+	s.other.add(size, part, other)
+	s.ratios.add(size, part, values{
+		colRateRatio:   other[colEventMicros] / own[colEventMicros],
+		colBlocksRatio: own[colEventBlocks] / other[colEventBlocks],
+	})
+}
+
+// floors returns this build's own goals, followed by those against the other build.
+func (s backlogSheets) floors() []Floor {
+	floors := backlogFloors(s.own)
+	for _, row := range s.ratios.Rows {
+		name := row.Case + ", " + row.Consumer + ": "
+		floors = append(floors,
+			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Value: median(row.Values[colRateRatio.key])},
+			Floor{Name: name + "blocks against the other build", Limit: 1, Value: median(row.Values[colBlocksRatio.key])})
+	}
+	return floors
+}
+
+// measureLargeBacklogs adds the sheets and the floors of the selected backlogParts to the report.
 func (r *rig) measureLargeBacklogs(ctx context.Context, opt options, report *Report) error {
-	sheet := newSheet("a large backlog, starts included",
-		colJobSeconds, colEventMicros, colEventBlocks, colTemporary, colMissing, colDoubled, colMemory, colAnonymous)
+	parts := slices.DeleteFunc(slices.Clone(backlogParts), func(part string) bool { return !opt.wants(part) })
+	sheets := newBacklogSheets()
+	report.Sheets = append(report.Sheets, sheets.own)
+	builds := phase{consumers: []string{byKafka}}
+	if opt.other != "" {
+		builds.consumers = append(builds.consumers, byOther)
+		report.Sheets = append(report.Sheets, sheets.other, sheets.ratios)
+	}
+	trial := 0
 	for _, events := range opt.backlogs {
-		var jobs []backlogJob
-		for _, part := range backlogParts {
-			if opt.wants(part) {
-				j := r.newBacklogJob(part, events)
-				defer j.closeRelay()
-				jobs = append(jobs, j)
-			}
-		}
 		size := number(float64(events), 0) + " events"
-		if err := r.writeSharedBacklog(ctx, jobs, events); err != nil {
-			return fmt.Errorf("%s: %w", size, err)
-		}
-		r.say("%s written", size)
-		for _, j := range jobs {
-			v, err := j.measure(ctx, float64(events))
-			if err != nil {
-				return fmt.Errorf("%s, %s: %w", size, j.part, err)
+		for round := range opt.runs {
+			measured := map[string]map[string]values{}
+			for _, build := range builds.order(round) {
+				trial++
+				r.say("%s, round %d: %s", size, round+1, build)
+				byPart, err := r.publishBacklog(ctx, build, parts, events, trial)
+				if err != nil {
+					return fmt.Errorf("%s, %s: %w", size, build, err)
+				}
+				measured[build] = byPart
 			}
-			r.say("%s, %s: %.1f µs and %.3f blocks per event, %.1f MB, %.0f missing, %.0f doubled",
-				size, j.part, v[colEventMicros], v[colEventBlocks], v[colMemory], v[colMissing], v[colDoubled])
-			sheet.add(size, j.part, v)
+			for _, part := range parts {
+				sheets.add(size, part, measured[byKafka][part], measured[byOther][part])
+			}
 		}
 	}
-	report.Sheets = append(report.Sheets, sheet)
-	report.Floors = append(report.Floors, backlogFloors(sheet)...)
+	report.Floors = append(report.Floors, sheets.floors()...)
 	return nil
+}
+
+// publishBacklog writes a new backlog, and returns one build's values for each part. Builds cannot share a backlog,
+// because marks update its rows and the first reader sets their hint bits.
+func (r *rig) publishBacklog(ctx context.Context, build string, parts []string, events, trial int) (map[string]values, error) {
+	if err := r.installBuilds(); err != nil {
+		return nil, err
+	}
+	publisher := r
+	if build == byOther {
+		publisher = r.otherBuild()
+		defer func() { r.runs = publisher.runs }() // keeps the names of logs unique
+	}
+	var jobs []backlogJob
+	for _, part := range parts {
+		j := publisher.newBacklogJob(part, events, trial)
+		defer j.closeRelay()
+		jobs = append(jobs, j)
+	}
+	if err := r.writeSharedBacklog(ctx, jobs, events); err != nil {
+		return nil, err
+	}
+	byPart := map[string]values{}
+	for _, j := range jobs {
+		v, err := j.measure(ctx, float64(events))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", j.part, err)
+		}
+		r.say("%s: %.1f µs and %.5f blocks per event, %.1f MB, %.0f missing, %.0f doubled",
+			j.part, v[colEventMicros], v[colEventBlocks], v[colMemory], v[colMissing], v[colDoubled])
+		byPart[j.part] = v
+	}
+	return byPart, nil
 }
 
 // writeSharedBacklog replaces the outbox, lets the jobs publish its history, and then writes the backlog.
@@ -211,8 +286,9 @@ func backlogFloors(sheet *Sheet) (floors []Floor) {
 	for _, row := range sheet.Rows {
 		name := row.Case + ", " + row.Consumer + ": "
 		own := func(c column) float64 { return row.Values[c.key].Median }
+		worst := func(c column) float64 { return row.Values[c.key].Max }
 		floors = append(floors,
-			Floor{Name: name + "missing or doubled", Limit: 0, Value: new(own(colMissing) + own(colDoubled))},
+			Floor{Name: name + "missing or doubled", Limit: 0, Value: new(worst(colMissing) + worst(colDoubled))},
 			Floor{Name: name + "peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: new(own(colMemory) * 1e6 / (1 << 20))})
 		if row.Case == sheet.Rows[0].Case {
 			continue

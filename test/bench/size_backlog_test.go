@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"maps"
 	"strings"
 	"testing"
@@ -50,6 +51,41 @@ func TestBacklogFloors(t *testing.T) {
 		}
 		if missed != c.want {
 			t.Errorf("%v: missed %q, want %q", c.large, missed, c.want)
+		}
+	}
+}
+
+func backlogRound(micros, blocks float64) values {
+	return values{colEventMicros: micros, colEventBlocks: blocks, colMemory: 60, colMissing: 0, colDoubled: 0}
+}
+
+func TestPollingIsJudgedAgainstTheOtherBuild(t *testing.T) {
+	t.Parallel()
+	sheets := newBacklogSheets()
+	for _, slowdown := range []float64{1, 3, 2} {
+		sheets.add("small", phasePoll, backlogRound(100*slowdown, 2), backlogRound(94*slowdown, 2))
+		sheets.add("small", partMarks, backlogRound(100*slowdown, 2.02), backlogRound(95*slowdown, 2))
+	}
+	expectMissed(t, sheets.floors(), "small, poll: rate against the other build", "small, marks: blocks against the other build")
+}
+
+func TestOneRoundWithAMissingEventMissesTheFloor(t *testing.T) {
+	t.Parallel()
+	sheets := newBacklogSheets()
+	for _, missing := range []float64{0, 1, 0} {
+		round := backlogRound(10, 2)
+		round[colMissing] = missing
+		sheets.add("small", phasePoll, round, nil)
+	}
+	expectMissed(t, sheets.floors(), "small, poll: missing or doubled")
+}
+
+func TestOnlyPollingPartsTakeAnotherBuild(t *testing.T) {
+	t.Parallel()
+	for parts, valid := range map[string]bool{"poll,marks": true, "marks": true, "poll,jobs": false, "": false} {
+		_, err := parse([]string{"-size", "-only", parts, "-other", "/bin/sh", "-repeat", "2"}, io.Discard)
+		if (err == nil) != valid {
+			t.Errorf("-only %q: got error %v, want valid = %t", parts, err, valid)
 		}
 	}
 }
