@@ -71,6 +71,12 @@
 // -workers measures package outboxkafka with 1, 16 and 64 workers on one partition, with durable
 // commits and a handler that waits 10 ms and inserts a row. It builds no relay.
 //
+// -effect measures the whole path at 200 events a second: from the server's clock during the insert until package
+// outboxkafka has committed the event's effect. Commits are durable. walpost and a Debezium that is tuned for latency
+// take turns for -latency in each round, with the same table, topic and running consumer. One Connect worker serves
+// all rounds, and both relays first publish 1,000 events a second to warm the JVMs; -warm-up 0 skips that.
+// Every event must have one effect, and walpost's p50 and p99 must not exceed Debezium's.
+//
 // -far puts a proxy that adds a round-trip time (-rtt) before each broker. -only selects
 // its parts: backlog, hot (one partition, 100 ms), secure (three brokers, TLS, SCRAM and
 // zstd, 20 ms), postgres (single rows, with the proxy before PostgreSQL, 2 and 20 ms), latency

@@ -50,6 +50,7 @@ type options struct {
 	away                              time.Duration
 	application, far, busy, size      bool
 	receive, workers, requireEvent    bool
+	effect                            bool
 	sizes, backlogs                   []int  // of -size, in rows, ascending
 	binary                            string // of -size
 	rtts                              []int  // of -far, in milliseconds
@@ -141,7 +142,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
 	flags.IntVar(&opt.single, "single", 250_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction, or of the update of -busy")
-	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s")
+	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s, with -effect 8s")
 	flags.DurationVar(&opt.away, "away", 0, "stop Kafka for so long while the rows of -events are written, look at the relay's memory, and measure nothing else that -only does not name; 0 not at all")
 	opt.rates = []int{latencyRate, 20 * latencyRate}
 	flags.Func("rate", "events a second for latency, separated by commas (default 1000,20000)", func(list string) (err error) {
@@ -161,6 +162,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.workers, "workers", false, "measure only package outboxkafka with 1, 16 and 64 workers; -runs sets the rounds")
 	flags.BoolVar(&opt.requireEvent, "require-event", false, "measure only the part of -application that gives the cost of require-event")
 	flags.BoolVar(&opt.receive, "receive", false, "measure only the part of -application that compares receive_record with receive_event")
+	flags.BoolVar(&opt.effect, "effect", false, "measure from the insert to a consumer's committed effect, with walpost and a tuned Debezium, and nothing else; use -repeat 3 or more")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
 	flags.BoolVar(&opt.size, "size", false, "measure how much of a large outbox each command reads, what a large backlog costs, and nothing else")
@@ -273,6 +275,17 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		}
 		if opt.latency < time.Second {
 			return opt, errors.New("-busy needs -latency 1s or more")
+		}
+	}
+	if opt.effect {
+		if err := opt.restrict(flags, "effect", 8*time.Second, "warm-up"); err != nil {
+			return opt, err
+		}
+		if only != "" {
+			return opt, errors.New("-only cannot be used with -effect")
+		}
+		if opt.latency < time.Second {
+			return opt, errors.New("-effect needs -latency 1s or more")
 		}
 	}
 	if opt.size {
@@ -399,8 +412,8 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	}
 	machine.Kafka = r.cluster.String()
 	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
-	if opt.far || opt.busy || opt.size {
-		if r.receiver == "" && !opt.size {
+	if opt.far || opt.busy || opt.size || opt.effect {
+		if r.receiver == "" && (opt.far || opt.busy) {
 			return nil, errors.New("pg_recvlogical was not found: install PostgreSQL's client programs")
 		}
 		measure := r.far
@@ -408,6 +421,8 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 			measure = r.busy
 		} else if opt.size {
 			measure = r.size
+		} else if opt.effect {
+			measure = r.effect
 		}
 		if report, err = measure(ctx, opt); err != nil {
 			return nil, err

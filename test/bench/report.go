@@ -27,7 +27,7 @@ type Report struct {
 	Cleanup  *Cleanup  `json:"cleanup,omitempty"`
 	Verified *Verified `json:"verify,omitempty"`
 	Polled   *Polled   `json:"poll,omitempty"`
-	// Sheets are the results of -far, -busy and -size.
+	// Sheets are the results of -far, -busy, -size and -effect.
 	Sheets []*Sheet `json:"tables,omitempty"`
 	// Workers has the results of -workers.
 	Workers WorkerRates `json:"consumer_workers,omitempty"`
