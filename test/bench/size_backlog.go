@@ -17,6 +17,8 @@ const (
 	historyRows = 10_000
 	// maxGrowth limits the cost of an event in a larger backlog, as a multiple of that in the smallest.
 	maxGrowth = 1.5
+	// noMoreBlocks is the largest ratio that rounds to 1.00. One build's blocks vary by about 0.2% between rounds.
+	noMoreBlocks = 1.005
 	// chartMemoryMiB is the memory limit of the Helm chart.
 	chartMemoryMiB = 128
 )
@@ -110,7 +112,7 @@ func (s backlogSheets) floors() []Floor {
 		name := row.Case + ", " + row.Consumer + ": "
 		floors = append(floors,
 			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Value: median(row.Values[colRateRatio.key])},
-			Floor{Name: name + "blocks against the other build", Limit: 1, Value: median(row.Values[colBlocksRatio.key])})
+			Floor{Name: name + "blocks against the other build", Limit: noMoreBlocks, Value: median(row.Values[colBlocksRatio.key])})
 	}
 	return floors
 }

@@ -63,7 +63,7 @@ func TestPollingIsJudgedAgainstTheOtherBuild(t *testing.T) {
 	t.Parallel()
 	sheets := newBacklogSheets()
 	for _, slowdown := range []float64{1, 3, 2} {
-		sheets.add("small", phasePoll, backlogRound(100*slowdown, 2), backlogRound(94*slowdown, 2))
+		sheets.add("small", phasePoll, backlogRound(100*slowdown, 2.004), backlogRound(94*slowdown, 2))
 		sheets.add("small", partMarks, backlogRound(100*slowdown, 2.02), backlogRound(95*slowdown, 2))
 	}
 	expectMissed(t, sheets.floors(), "small, poll: rate against the other build", "small, marks: blocks against the other build")
