@@ -20,7 +20,7 @@ import (
 func TestMutants(t *testing.T) {
 	tier.Long(t, tier.Builds)
 	t.Parallel()
-	testkit.DependOn(t, "..")
+	testkit.DependOn(t, "..", "checkpoint", "decoder", "internal", "outbox", "sink", "slot") // with their tests
 	for _, m := range []struct{ name, file, right, wrong, pkg, test, says string }{
 		{
 			name: "O4: transactions that commit late are forgotten",

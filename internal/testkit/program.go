@@ -3,7 +3,6 @@ package testkit
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -98,27 +97,4 @@ func RaceFlag() []string {
 		return []string{"-race"}
 	}
 	return nil
-}
-
-var looked sync.Map // at these folders, by DependOn
-
-// DependOn is for tests of a binary. It looks at the sources of walpost, and at more
-// folders of the repository, whose root is given: "go test" remembers which files a test
-// looked at, and does not take an old result for new code. What TestMain looks at before
-// the tests run is not remembered.
-func DependOn(t testing.TB, root string, more ...string) {
-	t.Helper()
-	for _, folder := range append([]string{"cmd", "checkpoint", "decoder", "internal", "outbox", "sink", "slot"}, more...) {
-		folder = filepath.Join(root, folder)
-		if _, done := looked.LoadOrStore(folder, true); done {
-			continue
-		}
-		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil {
-				_, err = os.Stat(path)
-			}
-			return err
-		})
-		must.OK(t, err)
-	}
 }
