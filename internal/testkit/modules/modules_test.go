@@ -3,6 +3,7 @@
 package modules
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -14,36 +15,61 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-const root = "../../.."
+const (
+	root       = "../../.."
+	rootModule = "github.com/walpost/walpost"
+	library    = rootModule + "/outbox"
+)
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// TestModules runs the tests of the modules below this one, which "go test
-// ./..." leaves out. They are apart so that a service only gets the dependencies of the
-// ones that it uses. One command tests them one after the other, because they share
-// their servers.
+// TestModules runs the tests of the modules below this one, which "go test ./..." leaves out.
+// Package outbox is bound by CPU and the others mostly wait, so the two groups run side by side.
 func TestModules(t *testing.T) {
 	t.Parallel()
-	env := append(os.Environ(), "WALPOST_TEST_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
-	if !tier.Enabled() { // tier 2 needs several versions of PostgreSQL
-		env = append(env, "WALPOST_TEST_DSN="+testkit.Postgres(t, 0).DSN("postgres"))
-	}
-	testkit.DependOn(t, root, "outbox", "docs/examples")
-	out, err := exec.Command("go", "list", "-m").Output() // of the workspace
+	testkit.DependOnFolders(t, root, "go.mod", "go.work", "outbox", "docs/examples", "docs/reference", "internal/testkit/serve")
+	_ = os.Getenv("WALPOST_TEST_STRICT") // the child reads it, so the cached result must depend on it
+	t.Run("outbox", func(t *testing.T) {
+		t.Parallel()
+		goTest(t, nil, library)
+	})
+	t.Run("others", func(t *testing.T) {
+		t.Parallel()
+		var env []string
+		if !testing.Short() {
+			env = append(env, "WALPOST_TEST_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
+		}
+		goTest(t, env, otherPackages(t)...)
+	})
+}
+
+// otherPackages lists the packages of the nested modules, except package outbox.
+func otherPackages(t *testing.T) []string {
+	t.Helper()
+	format := fmt.Sprintf("{{if and (ne .Module.Path %q) (ne .ImportPath %q)}}{{.ImportPath}}{{end}}", rootModule, library)
+	out, err := exec.Command("go", "list", "-find", "-f", format, "work").Output()
 	must.OK(t, err)
-	var below []string
-	for name := range strings.FieldsSeq(string(out)) {
-		if name != "github.com/walpost/walpost" {
-			below = append(below, name+"/...")
+	packages := strings.Fields(string(out))
+	for _, want := range []string{"outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "outbox/outboxprom", "docs/examples/franz"} {
+		if !slices.Contains(packages, rootModule+"/"+want) {
+			t.Fatalf("%s is not among %v: go.work does not name its module, or is off", want, packages)
 		}
 	}
-	if len(below) < 5 {
-		t.Fatalf("only %v: go.work does not name them all, or is off", below)
+	return packages
+}
+
+// goTest tests packages one after the other, because they share their servers.
+func goTest(t *testing.T, env []string, packages ...string) {
+	t.Helper()
+	if !testing.Short() && !tier.Enabled() { // tier 2 needs several versions of PostgreSQL
+		env = append(env, "WALPOST_TEST_DSN="+testkit.Postgres(t, 0).DSN("postgres"))
 	}
-	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"test", "-count=1", "-p=1", "-vet=off"}, testkit.RaceFlag(), below)...)
+	args := []string{"test", "-count=1", "-p=1", "-vet=off", fmt.Sprintf("-short=%t", testing.Short())}
+	cmd := exec.CommandContext(t.Context(), "go", slices.Concat(args, testkit.RaceFlag(), packages)...)
 	cmd.Dir = root
-	cmd.Env = env
-	if out, err = cmd.CombinedOutput(); err != nil {
+	cmd.Env = slices.Concat([]string{"GOGC=400"}, os.Environ(), env) // as testkit.Main sets it
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		t.Fatalf("go test: %v\n%s", err, out)
 	}
 	t.Logf("%s", out)
