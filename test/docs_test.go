@@ -102,13 +102,20 @@ func headings(t *testing.T, page string) map[string]bool {
 	text, err := os.ReadFile(page)
 	must.OK(t, err)
 	names := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(string(text), -1) {
-		names[anchor(m[1])] = true
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if m := headingLine.FindStringSubmatch(line); m != nil {
+			names[anchor(m[1])] = true
+		}
 	}
 	return names
 }
 
+var (
+	headingLine = regexp.MustCompile(`^#+ (.*)$`)
+	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+)
+
 func anchor(heading string) string {
-	name := regexp.MustCompile(`[^\p{L}\p{N} _-]`).ReplaceAllString(strings.ToLower(heading), "")
+	name := notInAnchor.ReplaceAllString(strings.ToLower(heading), "")
 	return strings.ReplaceAll(name, " ", "-")
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // stopTimeout is how long servers may take to go at the end.
@@ -65,6 +67,9 @@ func run(m *testing.M, leaks []goleak.Option) int {
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
 		_ = flag.Set("test.parallel", strconv.Itoa(unlimited))
+	}
+	if !tier.Enabled() && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400) // tier 1 has small heaps, which the default would collect all the time
 	}
 	suite.mu.Lock()
 	suite.main = true

@@ -418,6 +418,7 @@ func (o *outbox) write(w *traffic, aggregateType string, n int) int {
 	defer cancel()
 	conn, err := pgx.Connect(ctx, o.dsn)
 	if err != nil {
+		time.Sleep(20 * time.Millisecond) // a busy loop would slow down the server's start
 		return n
 	}
 	defer func() { _ = conn.Close(ctx) }()

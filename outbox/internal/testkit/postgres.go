@@ -46,7 +46,9 @@ func (p *PG) DSNAs(database, user, password string) string {
 func (p *PG) NewDB(t testing.TB) string {
 	t.Helper()
 	name := Unique("test")
-	Exec(t, p.dsn, "create database "+name)
+	if err := p.createDatabase(t.Context(), name); err != nil {
+		t.Fatalf("create the test's database: %v", err)
+	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
@@ -60,6 +62,26 @@ func (p *PG) NewDB(t testing.TB) string {
 		}
 	})
 	return p.DSN(name)
+}
+
+// createDatabase copies the template's files if the server runs without fsync, where that is the cheaper strategy.
+func (p *PG) createDatabase(ctx context.Context, name string) error {
+	conn, err := pgx.Connect(ctx, p.dsn)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	const copyFilesSQL = `select current_setting('fsync') = 'off' and current_setting('server_version_num')::int >= 150000`
+	var copyFiles bool
+	if err := conn.QueryRow(ctx, copyFilesSQL).Scan(&copyFiles); err != nil {
+		return err
+	}
+	create := "create database " + name
+	if copyFiles {
+		create += " strategy file_copy"
+	}
+	_, err = conn.Exec(ctx, create)
+	return err
 }
 
 // Connect opens a connection that is closed when the test ends.
