@@ -3,6 +3,7 @@ version: "2"
 linters:
   default: standard
   enable: [forbidigo]
+  disable: [govet] # .ci/run vets all code, not only new lines
   settings:
     forbidigo:
       forbid:

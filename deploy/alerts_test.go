@@ -32,7 +32,7 @@ func TestAlerts(t *testing.T) {
 	must.OK(t, err)
 	promtool, err := cache.Promtool(testkit.Context(t))
 	if err != nil {
-		t.Skipf("the alerts were not tried, because there is no promtool: %v", err)
+		testkit.Missing(t, "promtool", err)
 	}
 	for _, rules := range []string{"alerts", "consumer-alerts"} {
 		_, _ = read(t, rules+".yaml"), read(t, rules+"_test.yaml") // "go test" notices a change of files that the test reads itself

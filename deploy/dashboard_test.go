@@ -97,7 +97,7 @@ func startPrometheus(t *testing.T, jobs map[string][]string) *prometheus {
 		must.OK(t, err)
 		promtool, err := cache.Promtool(testkit.Context(t))
 		if err != nil {
-			t.Skipf("needs Prometheus: %v", err)
+			testkit.Missing(t, "prometheus", err)
 		}
 		program = filepath.Join(filepath.Dir(promtool), "prometheus")
 	}

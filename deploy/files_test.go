@@ -383,10 +383,7 @@ func TestService(t *testing.T) {
 	p := newProgram(t, strings.Fields(line)...)
 	p.must("config", "validate")
 
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("there is no systemd-analyze to try the unit")
-	}
+	analyze := testkit.NeedTool(t, "systemd-analyze")
 	copied := filepath.Join(dir, "walpost.service")
 	write(t, copied, replace(t, unit, "/usr/bin/walpost ", p.path+" "))
 	if out, err := exec.CommandContext(t.Context(), analyze, "verify", "--man=no", copied).CombinedOutput(); err != nil || len(out) > 0 {

@@ -20,10 +20,7 @@ import (
 // conda returns a program of a conda-forge package, which it installs into the tests' cache on first use.
 func conda(t *testing.T, spec, program string) string {
 	t.Helper()
-	micromamba, err := exec.LookPath("micromamba")
-	if err != nil {
-		t.Skipf("needs micromamba to install %s: %v", spec, err)
-	}
+	micromamba := testkit.NeedTool(t, "micromamba")
 	cache, err := fetch.Open(proc.Self(), t.Logf)
 	must.OK(t, err)
 	ctx, name := testkit.Context(t), "conda-"+strings.ReplaceAll(spec, "=", "-")

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/outbox/internal/testkit"
 )
 
 // bouncer puts PgBouncer in transaction mode before the database, with fewer
@@ -23,10 +25,7 @@ func bouncer(t *testing.T, dsn string) string {
 	if testing.Short() {
 		t.Skip("needs real servers: run without -short")
 	}
-	binary, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		t.Skip("pgbouncer is not installed (Debian package pgbouncer)")
-	}
+	binary, libraries := testkit.PgBouncer(t)
 	cfg, err := pgx.ParseConfig(dsn)
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +57,7 @@ ignore_startup_parameters = extra_float_digits
 `, cfg.Database, cfg.Host, cfg.Port, cfg.User, port)
 	if os.Geteuid() == 0 { // PgBouncer refuses to run as root
 		if _, err := user.Lookup("nobody"); err != nil {
-			t.Skip("pgbouncer does not run as root, and there is no user nobody")
+			t.Fatal("pgbouncer does not run as root, and there is no user nobody")
 		}
 		args = append([]string{"-u", "nobody"}, args...)
 	}
@@ -72,6 +71,7 @@ ignore_startup_parameters = extra_float_digits
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -187,9 +187,7 @@ func checkDownloads(t *testing.T, repo string, env []string, version string) {
 		checkRelays(t, filepath.Join(dir, "walpost"), printed)
 	})
 	t.Run("deb", func(t *testing.T) {
-		if _, err := exec.LookPath("dpkg"); err != nil {
-			t.Skip("installing the package needs dpkg")
-		}
+		testkit.NeedTool(t, "dpkg")
 		root := t.TempDir()
 		must.OK(t, os.MkdirAll(filepath.Join(root, "var/lib/dpkg/updates"), 0o755))
 		must.OK(t, os.MkdirAll(filepath.Join(root, "var/lib/dpkg/info"), 0o755))

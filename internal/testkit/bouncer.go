@@ -26,13 +26,13 @@ func PgBouncer(t *testing.T, dsn string) string {
 	t.Helper()
 	user, err := proc.Unprivileged() // it does not run as root
 	if err != nil {
-		t.Skip(err)
+		Missing(t, "pgbouncer", err)
 	}
 	cache, err := fetch.Open(user, t.Logf)
 	must.OK(t, err)
 	binary, libraries, err := cache.PgBouncer(t.Context())
 	if errors.Is(err, exec.ErrNotFound) {
-		t.Skip("pgbouncer is not installed, and its Debian package cannot be fetched without apt-get")
+		Missing(t, "pgbouncer", err)
 	}
 	must.OK(t, err)
 	cfg, err := pgx.ParseConfig(dsn)

@@ -15,7 +15,7 @@
 //   - containers, where a Docker engine answers; shared servers only
 //
 // A server that cannot be had fails the test and says what to do. With -short
-// such tests are skipped, and say so.
+// such tests are skipped, and say so. For other tools, see Missing.
 //
 // A test waits for a seat before it gets a server, so that all test processes of the
 // machine together do not overload it. Package tier keeps a test out of the default run.

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -132,9 +131,7 @@ func TestCommandLine(t *testing.T) {
 func TestACommandIsStartedAgain(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "starts")
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip("no sh")
-	}
+	testkit.NeedTool(t, "sh")
 	c := &command{path: "/bin/sh", args: []string{"-c", `echo x >> "$FILE"`}, env: append(os.Environ(), "FILE="+file), log: file + ".log"}
 	must.OK(t, c.start(t.Context()))
 	testkit.Await(t, "a second start", func() bool {

@@ -28,15 +28,12 @@ type command struct {
 // leftovers of building an example by hand are not part of it.
 var leftovers = []string{"target", "node_modules", "__pycache__", "packages", ".venv", "bin", "obj"}
 
-// prepare installs an example, and skips the test if the machine has not what it
-// needs.
+// prepare installs an example, and stops the test if the machine lacks one of its tools.
 func (e example) prepare(t *testing.T) command {
 	t.Helper()
 	testkit.NeedServers(t)
 	for _, name := range e.needs {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("the example %s needs %s, which is not on PATH", e.name, name)
-		}
+		testkit.NeedTool(t, name)
 	}
 	if e.dir == "" {
 		return command{name: e.name, run: []string{program(t, "test/contract/goexample")}}

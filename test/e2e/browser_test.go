@@ -24,10 +24,7 @@ import (
 // Content-Security-Policy, which forbids other origins, or if a script throws.
 func chromium(t *testing.T, url string, flags ...string) string {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("needs chromium on PATH")
-	}
+	path := testkit.NeedTool(t, "chromium")
 	flags = append(flags, "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
 		"--disable-sync", "--user-data-dir="+t.TempDir(), "--hide-scrollbars", "--enable-logging=stderr", "--dump-dom", url)
 	if os.Geteuid() == 0 {

@@ -27,7 +27,7 @@ func (o *outbox) runRealDebezium(connector, dir, flush string) *debezium.Process
 	})
 }
 
-// startConnect starts a worker for the outbox's brokers. It skips the test without Java or the jars.
+// startConnect starts a worker for the outbox's brokers.
 func (o *outbox) startConnect(opt debezium.Options) *debezium.Process {
 	o.t.Helper()
 	opt.Brokers = o.brokers
@@ -37,7 +37,7 @@ func (o *outbox) startConnect(opt debezium.Options) *debezium.Process {
 	var noJava *kafkaserver.NoJavaError
 	var noJars *fetch.Error
 	if errors.As(err, &noJava) || errors.As(err, &noJars) {
-		o.t.Skip(err)
+		testkit.Missing(o.t, "debezium", err)
 	}
 	must.OK(o.t, err)
 	o.t.Cleanup(func() {

@@ -25,7 +25,7 @@ func TestImage(t *testing.T) {
 	o.createTopic("order")
 	docker, err := engine.Start(testkit.Context(t))
 	if errors.Is(err, engine.ErrUnavailable) {
-		t.Skipf("the image was not tried: %v", err)
+		testkit.Missing(t, "docker", err)
 	}
 	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, docker.Close()) })

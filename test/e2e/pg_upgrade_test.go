@@ -53,11 +53,11 @@ func upgradeTo(t *testing.T, server *pgserver.Server, major int) error {
 	t.Helper()
 	from, err := pgserver.UpgradeBinaries(t.Context(), server.Major(), t.Logf)
 	if err != nil {
-		t.Skipf("pg_upgrade was not tried: %v", err)
+		testkit.Missing(t, "pg_upgrade", err)
 	}
 	to, err := pgserver.UpgradeBinaries(t.Context(), major, t.Logf)
 	if err != nil {
-		t.Skipf("pg_upgrade was not tried: %v", err)
+		testkit.Missing(t, "pg_upgrade", err)
 	}
 	return server.Upgrade(t.Context(), from, to)
 }

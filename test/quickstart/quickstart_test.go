@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,9 +27,7 @@ const (
 func TestQuickstart(t *testing.T) {
 	t.Parallel()
 	testkit.NeedBrokers(t)
-	if _, err := exec.LookPath("psql"); err != nil {
-		t.Skip("the quickstart needs psql")
-	}
+	testkit.NeedTool(t, "psql")
 	follow(t, quickstart, t.TempDir(), nil)
 }
 

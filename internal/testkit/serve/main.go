@@ -1,6 +1,7 @@
 // Serve runs a server for the tests of the modules below this one, which cannot import the
 // test kit: "serve postgres MAJOR" or "serve kafka". It prints how to reach it in one line,
-// and ends with its standard input.
+// and ends with its standard input. "serve fetch-pgbouncer" only prints the paths of that program
+// and of its libraries.
 package main
 
 import (
@@ -13,8 +14,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
 func main() {
@@ -45,10 +48,30 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		address, server = strings.Join(c.Addr(), ","), c
+	case len(args) == 1 && args[0] == "fetch-pgbouncer":
+		return printPgBouncer(ctx, say)
 	default:
-		return errors.New("usage: serve postgres MAJOR | serve kafka")
+		return errors.New("usage: serve postgres MAJOR | serve kafka | serve fetch-pgbouncer")
 	}
 	fmt.Println(address)
 	_, err := io.Copy(io.Discard, os.Stdin)
 	return errors.Join(err, server.Close())
+}
+
+func printPgBouncer(ctx context.Context, say func(string, ...any)) error {
+	user, err := proc.Unprivileged()
+	if err != nil {
+		return err
+	}
+	cache, err := fetch.Open(user, say)
+	if err != nil {
+		return err
+	}
+	program, libraries, err := cache.PgBouncer(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Println(program)
+	fmt.Println(libraries)
+	return nil
 }
