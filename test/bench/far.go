@@ -55,7 +55,7 @@ type farBench struct {
 	postgres *proxy.Proxy // of partPostgres
 	trials   int
 
-	drains, latencies, starts *Sheet
+	drains, cpu, latencies, starts *Sheet
 }
 
 func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) {
@@ -63,6 +63,7 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 		rig: r, opt: opt, relays: []string{byKafka},
 		drains: newSheet(fmt.Sprintf("backlog by round trip, from the first record to the last; with a distant Kafka for %v, at least %d round trips", drainWindow, drainTrips),
 			colRate, colOfLimit, colOfWhole, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory, colAnonymous),
+		cpu:       newSheet("CPU time during these drains, in µs per event", cpuColumns...),
 		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory, colAnonymous),
 		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory, colAnonymous),
 	}
@@ -82,7 +83,7 @@ func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) 
 			return nil, err
 		}
 	}
-	return sheetReport(f.floors(), f.drains, f.latencies, f.starts), nil
+	return sheetReport(f.floors(), f.drains, f.cpu, f.latencies, f.starts), nil
 }
 
 func (f *farBench) floors() []Floor {
@@ -91,6 +92,7 @@ func (f *farBench) floors() []Floor {
 		{Name: "backlog at 100 ms against fastest reader", Least: true, Limit: 0.5, Value: drain(link{rtt: 100}, colOfLimit)},
 		{Name: "backlog at 400 ms against what " + limitKey + " allows", Least: true, Limit: 0.8, Value: drain(link{rtt: 400}, colOfAllowed)},
 		{Name: "backlog at 400 ms: the status names " + limitKey + " (1 is yes)", Least: true, Limit: 1, Value: drain(link{rtt: 400}, colNamesLimit)},
+		{Name: "3 brokers, TLS, SCRAM, zstd against fastest reader", Least: true, Limit: 0.7, Value: drain(secureLink, colOfLimit)},
 		{Name: "3 brokers, TLS, SCRAM, zstd against tuned Debezium", Least: true, Limit: 5, Value: drain(secureLink, colOfDebezium)},
 	}
 	for _, l := range f.links(phaseLatency) {
@@ -122,6 +124,10 @@ func (f *farBench) setDelay(oneWay time.Duration) {
 func (f *farBench) trial(ctx context.Context, l link, createSlot func(context.Context, string) error, run func(name string) error) error {
 	f.trials++
 	name := fmt.Sprintf("far_%s_%dms_%d", l.part, l.rtt, f.trials)
+	// A relay that found the checkpoints of earlier trials would examine them and scan their topics.
+	if err := f.exec(ctx, "truncate walpost.checkpoint, walpost.checkpoint_offset"); err != nil {
+		return err
+	}
 	if err := errors.Join(createSlot(ctx, name), f.offsets.create(ctx, timedTopic(name, l.partitions))); err != nil {
 		return err
 	}

@@ -96,6 +96,9 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 				return err
 			}
 		}
+		if err := f.warmBrokers(ctx, links[0]); err != nil {
+			return err
+		}
 	}
 	for range f.opt.runs {
 		var readers readerRates
@@ -119,6 +122,9 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 				if whole, measured := v[colWholeRate]; measured {
 					v[colOfWhole] = whole / readers.wholeLimit
 				}
+				if relay != byTuned {
+					f.cpu.add(l.String(), relay, v.extract(cpuColumns))
+				}
 				f.drains.add(l.String(), relay, v)
 			}
 			own[l] = rates[byKafka]
@@ -128,6 +134,23 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 			for l, rate := range own {
 				f.drains.add(l.String(), byKafka, values{colOfLoopback: rate / loopback})
 			}
+		}
+	}
+	return nil
+}
+
+// warmBrokers repeats a drain until the brokers' JIT compilers use less than a twentieth of the
+// machine, or for two minutes. Three JVMs on few cores need far more than one backlog for that.
+func (f *farBench) warmBrokers(ctx context.Context, l link) error {
+	deadline := time.Now().Add(2 * time.Minute)
+	for time.Now().Before(deadline) {
+		v, err := f.drainOver(ctx, l, byKafka, warmUpWindow)
+		if err != nil {
+			return err
+		}
+		f.say("warm-up: the brokers use %.1f µs per event, %.1f of them to compile", v[colBrokersCPU], v[colCompilersCPU])
+		if v[colCompilersCPU] < v[colCapacity]/20 {
+			break
 		}
 	}
 	return nil
@@ -194,10 +217,14 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 		return nil, err
 	}
 	var skipped int64
+	var cpuBefore values
 	if w == nil {
-		if skipped, first, err = f.awaitRampUp(ctx, name, first); err != nil {
-			return nil, err
-		}
+		skipped, first, err = f.awaitRampUp(ctx, name, first)
+	} else {
+		cpuBefore, err = f.sampleCPU(ctx, name, w)
+	}
+	if err != nil {
+		return nil, err
 	}
 	var limit inFlightLimit
 	var records int64
@@ -217,6 +244,15 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 		elapsed = time.Since(first)
 	}
 	v := values{colRate: float64(records-skipped) / elapsed.Seconds()}
+	if w != nil {
+		cpuAfter, err := f.sampleCPU(ctx, name, w)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range cpuColumns {
+			v[c] = (cpuAfter[c] - cpuBefore[c]) * 1e6 / float64(records)
+		}
+	}
 	if l.part == partPostgres { // the in-flight limit concerns the way to Kafka
 		if w != nil {
 			v[colWholeRate] = float64(records) / time.Since(w.start).Seconds()

@@ -9,8 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/slot"
 )
 
 const (
@@ -43,7 +46,7 @@ func (f *farBench) measureStarts(ctx context.Context) error {
 		near := make(map[string]float64)
 		for _, l := range []link{{partStart, 0, partitions}, startLink} {
 			line.Delay(l.oneWay())
-			err := f.trial(ctx, l, f.createSlot, func(name string) error {
+			err := f.trial(ctx, l, f.initSlot, func(name string) error {
 				for _, kind := range kinds {
 					v := values{}
 					if err := f.timeStart(ctx, kind, dsn, name, v); err != nil {
@@ -64,6 +67,26 @@ func (f *farBench) measureStarts(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// initSlot sets a slot up as "walpost init" does, on an empty outbox.
+func (f *farBench) initSlot(ctx context.Context, name string) error {
+	err := f.exec(ctx,
+		"alter table outbox_events disable trigger user",
+		"truncate outbox_events",
+		"alter table outbox_events enable trigger user")
+	if err != nil {
+		return err
+	}
+	conf, err := pg.ParseDSN(f.pg.DSN(database))
+	if err != nil {
+		return err
+	}
+	_, err = setup.Install(ctx, conf, setup.Desired{
+		Slot: name, Publication: publication, Checkpoint: true,
+		Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}},
+	})
+	return err
 }
 
 // timeStart commits one event, starts walpost, measures the time until the broker appends the

@@ -195,6 +195,18 @@ func (c *Cluster) Proxy(i int) *proxy.Proxy {
 	return c.brokers[i].proxy
 }
 
+// PIDs returns the process ids of the running brokers. An external cluster has none.
+func (c *Cluster) PIDs() (pids []int) {
+	for _, b := range c.brokers {
+		b.mu.Lock()
+		if b.process != nil && b.process.Running() {
+			pids = append(pids, b.process.PID())
+		}
+		b.mu.Unlock()
+	}
+	return pids
+}
+
 // LogTail returns the last lines of a broker's log.
 func (c *Cluster) LogTail(i int) string {
 	if c.external != nil {
