@@ -215,7 +215,6 @@ func (f *farBench) startConnector(ctx context.Context, l link, name string) erro
 	if f.worker != nil {
 		return f.worker.CreateConnector(ctx, name, config)
 	}
-	f.worker, err = debezium.Start(ctx, debezium.Options{Name: name, Connector: config, Brokers: f.offsets.brokers, Log: f.say,
-		Worker: map[string]string{"connector.client.config.override.policy": "All"}})
+	f.worker, err = f.startDebezium(ctx, name, config)
 	return err
 }
