@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -45,8 +46,8 @@ func TestAlembicRecipe(t *testing.T) {
 		upgrade, _, _ := strings.Cut(text, "def downgrade")
 		return regexp.MustCompile(`op\.\w+\([^,)]*`).FindAllString(upgrade, -1)
 	}
-	general := codeBlocks(t, "recipes.md", "Migration tools and test databases")
-	python := codeBlocks(t, "recipes.md", "Alembic")
+	general := manual.Read(t, "recipes.md", "Migration tools and test databases").Blocks("")
+	python := manual.Read(t, "recipes.md", "Alembic").Blocks("")
 	environment, err := os.ReadFile("testdata/alembic/env.py")
 	must.OK(t, err)
 

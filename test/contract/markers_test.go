@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -51,7 +52,7 @@ func TestCaughtUpRecipe(t *testing.T) {
 func TestOffsetAlerts(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	rules := codeBlocks(t, "reference/consumer-alerts.md", "Offsets")[0]
+	rules := manual.Read(t, "reference/consumer-alerts.md", "Offsets").Block("groups:")
 	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(rules, -1) {
 		if !strings.Contains(metrics.Reference(), "`"+name+"`") {
 			t.Errorf("there is no metric %s", name)

@@ -1,13 +1,10 @@
 package contract
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
-	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -17,27 +14,13 @@ var kafkaTools = map[string]string{
 	"kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 }
 
-// codeBlocks returns the code between a heading of a page in docs and the next heading.
-func codeBlocks(t *testing.T, page, heading string) []string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "docs", page))
-	must.OK(t, err)
-	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n#")
-	var blocks []string
-	for _, match := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, match[1])
-	}
-	if len(blocks) == 0 {
-		t.Fatalf("docs/%s has no code below %q", page, heading)
-	}
-	return blocks
-}
-
 // recipe returns the code blocks of a section of docs/recipes.md, with the arena's names.
 func (a *arena) recipe(heading string) []string {
 	names := strings.NewReplacer("balances", a.name, "outbox.event.account", a.topic, "kafka:9092", a.brokers[0], "\\\n", "")
-	blocks := codeBlocks(a.t, "recipes.md", heading)
+	blocks := manual.Read(a.t, "recipes.md", heading).Blocks("")
+	if len(blocks) == 0 {
+		a.t.Fatalf("recipes.md has no code below %q", heading)
+	}
 	for i, block := range blocks {
 		blocks[i] = names.Replace(block)
 	}

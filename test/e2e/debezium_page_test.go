@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -27,33 +27,34 @@ func TestMigrationPage(t *testing.T) {
 		t.Run(version+"/own slot", func(t *testing.T) {
 			t.Parallel()
 			m := newMigration(t, version, false)
-			m.run(m.block("debezium compare"))
-			m.run(m.block("init --debezium connector.json"))
-			takeover := m.block("takeover connector.json")
+			m.run(m.block("Compare", "debezium compare"))
+			m.run(m.block("Init", "init --debezium connector.json"))
+			takeover := m.block("Takeover", "takeover connector.json")
 			m.run(takeover + " --plan")
 			r := m.startRelay(takeover)
 			r.awaitSaid("waiting for the slot to be released")
 			m.stopConnector()
 			r.awaitReady()
 			m.awaitConfirmed()
-			m.run(m.block("walpost status"))
-			m.restartAndGoBack(r, m.block("run --debezium connector.json"))
+			m.run(m.block("Takeover", "walpost status"))
+			m.restartAndGoBack(r, m.block("Takeover", "run --debezium connector.json"))
 		})
 		t.Run(version+"/drop on stop", func(t *testing.T) {
 			t.Parallel()
+			const section = "A connector that drops its slot"
 			m := newMigration(t, version, true)
 			original := m.slot
-			m.run(m.block("pg_copy_logical_replication_slot"))
+			m.run(m.block(section, "pg_copy_logical_replication_slot"))
 			m.slot += "_walpost"
-			m.run(m.block("FAILOVER"))
+			m.run(m.block(section, "FAILOVER"))
 			m.stopConnector()
-			r := m.startRelay(m.block("takeover walpost.json"))
+			r := m.startRelay(m.block(section, "takeover walpost.json"))
 			r.awaitReady()
 			m.awaitConfirmed()
 			testkit.Await(t, "Debezium to drop its slot", func() bool {
 				return query[bool](m.outbox, `select not exists (select from pg_replication_slots where slot_name = $1)`, original)
 			})
-			m.restartAndGoBack(r, m.block("run --debezium walpost.json"))
+			m.restartAndGoBack(r, m.block(section, "run --debezium walpost.json"))
 		})
 	}
 }
@@ -104,7 +105,7 @@ func newMigration(t *testing.T, version string, dropOnStop bool) *migration {
 		fmt.Sprintf("DSN=host=%s port=%s dbname=postgres user=connector", keys["database.hostname"], keys["database.port"]),
 		"WALPOST_DEBEZIUM_VERSION=" + version, "WALPOST_ADMIN_LISTEN=127.0.0.1:0", "WALPOST_LOG_FORMAT=json",
 	}
-	m.run(m.block("> connector.json"))
+	m.run(m.block("Migrating from Debezium", "> connector.json"))
 	return m
 }
 
@@ -142,18 +143,10 @@ func (m *migration) startWriters() {
 
 func (m *migration) written() int { return query[int](m.outbox, `select last_value from numbers`) }
 
-// block returns the page's first block of commands that contains text.
-func (m *migration) block(text string) string {
+// block returns the block of commands below a heading of the page that contains text.
+func (m *migration) block(heading, text string) string {
 	m.t.Helper()
-	page, err := os.ReadFile("../../docs/from-debezium.md")
-	must.OK(m.t, err)
-	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(match[1], text) {
-			return strings.TrimSpace(match[1])
-		}
-	}
-	m.t.Fatalf("the page has no command with %q", text)
-	return ""
+	return strings.TrimSpace(manual.Read(m.t, "from-debezium.md", heading).Block(text))
 }
 
 func (m *migration) run(script string) {
@@ -175,20 +168,20 @@ func (m *migration) startRelay(command string) *relay {
 func (m *migration) stopConnector() {
 	m.t.Helper()
 	if m.old {
-		m.run(m.block("-X DELETE"))
+		m.run(m.block("Takeover", "-X DELETE"))
 	} else {
-		m.run(m.block("/stop"))
+		m.run(m.block("Takeover", "/stop"))
 	}
 }
 
 // restartAndGoBack replaces the takeover's process by the command run, hands the slot back, and checks the topic.
 func (m *migration) restartAndGoBack(takeover *relay, run string) {
 	m.t.Helper()
-	back := m.block("back.json")
+	back := m.block("Going back", "back.json")
 	if m.old {
 		back = strings.Replace(back, "no_data", "never", 1)
 	} else {
-		m.run(m.block("-X DELETE"))
+		m.run(m.block("Takeover", "-X DELETE"))
 	}
 	m.stopWriters() // walpost honours slot.drop.on.stop only if no event is waiting
 	m.awaitConfirmed()
