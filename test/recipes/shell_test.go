@@ -27,6 +27,7 @@ var kafkaTools = map[string]string{
 	"kafka-acls":             "org.apache.kafka.tools.AclCommand",
 	"kafka-configs":          "kafka.admin.ConfigCommand",
 	"kafka-console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+	"kafka-console-producer": "org.apache.kafka.tools.ConsoleProducer",
 	"kafka-consumer-groups":  "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
 	"kafka-leader-election":  "org.apache.kafka.tools.LeaderElectionCommand",
 	"kafka-topics":           "org.apache.kafka.tools.TopicCommand",

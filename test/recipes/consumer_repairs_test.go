@@ -1,0 +1,67 @@
+package recipes
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/manual"
+	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/outbox"
+)
+
+// TestRepairingVersions follows the repairs for events that wait for a version or are stale.
+func TestRepairingVersions(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	page := manual.Read(t, "reference/consumer-repairs.md", "Repairing a consumer")
+	// missEvent publishes an event, and removes all traces of its order from the consumer's database.
+	missEvent := func(order string) string {
+		id := s.app.write(order, `{}`)
+		s.awaitEffects()
+		s.psql(consumerRole, fmt.Sprintf(`
+			delete from effects where event_id = '%[1]s';
+			delete from processed_events where event_id = '%[1]s';
+			delete from consumer_positions where aggregate_id = '%[2]s'`, id, order))
+		return id
+	}
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
+	s.consumer.start()
+
+	t.Log("the missing event is still in the outbox")
+	missed := missEvent("replayed")
+	s.awaitParked(s.app.write("replayed", `{}`))
+	s.sh(relayRole, "walpost drain")
+	s.sh(relayRole, manual.Fill(t, page.Inline("walpost replay"), "ID", missed))
+	s.awaitEffects()
+
+	t.Log("the consumer wrongly waits for version 1")
+	missed = missEvent("late")
+	second := s.app.write("late", `{}`)
+	s.awaitParked(second)
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
+	s.consumer.start()
+	s.psql(consumerRole, page.Inline("continue_at_first"))
+	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, second)
+
+	t.Log("version 1 arrives after all, and is stale")
+	stale := manual.Read(t, "reference/consumer-repairs.md", "Stale events")
+	replay := manual.Fill(t, stale.Inline("walpost replay"), "ID", missed)
+	s.sh(relayRole, "walpost drain")
+	s.sh(relayRole, replay)
+	s.awaitTrue(consumerRole, `select exists (select from consumer_failures where reason = 'stale')`)
+	s.consumer.stop()
+	s.sh(relayRole, replay)
+	s.consumer.options.Consumer.Versions = outbox.IgnoreVersions
+	s.consumer.start()
+	s.finish(outcome{repeats: true})
+	if failures := s.psql(consumerRole, page.Inline("from consumer_failures")); failures != "" {
+		t.Errorf("failures remain:\n%s", failures)
+	}
+}
+
+// awaitParked waits until the consumer has parked an event.
+func (s *shop) awaitParked(id string) {
+	s.t.Helper()
+	s.awaitTrue(consumerRole, `select exists (select from parked_events where event_id::text = $1)`, id)
+}

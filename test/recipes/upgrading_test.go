@@ -1,0 +1,50 @@
+package recipes
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/manual"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// TestUpgradingTheRelay upgrades tables that lack a column and an index, during a maintenance window.
+// Package test/upgrade has the binaries of earlier builds.
+func TestUpgradingTheRelay(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	window := manual.Read(t, "monitoring.md", "Planned work")
+	s.sh(relayRole, window.Line("maintenance start"))
+	s.stopRelay()
+	s.sh(relayRole, "walpost status")
+	s.sh(relayRole, window.Line("maintenance stop"))
+	s.shExit(3, relayRole, "walpost status")
+
+	s.psql(ownerRole, `
+		alter table walpost.checkpoint drop column snapshot_progress;
+		comment on table walpost.checkpoint is 'walpost schema version 2';
+		drop index outbox_events_versions`)
+	s.startRelay()
+	s.awaitFlow()
+
+	page := manual.Read(t, "upgrading.md", "The relay")
+	s.sh(relayRole, page.Inline("config validate"))
+	s.sh(relayRole, page.Inline("config print"))
+	s.sh(ownerRole, page.Inline("walpost init"))
+	s.psql(relayRole, `select snapshot_progress from walpost.checkpoint`)
+	s.stopRelay()
+	s.startRelay()
+
+	s.psql(ownerRole, manual.Read(t, "reference/earlier-builds.md", "Outbox tables").Block("create unique index"))
+	s.wantRefused("23505", writerRole, `
+		insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
+		values (gen_random_uuid(), 'order', '1', 1, 'OrderChanged', '{}', now())`)
+	s.finish(outcome{})
+
+	t.Log("the one command of kubernetes.md that needs no cluster")
+	s.stopRelay()
+	drop := manual.Read(t, "kubernetes.md", "Uninstall").Block("slot drop")
+	clear(s.env)
+	s.sh(relayRole, manual.Fill(t, drop, "DSN", `"$WALPOST_DSN"`, "shop", "walpost"))
+	s.awaitTrue(adminRole, `select not exists (select from pg_replication_slots)`)
+}
