@@ -1,0 +1,2 @@
+-- name: CreateOrder :exec
+insert into orders (id) values ($1);
