@@ -18,5 +18,6 @@
 //	relay_test.go        starting and stopping the relay
 //	application_test.go  the writers
 //	consumer_test.go     the consumer
+//	incidents_test.go    faults and variations that several pages need
 //	outcome_test.go      status, and the final check
 package recipes

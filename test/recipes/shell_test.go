@@ -25,7 +25,7 @@ const commandTimeout = 3 * time.Minute
 // kafkaTools are the classes that Kafka's scripts run.
 var kafkaTools = map[string]string{
 	"kafka-acls":             "org.apache.kafka.tools.AclCommand",
-	"kafka-configs":          "kafka.admin.ConfigCommand",
+	"kafka-configs":          "org.apache.kafka.tools.ConfigCommand",
 	"kafka-console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 	"kafka-console-producer": "org.apache.kafka.tools.ConsoleProducer",
 	"kafka-consumer-groups":  "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
