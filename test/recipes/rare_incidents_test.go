@@ -1,0 +1,158 @@
+package recipes
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/manual"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+const rareIncidents = "reference/rare-incidents.md"
+
+// advancePosition matches the position in a printed "slot advance" command.
+const advancePosition = `--to ([0-9A-F]+/[0-9A-F]+)`
+
+func TestSkipUnsendableRow(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, rareIncidents, "PostgreSQL cannot send a row")
+	s := newEmptyShop(t, options{})
+	s.psql(adminRole, `create database windows owner shop_owner encoding 'WIN1252' locale 'C' template template0`)
+	s.database = "windows"
+	s.install()
+	s.createOrders()
+	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
+	s.psql(ownerRole, `alter table outbox_events drop constraint walpost_utf8`)
+	s.open()
+	s.psql(writerRole, `
+		insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		values (gen_random_uuid(), 'order', 'unsendable', 'Noted', to_jsonb(chr(129)), now()),
+		       (gen_random_uuid(), 'order', 'beside', 'Noted', '{}', now())`)
+	s.awaitFinding("unsendable_row")
+
+	position := s.printed(s.statusText(), advancePosition)
+	s.relay.End(syscall.SIGTERM)
+	s.sh(relayRole, manual.Fill(t, page.Step(2).Inline("slot advance"), "LSN", position))
+	s.shExit(3, relayRole, page.Step(3).Inline("recover"))
+	s.startRelay()
+	s.awaitStatus(3, "quarantined")
+	s.writeFile("event.json", `{}`)
+	s.sh(relayRole, "walpost quarantine replace 1 --payload event.json --reason unsendable")
+	s.awaitTrue(consumerRole, `select count(*) = 2 from effects where order_id in ('unsendable', 'beside')`)
+	s.finish(outcome{})
+}
+
+// dropAndRecreateOwnTables drops the schema walpost while events are quarantined, and takes steps 1 to 3.
+func dropAndRecreateOwnTables(s *shop) manual.Section {
+	s.t.Helper()
+	page := manual.Read(s.t, rareIncidents, "When walpost's tables were dropped")
+	s.writeOversized("large")
+	s.sh(relayRole, "walpost drain")
+	s.psql(ownerRole, `drop schema walpost cascade`)
+	s.allowOversized()
+
+	s.relay.End(syscall.SIGTERM)
+	s.sh(ownerRole, page.Step(2).Inline("walpost init"))
+	s.sh(ownerRole, page.Step(3).Block("append_only"))
+	s.wantRefused(pgerrcode.RestrictViolation, ownerRole, `update outbox_events set payload = '1'`)
+	s.wantRefused(pgerrcode.RestrictViolation, ownerRole, `truncate outbox_events`)
+	return page
+}
+
+// verifyAndGiveUp closes a gap whose events are all in Kafka. Until then, the gap itself makes verify exit with 3.
+func verifyAndGiveUp(s *shop, step manual.Section) {
+	s.t.Helper()
+	s.shExit(3, relayRole, step.Inline("verify"))
+	s.sh(relayRole, step.Inline("--give-up"))
+	s.sh(relayRole, step.Inline("verify"))
+}
+
+func TestRecreateOwnTables(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	page := dropAndRecreateOwnTables(s)
+	s.shExit(3, relayRole, page.Step(5).Inline("recover"))
+	s.startRelay()
+	s.awaitFlow()
+	verifyAndGiveUp(s, page.Step(7))
+	s.finish(outcome{})
+}
+
+func TestRecreateOwnTablesWithPolling(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{polling: true})
+	page := dropAndRecreateOwnTables(s)
+	s.startRelay()
+	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, s.app.write("new", `{}`))
+	s.sh(relayRole, manual.Fill(t, page.Inline("walpost replay"), "TIME", "1h"))
+	verifyAndGiveUp(s, page.Step(7))
+	s.finish(outcome{repeats: true})
+}
+
+// TestSkipMessagesWithoutPublication needs a server before PostgreSQL 17, which cannot decode such messages.
+func TestSkipMessagesWithoutPublication(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, rareIncidents, "Messages were written without a publication")
+	s := newEmptyShop(t, options{postgres: pgserver.Options{Major: 14}, env: map[string]string{
+		"WALPOST_SOURCE":                         "message",
+		"WALPOST_RETENTION_PUBLISHED":            "",
+		"WALPOST_RETENTION_ONLY_WALPOST_DELETES": "",
+	}})
+	s.installWithoutTable()
+	s.psql(writerRole, `create table orders (id text primary key, status text, total bigint, version bigint)`)
+	s.app.insertSQL = `
+		select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
+		  'event_id', $1::uuid, 'aggregate_type', 'order', 'aggregate_id', $2::text, 'aggregate_version', $3::bigint,
+		  'event_type', 'OrderChanged', 'payload', $4::jsonb, 'occurred_at', now())::text)`
+	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
+	s.open()
+
+	s.app.stop()
+	s.psql(ownerRole, `drop publication walpost`)
+	lost := s.app.write("lost", `{}`)
+	s.awaitFinding("publication")
+	position := s.printed(s.sh(ownerRole, page.Inline("walpost init")+" 2>&1"), advancePosition)
+	s.app.start()
+	s.app.awaitWrites()
+
+	s.relay.End(syscall.SIGTERM)
+	s.sh(relayRole, manual.Fill(t, page.Step(2).Inline("slot advance"), "LSN", position))
+	s.startRelay()
+	s.awaitStatus(3, "gap")
+	testkit.ExecOn(t, testkit.Connect(t, s.dsn(writerRole)), s.app.insertSQL, lost, "lost", 1, `{}`)
+	s.sh(relayRole, page.Step(4).Inline("--give-up"))
+	s.finish(outcome{})
+}
+
+func TestDiscardAgainAfterRestore(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, rareIncidents, "A restore lost a quarantine decision")
+	s := newShop(t, options{unversioned: true})
+	discarded, number := s.writeOversized("large")
+	s.app.forget(discarded)
+	s.app.stop() // the restore is to lose only the decision
+	s.sh(relayRole, "walpost drain")
+	backup, err := s.server.Snapshot(t.Context())
+	must.OK(t, err)
+	s.sh(relayRole, "walpost quarantine discard --reason unwanted "+number)
+	s.awaitEffects()
+	s.stopRelay()
+	must.OK(t, s.server.Restore(t.Context(), backup, pgserver.Restoration{}))
+	s.app.start()
+	s.startRelay()
+	s.awaitTrue(relayRole, `select exists (select from walpost.quarantine where reason = 'newer_in_kafka')`)
+
+	s.sh(relayRole, page.Inline("quarantine list"))
+	s.sh(relayRole, manual.Fill(t, page.Inline("quarantine discard"), "ID", number))
+	s.finish(outcome{repeats: true})
+}
