@@ -180,10 +180,12 @@ func TestReplayAndVerify(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, options{})
 	event := s.app.write("4711", `{}`)
-	s.awaitFlow()
-	s.sh(relayRole, "walpost drain")
+	testkit.Await(t, "the checkpoint to pass the event", func() bool {
+		return s.try(relayRole, "walpost replay --plan --event "+event).Code == 0
+	})
+	end := time.Now().Add(time.Second).UTC().Format(time.RFC3339)
 	replay := manual.Read(t, "operator-commands.md", "Replay").Block("walpost replay")
-	s.sh(relayRole, manual.Fill(t, replay, "2026-12-02T15:00", time.Now().UTC().Format(time.RFC3339), "2026-12-02T14:00", "1h"))
+	s.sh(relayRole, manual.Fill(t, replay, "2026-12-02T15:00", end, "2026-12-02T14:00", "1h"))
 	s.finish(outcome{repeats: true})
 	if got := s.repeatedRecords(); !slices.Equal(got, []string{event}) {
 		t.Errorf("the replay has sent %v, want %s", got, event)

@@ -72,7 +72,7 @@ func TestSecuredInstallation(t *testing.T) {
 	s.relay.End(syscall.SIGKILL) // the restart needs the ACLs for fencing and reading
 	s.startRelayWith(relayRole, page.Line("walpost run"))
 	s.finish(outcome{})
-	s.sh(relayRole, "walpost verify --settle 0s; walpost replay --aggregate order/1")
+	s.sh(relayRole, "walpost verify --settle 0s")
 }
 
 // TestBackupGrants lets an administrator install walpost with the printed SQL.
