@@ -41,6 +41,11 @@ func TestSwitchSources(t *testing.T) {
 			r.stop()
 		}
 		old.wantExit(4, "give up", "slot", "drop", "--reason", "too early")
+		if killed && next.polled { // status takes the refused relay for active while it has the lease
+			testkit.Await(t, "the lease to run out", func() bool {
+				return query[bool](next, "select lease_until < now() from walpost.poll_cursor")
+			})
+		}
 		next.wantExit(3, `"older_rows_undecided": false`, "status", "--output", "json")
 		r = next.start()
 		flows()
