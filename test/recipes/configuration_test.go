@@ -91,6 +91,16 @@ func TestRenameMappedColumn(t *testing.T) {
 	s.wantTopicInOrder()
 }
 
+// TestChangeCheckedColumn changes a type under writers whose connections have planned the trigger's checks.
+func TestChangeCheckedColumn(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{initFlags: "--checks trigger"})
+	discardPlans := manual.Read(t, "reference/outbox-checks.md", "What differs with the trigger").Inline("alter function")
+	s.psql(ownerRole, "begin; alter table outbox_events alter event_type type varchar(200);"+discardPlans+"; commit")
+	s.finish(outcome{})
+}
+
 // TestRaiseSizeLimit raises the table's limit before the relay's, and so also needs the fix for row_too_large.
 func TestRaiseSizeLimit(t *testing.T) {
 	tier.Long(t, tier.Recipes)

@@ -114,7 +114,7 @@ func TestLostSchema(t *testing.T) {
 	s.sh(relayRole, regexp.MustCompile(`walpost replay [^"\n]*`).FindString(report))
 	s.startRelayWith(relayRole, page.Step(3).Inline("walpost run"))
 	s.app.start()
-	s.sh(ownerRole, page.Step(4).Block("psql"))
+	s.sh(ownerRole, manual.Read(t, rareIncidents, "When walpost's tables were dropped").Step(3).Block("psql"))
 	s.finish(outcome{})
 	s.wantRefused(missingEvent, writerRole, `update orders set total = 0 where id = '1'`)
 	s.wantRefused("23001", ownerRole, `update outbox_events set payload = '{}'`)

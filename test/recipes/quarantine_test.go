@@ -47,6 +47,26 @@ func TestQuarantineCommands(t *testing.T) {
 	s.wantTopicInOrder()
 }
 
+// TestRetryWithoutRelay empties the quarantine as before going back to Debezium, and then undoes a discard.
+func TestRetryWithoutRelay(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	_, discarded := s.writeOversized("discarded")
+	s.sh(relayRole, "walpost quarantine discard --reason mistake "+discarded)
+	refused, _ := s.writeOversized("refused")
+	s.stopWithBacklog()
+	s.allowOversized()
+
+	s.sh(relayRole, manual.Read(t, "from-debezium.md", "Going back").Step(2).Inline("--offline"))
+	s.awaitRecordOf(refused)
+
+	s.startRelay()
+	undo := manual.Read(t, "quarantine.md", "Replacing and discarding").Inline("retry ID")
+	s.sh(relayRole, "walpost quarantine "+manual.Fill(t, undo, "ID", discarded))
+	s.finish(outcome{})
+}
+
 // retryQuarantined runs the command that follows the fix of a reason.
 func retryQuarantined(s *shop, reason string) {
 	s.t.Helper()

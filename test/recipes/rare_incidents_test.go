@@ -102,19 +102,7 @@ func TestSkipMessagesWithoutPublication(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	page := manual.Read(t, rareIncidents, "Messages were written without a publication")
-	s := newEmptyShop(t, options{postgres: pgserver.Options{Major: 14}, env: map[string]string{
-		"WALPOST_SOURCE":                         "message",
-		"WALPOST_RETENTION_PUBLISHED":            "",
-		"WALPOST_RETENTION_ONLY_WALPOST_DELETES": "",
-	}})
-	s.installWithoutTable()
-	s.psql(writerRole, `create table orders (id text primary key, status text, total bigint, version bigint)`)
-	s.app.insertSQL = `
-		select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
-		  'event_id', $1::uuid, 'aggregate_type', 'order', 'aggregate_id', $2::text, 'aggregate_version', $3::bigint,
-		  'event_type', 'OrderChanged', 'payload', $4::jsonb, 'occurred_at', now())::text)`
-	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
-	s.open()
+	s := newMessageShop(t, 14)
 
 	s.app.stop()
 	s.psql(ownerRole, `drop publication walpost`)
