@@ -6,6 +6,18 @@ import (
 	"testing"
 )
 
+func TestOtherHoldersWithAFailedStandby(t *testing.T) {
+	t.Parallel()
+	failed := found{target: target{address: "a"}, server: &Server{Started: "a", InRecovery: true}, slot: idle, err: errors.New("cancelled")}
+	usable := found{target: target{address: "b"}, server: &Server{Started: "b", InRecovery: true}, slot: active}
+	if got := otherHolders([]found{failed}); got != nil {
+		t.Errorf("alone: got %q, want none", got)
+	}
+	if got := otherHolders([]found{failed, usable}); len(got) != 1 || got[0] != "a" {
+		t.Errorf("beside a usable standby: got %q, want a", got)
+	}
+}
+
 // TestChooseStandby: among standbys the one with the slot is read. Where none has it, and one does not
 // answer, nothing is read.
 func TestChooseStandby(t *testing.T) {

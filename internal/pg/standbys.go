@@ -35,9 +35,15 @@ func Standbys(ctx context.Context, cfg *pgx.ConnConfig, application string) (lis
 
 // OtherHolders are the servers that have the slot, too, beside the one that is read where the DSN asks
 // for a standby.
-func OtherHolders(ctx context.Context, cfg *pgx.ConnConfig, slot, application string) (addresses []string) {
-	all := survey(ctx, targets(ctx, cfg), application, slot, func(*Server) bool { return false })
+func OtherHolders(ctx context.Context, cfg *pgx.ConnConfig, slot, application string) []string {
+	return otherHolders(survey(ctx, targets(ctx, cfg), application, slot, func(*Server) bool { return false }))
+}
+
+func otherHolders(all []found) (addresses []string) {
 	read := holder(all)
+	if read == nil { // a standby can report its slot and then fail, as when the survey is cancelled
+		return nil
+	}
 	for i := range all {
 		if f := &all[i]; f.slot != absent && !f.server.same(read.server) {
 			addresses = append(addresses, f.target.address)
