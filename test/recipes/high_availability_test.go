@@ -149,7 +149,7 @@ func TestRestoringABaseBackup(t *testing.T) {
 		t.Fatalf("want the versions of two orders, got %s", list)
 	}
 	for _, order := range report.Versions {
-		s.psql(ownerRole, manual.Fill(t, repair.Step(3).Block("update"), "NEXT_VERSION", order.Next.String(), "KEY", order.Key))
+		s.psql(ownerRole, manual.Fill(t, repair.Step(3).Block("update orders"), "NEXT_VERSION", order.Next.String(), "KEY", order.Key))
 	}
 	s.app.write("1", `{}`)
 	s.sh(relayRole, repair.Step(5).Inline("walpost"))

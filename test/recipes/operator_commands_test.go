@@ -22,13 +22,18 @@ type slotRename struct {
 func beginRename(s *shop) slotRename {
 	page := manual.Read(s.t, "operator-commands.md", "Renaming a slot")
 	s.psql(adminRole, page.Step(1).Inline("alter role"))
-	s.stopWithBacklog()
+	s.sh(ownerRole, manual.Fill(s.t, page.Step(2).Inline("init"), "NEW", "shop"))
 	return slotRename{s, page}
 }
 
-// startNewSlot takes steps 3 and 4.
+// drainOldSlot takes step 3.
+func (r slotRename) drainOldSlot() {
+	r.sh(relayRole, manual.Fill(r.t, r.page.Step(3).Inline("drain"), "OLD", "walpost"))
+	r.stopWithBacklog()
+}
+
+// startNewSlot takes step 4.
 func (r slotRename) startNewSlot() {
-	r.sh(ownerRole, manual.Fill(r.t, r.page.Step(3).Inline("init"), "NEW", "shop"))
 	r.startRelayWith(relayRole, manual.Fill(r.t, r.page.Step(4).Inline("run"), "NEW", "shop"))
 	r.env["WALPOST_SLOT"] = "shop"
 }
@@ -43,6 +48,8 @@ func TestRenameSlot(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	r := beginRename(newShop(t, options{}))
+	r.drainOldSlot()
+	r.psql(ownerRole, `delete from outbox_events`) // the rename must not rely on a backfill
 	r.startNewSlot()
 	r.awaitReady()
 	r.dropUnusedSlot("walpost")
@@ -54,6 +61,7 @@ func TestUndoRename(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	r := beginRename(newShop(t, options{}))
+	r.drainOldSlot()
 	r.startNewSlot()
 	r.awaitFlow()
 	r.awaitStatus(3, "abandoned_reader")
@@ -71,12 +79,12 @@ func TestHandOverQuarantine(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, options{})
 	s.writeOversized("large")
-	r := beginRename(s)
-	s.shExit(4, ownerRole, "walpost init --slot shop")
+	s.stopWithBacklog()
+	s.shExit(4, adminRole, "walpost init --slot shop")
 	page := manual.Read(t, "operator-commands.md", "If the old slot has quarantined events")
 	s.sh(relayRole, manual.Fill(t, page.Block("slot drop"), "OLD", "walpost"))
 	s.app.write("large", `{}`)
-	r.startNewSlot()
+	beginRename(s).startNewSlot()
 	s.awaitStatus(3, "quarantined")
 	s.allowOversized()
 	retryQuarantined(s, "MESSAGE_TOO_LARGE")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -148,6 +149,31 @@ func newMarkingShop(t *testing.T) *shop {
 	s.sh(ownerRole, "walpost init --grant-relay walpost_relay")
 	s.open()
 	return s
+}
+
+func TestSwitchingToMarks(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, pollingPage, "From a slot to marks")
+	s := newShopWithOwnOutbox(t, options{env: map[string]string{"WALPOST_RETENTION_PUBLISHED": ""}}, "")
+	s.psql(ownerRole, `alter table outbox_events add primary key (seq); create index on outbox_events (seq) where published_at is null`)
+	s.sh(ownerRole, "walpost init --grant-relay walpost_relay")
+	s.open()
+	earlier := s.app.write("1", `{}`)
+
+	s.sh(ownerRole, page.Step(1).Inline("walpost"))
+	s.psql(ownerRole, page.Step(2).Inline("update"))
+	s.sh(relayRole, page.Step(3).Inline("walpost"))
+	s.stopWithBacklog()
+	s.startRelayWith(relayRole, "walpost run --source poll --mark-column published_at")
+	s.sh(relayRole, page.Step(4).Inline("walpost"))
+
+	s.env["WALPOST_SOURCE"] = "poll"
+	s.env["WALPOST_MARK_COLUMN"] = "published_at"
+	s.finish(outcome{repeats: true})
+	if slices.Contains(s.repeatedRecords(), earlier) {
+		t.Error("an event from before the switch is repeated")
+	}
 }
 
 // TestMarksAfterADump also republishes the marked rows afterwards.

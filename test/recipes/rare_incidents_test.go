@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"os"
 	"syscall"
 	"testing"
 
@@ -95,6 +96,34 @@ func TestRecreateOwnTablesWithPolling(t *testing.T) {
 	s.sh(relayRole, manual.Fill(t, page.Inline("walpost replay"), "TIME", "1h"))
 	verifyAndGiveUp(s, page.Step(7))
 	s.finish(outcome{repeats: true})
+}
+
+// TestRebuildCounters has aggregates whose versions only the consumer, only the outbox, or only Kafka knows.
+func TestRebuildCounters(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, rareIncidents, "The counters of NextVersions")
+	s := newShop(t, options{})
+	s.finish(outcome{})
+	s.stopRelay()
+	s.psql(ownerRole, `delete from outbox_events where aggregate_id = '1'`)
+	s.app.write("2", `{}`)
+	s.app.write("unpublished", `{}`)
+
+	create, err := os.ReadFile("../../outbox/sql/counter.sql")
+	must.OK(t, err)
+	s.psql(ownerRole, string(create))
+	s.env["CONSUMER_DSN"] = s.consumer.dsn
+	s.sh(ownerRole, page.Step(2).Block("psql"))
+	s.psql(ownerRole, page.Step(3).Block("insert"))
+	raise := manual.Read(t, availabilityPage, "Events that only Kafka has").Block("aggregate_versions")
+	s.psql(ownerRole, manual.Fill(t, raise, "TYPE", "order", "KEY", "lost", "NEXT_VERSION", "8"))
+
+	got := s.psql(ownerRole, `select aggregate_id, version from walpost.aggregate_versions order by 1`)
+	want := s.psql(ownerRole, `select id, version from orders union select 'lost', 7 order by 1`)
+	if got != want {
+		t.Errorf("the counters are\n%s\nwant\n%s", got, want)
+	}
 }
 
 // TestSkipMessagesWithoutPublication needs a server before PostgreSQL 17, which cannot decode such messages.

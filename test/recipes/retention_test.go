@@ -15,9 +15,18 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
+// disableRelayCleanup restarts the relay without a retention, because a cleanup command fails beside the relay's own.
+func disableRelayCleanup(s *shop) {
+	s.t.Helper()
+	s.stopRelay()
+	s.startRelayWith(relayRole, "env -u WALPOST_RETENTION_PUBLISHED walpost run")
+	s.awaitFlow()
+}
+
 // swapOutbox follows the steps for replacing the outbox, until the archive is unpublished.
 func swapOutbox(s *shop, page manual.Section, swap string) {
 	s.t.Helper()
+	disableRelayCleanup(s)
 	s.psql(ownerRole, manual.Fill(s.t, swap, "to relay;", "to walpost_relay;", "to shop;", "to shop_app;"))
 	s.sh(relayRole, page.Inline("walpost drain"))
 	s.psql(ownerRole, page.Block("drop table outbox_events_archive"))
@@ -141,6 +150,7 @@ func TestRetentionCondition(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	s := newShop(t, options{})
+	disableRelayCleanup(s)
 	s.psql(ownerRole, `alter table outbox_events add publication_date timestamptz, add completion_date timestamptz`)
 	s.writeFile("walpost.yaml", manual.Read(t, "retention.md", "If another tool uses the table").Block("condition:"))
 	const insertSQL = `
