@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
+// TestAddTenant also renames a column of the new table, and follows the fix for table_unfit.
 func TestAddTenant(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
@@ -37,6 +38,13 @@ func TestAddTenant(t *testing.T) {
 	s.sh(relayRole, "walpost check")
 	s.app.stop()
 	s.awaitEffects()
+	s.psql(ownerRole, `alter table tenant_42.outbox rename payload to body`)
+	s.app.insertSQL = manual.Fill(t, insertEventSQL, "outbox_events", "tenant_42.outbox", "payload", "body")
+	s.app.write("unfit", `{}`)
+	awaitReason(s, "table_unfit")
+	s.psql(ownerRole, `alter table tenant_42.outbox rename body to payload`)
+	retryQuarantined(s, "table_unfit")
+
 	s.app.insertSQL = manual.Fill(t, insertEventSQL, "outbox_events", "tenant_42.outbox")
 	s.app.start()
 	s.finish(outcome{})
@@ -109,10 +117,7 @@ func TestRaiseSizeLimit(t *testing.T) {
 	s.psql(ownerRole, manual.Read(t, "configuration.md", "Size and memory").Block("payload_check"))
 	s.allowOversized()
 	s.awaitQuarantineNumber(s.app.write("large", `"`+strings.Repeat("x", 14<<20)+`"`))
-	s.stopRelay()
-	s.env["WALPOST_MAX_EVENT_BYTES"] = "25MiB"
-	s.startRelay()
-	s.awaitReady()
+	s.restartRelayWith("WALPOST_MAX_EVENT_BYTES", "25MiB")
 	retryQuarantined(s, "row_too_large")
 	s.finish(outcome{})
 }

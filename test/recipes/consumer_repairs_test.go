@@ -42,7 +42,7 @@ func TestRepairingVersions(t *testing.T) {
 	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
 	s.consumer.start()
 	s.psql(consumerRole, page.Inline("continue_at_first"))
-	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, second)
+	s.awaitEffectOf(second)
 
 	t.Log("version 1 arrives after all, and is stale")
 	stale := manual.Read(t, "reference/consumer-repairs.md", "Stale events")
@@ -58,6 +58,37 @@ func TestRepairingVersions(t *testing.T) {
 	if failures := s.psql(consumerRole, page.Inline("from consumer_failures")); failures != "" {
 		t.Errorf("failures remain:\n%s", failures)
 	}
+}
+
+func TestRepairingReusedID(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	row := manual.Read(t, "reference/consumer-repairs.md", "Repairing a consumer").Row("another event had this id")
+	for _, repair := range []struct{ function, arguments, versions string }{
+		{"continue_at", "", "{1,2,3}"},
+		{"skip_event", ", 'reused'", "{1,3}"},
+	} {
+		order := repair.function
+		id := s.app.write(order, `{}`)
+		s.awaitEffects()
+		s.psql(consumerRole, fmt.Sprintf(`update effects set event_id = 'first ' || event_id where event_id = '%s'`, id))
+		s.app.forget(id)
+		s.psql(ownerRole, fmt.Sprintf(`
+			delete from outbox_events where event_id = '%[1]s';
+			update orders set version = 2 where id = '%[2]s';
+			insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
+			values ('%[1]s', 'order', '%[2]s', 2, 'Noted', '{}', now())`, id, order))
+		s.awaitParked(s.app.write(order, `{}`))
+
+		s.psql(consumerRole, fmt.Sprintf(`select %s('billing', '%s'%s)`, row.Inline(repair.function), id, repair.arguments))
+		s.awaitEffects()
+		applied := query[string](s, consumerRole, `select array_agg(version order by n)::text from effects where order_id = $1`, order)
+		if applied != repair.versions {
+			t.Errorf("after %s, the versions %s are applied, want %s", repair.function, applied, repair.versions)
+		}
+	}
+	s.finish(outcome{repeats: true})
 }
 
 // awaitParked waits until the consumer has parked an event.

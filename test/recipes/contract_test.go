@@ -36,7 +36,7 @@ func TestContractInSQL(t *testing.T) {
 		"returning version;", `returning version \gset`, "$version", ":version",
 		"$1", "'7'", "$2", "'"+id+"'", "$3", "'{}'", "'account'", "'order'")
 	s.psql(writerRole, write)
-	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, id)
+	s.awaitEffectOf(id)
 
 	repeat := manual.Fill(t, write, "now());", "now()) "+commands.Inline("on conflict")+";", "commit;", `\echo :ROW_COUNT`)
 	s.wantRefused(insufficientPrivilege, writerRole, repeat)

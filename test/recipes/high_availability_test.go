@@ -172,7 +172,7 @@ func TestDeclaringAClone(t *testing.T) {
 	clone.sh(ownerRole, page.Inline("walpost init --copy"))
 	clone.startRelay()
 	clone.awaitReady()
-	clone.awaitRecordOf(clone.app.write("1", `{}`))
+	clone.awaitRecordOf(clone.topic, clone.app.write("1", `{}`))
 	s.finish(outcome{})
 	s.sh(relayRole, "walpost verify --settle 0s")
 }
@@ -188,7 +188,7 @@ func TestUndoingAClonesTakeover(t *testing.T) {
 	clone := s.startClone()
 	clone.startRelay()
 	foreign := clone.app.write("1", `{}`)
-	clone.awaitRecordOf(foreign)
+	clone.awaitRecordOf(clone.topic, foreign)
 	shadowed := s.app.write("1", `{}`) // has the version of the clone's event
 	s.app.start()
 	s.startRelay()
@@ -199,7 +199,7 @@ func TestUndoingAClonesTakeover(t *testing.T) {
 	s.sh(ownerRole, page.Step(2).Inline("--original"))
 	s.startRelay()
 	s.awaitReady()
-	s.awaitRecordOf(shadowed)
+	s.awaitRecordOf(s.topic, shadowed)
 	if !strings.Contains(s.shExit(3, relayRole, page.Step(3).Inline("walpost")).Stdout, foreign) {
 		t.Errorf("verify does not report the clone's event %s", foreign)
 	}

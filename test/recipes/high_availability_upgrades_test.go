@@ -9,12 +9,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// upgradeMethod returns the row of a method in the table of upgrades.
-func upgradeMethod(page manual.Section, method string) manual.Section {
-	page.Text = regexp.MustCompile(`(?m)^\|[^|]*` + method + `.*`).FindString(page.Text)
-	return page
-}
-
 // TestPgUpgrade upgrades from 16, which loses the slot, and then from 17, which keeps it.
 func TestPgUpgrade(t *testing.T) {
 	tier.Long(t, tier.Recipes)
@@ -24,7 +18,7 @@ func TestPgUpgrade(t *testing.T) {
 	s.drainAndStop(page.Step(1))
 	s.runPgUpgrade(17)
 	s.psql(adminRole, `alter role shop_owner replication`)
-	s.sh(ownerRole, upgradeMethod(page, "from 16").Inline("walpost init"))
+	s.sh(ownerRole, page.Row("from 16").Inline("walpost init"))
 	s.open()
 	s.awaitStatus(0)
 
@@ -36,6 +30,17 @@ func TestPgUpgrade(t *testing.T) {
 	s.finish(outcome{})
 }
 
+func TestPgUpgradeAfterSnapshot(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, availabilityPage, "PostgreSQL upgrades")
+	s := newShop(t, options{postgres: pgserver.Options{Major: 16}, env: map[string]string{"WALPOST_SNAPSHOT": "initial"}})
+	s.drainAndStop(page.Step(1))
+	s.runPgUpgrade(18)
+	s.sh(relayRole, page.Row("from 16").Inline("walpost recover"))
+	s.resumeAfterUpgrade()
+}
+
 // TestUpgradeByDump upgrades twice. Before the second dump the outbox is emptied, so the gap stays open.
 func TestUpgradeByDump(t *testing.T) {
 	tier.Long(t, tier.Recipes)
@@ -44,14 +49,14 @@ func TestUpgradeByDump(t *testing.T) {
 	s := newShop(t, options{})
 	s.drainAndStop(page.Step(1))
 	s.dumpToNewServer("")
-	s.sh(relayRole, upgradeMethod(page, "Dump").Inline("walpost recover"))
+	s.sh(relayRole, page.Row("Dump").Inline("walpost recover"))
 	s.resumeAfterUpgrade()
 
 	s.drainAndStop(page.Step(1))
 	s.psql(ownerRole, `delete from outbox_events`)
 	delete(s.env, "WALPOST_RETENTION_ONLY_WALPOST_DELETES")
 	s.dumpToNewServer("")
-	s.shExit(3, relayRole, upgradeMethod(page, "Dump").Inline("walpost recover"))
+	s.shExit(3, relayRole, page.Row("Dump").Inline("walpost recover"))
 	s.startRelay()
 	s.app.start()
 	s.awaitFlow()
@@ -80,7 +85,7 @@ func TestUpgradeByLogicalReplication(t *testing.T) {
 		select format('select setval(''%I.%I'', %s);', schemaname, sequencename, last_value)
 		from pg_sequences where last_value is not null`))
 	s.server = green.server
-	s.sh(relayRole, upgradeMethod(page, "Logical").Inline("walpost recover"))
+	s.sh(relayRole, page.Row("Logical").Inline("walpost recover"))
 	s.resumeAfterUpgrade()
 }
 

@@ -45,7 +45,22 @@ func (s *shop) awaitQuarantineNumber(event string) string {
 // allowOversized lets the topic accept the events of writeOversized.
 func (s *shop) allowOversized() {
 	s.t.Helper()
-	s.sh(adminRole, `kafka-configs --bootstrap-server kafka:9092 --alter --topic outbox.event.order --add-config max.message.bytes=30000000`)
+	s.configureTopic("max.message.bytes=30000000")
+}
+
+// configureTopic changes settings of the shop's topic, given as key=value and separated by commas.
+func (s *shop) configureTopic(settings string) {
+	s.t.Helper()
+	s.sh(adminRole, "kafka-configs --bootstrap-server kafka:9092 --alter --topic outbox.event.order --add-config "+settings)
+}
+
+// addTopic creates the topic of another aggregate type, and subscribes the consumer to it.
+func (s *shop) addTopic(aggregateType string) {
+	s.t.Helper()
+	name := s.prefix + aggregateType
+	testkit.CreateTopic(s.t, s.kafka.Addr(), name, 1)
+	s.consumer.options.Topics = append(s.consumer.options.Topics, name)
+	s.consumer.start()
 }
 
 // stopWithBacklog stops the relay, and waits until the slot is free and has unpublished events.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // patience is how long effects and findings may take.
@@ -59,6 +60,23 @@ func (s *shop) awaitEffects() {
 		s.t.Fatalf("%v: %d of %d are missing, such as %v\n%s",
 			err, len(missing), len(events), missing[:min(3, len(missing))], s.statusText())
 	}
+}
+
+// awaitEffectOf waits until one event has had its effect.
+func (s *shop) awaitEffectOf(event string) {
+	s.t.Helper()
+	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, event)
+}
+
+// wantNothingMissing runs a verify command that has other findings than missing events, and returns its counts.
+func (s *shop) wantNothingMissing(verify string) map[string]int {
+	s.t.Helper()
+	var report struct{ Counts map[string]int }
+	must.OK(s.t, json.Unmarshal([]byte(s.shExit(3, relayRole, verify+" -o json").Stdout), &report))
+	if report.Counts == nil || report.Counts["missing"] > 0 {
+		s.t.Errorf("verify counts %v, want nothing missing", report.Counts)
+	}
+	return report.Counts
 }
 
 // wantSingleEffects checks that no event has had two effects.

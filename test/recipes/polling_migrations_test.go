@@ -49,10 +49,10 @@ func TestPartitionedPollingMigration(t *testing.T) {
 	detached := s.app.write("early", `{}`)
 	s.psql(ownerRole, `alter table outbox_events detach partition outbox_early`)
 	s.startRelay()
-	s.awaitRecordOf(s.app.write("1", `{}`))
+	s.awaitRecordOf(s.topic, s.app.write("1", `{}`))
 	repair := manual.Read(t, pollingPage, "A partition that was detached too early").Block("attach partition")
 	s.psql(ownerRole, manual.Fill(t, repair, "PARTITION", "outbox_early", "BOUNDS", "in ('early')", "TIME", "yesterday"))
-	s.awaitRecordOf(detached)
+	s.awaitRecordOf(s.topic, detached)
 	s.finish(outcome{})
 }
 

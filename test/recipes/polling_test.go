@@ -1,7 +1,6 @@
 package recipes
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -56,13 +55,13 @@ func TestFillingAPollingGap(t *testing.T) {
 			s.awaitEffects()
 			s.consumer.stop()
 			first := s.app.write("new", `{}`)
-			s.awaitRecordOf(first)
+			s.awaitRecordOf(s.topic, first)
 			s.stopRelay()
 			testkit.DeleteTopic(t, s.kafka.Addr(), s.topic)
 			testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
 			s.startRelay()
 			s.awaitFinding("gap")
-			s.awaitRecordOf(s.app.write("new", `{}`))
+			s.awaitRecordOf(s.topic, s.app.write("new", `{}`))
 
 			replay := manual.Fill(t, page.Step(1).Inline("--in-topic"), "TOPIC", s.topic)
 			if fromBeginning {
@@ -125,16 +124,6 @@ func TestPollingAfterADump(t *testing.T) {
 	s.wantNothingMissing(page.Step(5).Inline("walpost verify"))
 	s.sh(relayRole, page.Step(5).Inline("walpost recover"))
 	s.finish(outcome{repeats: true})
-}
-
-// wantNothingMissing runs a verify command, which exits with 3 because a gap is open.
-func (s *shop) wantNothingMissing(verify string) {
-	s.t.Helper()
-	var report struct{ Counts map[string]int }
-	must.OK(s.t, json.Unmarshal([]byte(s.shExit(3, relayRole, verify+" -o json").Stdout), &report))
-	if report.Counts == nil || report.Counts["missing"] > 0 {
-		s.t.Errorf("verify counts %v, want nothing missing", report.Counts)
-	}
 }
 
 // newMarkingShop returns a shop whose relay marks the rows of the application's own outbox.

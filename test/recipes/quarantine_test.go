@@ -59,17 +59,10 @@ func TestRetryWithoutRelay(t *testing.T) {
 	s.allowOversized()
 
 	s.sh(relayRole, manual.Read(t, "from-debezium.md", "Going back").Step(2).Inline("--offline"))
-	s.awaitRecordOf(refused)
+	s.awaitRecordOf(s.topic, refused)
 
 	s.startRelay()
 	undo := manual.Read(t, "quarantine.md", "Replacing and discarding").Inline("retry ID")
 	s.sh(relayRole, "walpost quarantine "+manual.Fill(t, undo, "ID", discarded))
 	s.finish(outcome{})
-}
-
-// retryQuarantined runs the command that follows the fix of a reason.
-func retryQuarantined(s *shop, reason string) {
-	s.t.Helper()
-	retry := manual.Read(s.t, "reference/quarantine-reasons.md", "Quarantine reasons").Inline("quarantine retry")
-	s.sh(relayRole, manual.Fill(s.t, retry, "REASON", reason))
 }

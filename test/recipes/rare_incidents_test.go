@@ -92,9 +92,32 @@ func TestRecreateOwnTablesWithPolling(t *testing.T) {
 	s := newShop(t, options{polling: true})
 	page := dropAndRecreateOwnTables(s)
 	s.startRelay()
-	s.awaitTrue(consumerRole, `select exists (select from effects where event_id = $1)`, s.app.write("new", `{}`))
+	s.awaitEffectOf(s.app.write("new", `{}`))
 	s.sh(relayRole, manual.Fill(t, page.Inline("walpost replay"), "TIME", "1h"))
 	verifyAndGiveUp(s, page.Step(7))
+	s.finish(outcome{repeats: true})
+}
+
+func TestRecreateOwnTablesWithMarks(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, rareIncidents, "When walpost's tables were dropped")
+	const allMarkedSQL = `select bool_and(published_at is not null) from outbox_events where aggregate_id = 'large'`
+	s := newMarkingShop(t)
+	before := s.psql(ownerRole, `select now()`)
+	s.writeOversized("large")
+	s.awaitTrue(ownerRole, allMarkedSQL)
+	s.psql(ownerRole, `drop schema walpost cascade`)
+	s.allowOversized()
+
+	s.relay.End(syscall.SIGTERM)
+	s.sh(ownerRole, page.Step(2).Inline("walpost init"))
+	s.startRelay()
+	s.awaitEffectOf(s.app.write("new", `{}`))
+	clearMarks := manual.Read(t, pollingPage, "A table that may not be altered").Inline("update outbox")
+	s.psql(ownerRole, manual.Fill(t, clearMarks, "outbox", "outbox_events", "TIME", before))
+	s.awaitTrue(ownerRole, allMarkedSQL)
+	s.sh(relayRole, page.Step(7).Inline("--give-up"))
 	s.finish(outcome{repeats: true})
 }
 

@@ -1,7 +1,6 @@
 package recipes
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
-	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -96,11 +94,8 @@ func TestErasingEvents(t *testing.T) {
 		}
 	}
 
-	var report struct{ Counts map[string]int }
-	result := s.shExit(3, relayRole, page.Inline("walpost verify")+" --settle 0s -o json")
-	must.OK(t, json.Unmarshal([]byte(result.Stdout), &report))
-	if report.Counts["unknown"] != 2 || report.Counts["missing"] != 0 {
-		t.Errorf("verify counts %v, want 2 unknown records", report.Counts)
+	if counts := s.wantNothingMissing(page.Inline("walpost verify") + " --settle 0s"); counts["unknown"] != 2 {
+		t.Errorf("verify counts %v, want 2 unknown records", counts)
 	}
 
 	s.sh(ownerRole, manual.Fill(t, page.Block("kafka-console-producer"), "customer", "order"))

@@ -46,6 +46,15 @@ func (s *shop) stopRelay() {
 	must.OK(s.t, s.relay.Stop(s.t.Context(), time.Minute))
 }
 
+// restartRelayWith changes a variable of the configuration, and waits until a new relay is ready.
+func (s *shop) restartRelayWith(variable, value string) {
+	s.t.Helper()
+	s.stopRelay()
+	s.env[variable] = value
+	s.startRelay()
+	s.awaitReady()
+}
+
 // awaitReady waits until the relay's /readyz succeeds.
 func (s *shop) awaitReady() {
 	s.t.Helper()

@@ -87,7 +87,9 @@ func TestSwapForPlainTable(t *testing.T) {
 	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			s := newShop(t, options{initFlags: "--checks trigger", postgres: pgserver.Options{Major: major}})
+			s.psql(ownerRole, `alter table outbox_events add n serial; grant usage on outbox_events_n_seq to shop_app; grant select on outbox_events_n_seq to walpost_relay`)
 			swapOutbox(s, page, swap)
+			s.psql(ownerRole, manual.Fill(t, page.Inline("owned by"), "SEQUENCE", "outbox_events_n_seq", "COLUMN", "n"))
 			wantSameProtections(s)
 			s.wantRefused(pgerrcode.UniqueViolation, ownerRole, `
 			insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
@@ -142,6 +144,25 @@ func TestCleanupFromCron(t *testing.T) {
 	awaitCleanup(s, ownerRole, cleanup, cart)
 	if !s.hasRow(held) {
 		t.Error("the row under a legal hold was deleted")
+	}
+	s.finish(outcome{})
+}
+
+func TestHoldForTenant(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	s := newShop(t, options{})
+	disableRelayCleanup(s)
+	page := manual.Read(t, "retention.md", "Legal holds")
+	s.sh(ownerRole, manual.Fill(t, page.Block("hold add"), "--aggregate order/4711", page.Inline("--tenant")+" held"))
+	writeFor := func(tenant string) string {
+		s.psql(ownerRole, `alter table outbox_events alter tenant_id set default '`+tenant+`'`)
+		return s.writeExpired("order", tenant)
+	}
+	held := writeFor("held")
+	awaitCleanup(s, relayRole, "walpost cleanup", writeFor("other"))
+	if !s.hasRow(held) {
+		t.Error("the held tenant's row was deleted")
 	}
 	s.finish(outcome{})
 }

@@ -78,10 +78,10 @@ func (s *shop) drainAndStop(step manual.Section) {
 }
 
 // awaitRecordOf waits until the topic has an event.
-func (s *shop) awaitRecordOf(event string) {
+func (s *shop) awaitRecordOf(topicName, event string) {
 	s.t.Helper()
 	testkit.Await(s.t, "the record of "+event, func() bool {
-		return slices.ContainsFunc(testkit.ReadAll(s.t, s.kafka.Addr(), s.topic), func(record topic.Record) bool {
+		return slices.ContainsFunc(testkit.ReadAll(s.t, s.kafka.Addr(), topicName), func(record topic.Record) bool {
 			id, _ := record.Header("id")
 			return string(id) == event
 		})

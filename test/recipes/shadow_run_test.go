@@ -1,7 +1,6 @@
 package recipes
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -10,14 +9,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// TestShadowRun runs beside a real Debezium that reads a publication of all tables, and then takes its slot over.
+// TestShadowRun runs beside a real Debezium that reads a publication of all tables.
+// It then takes the slot over from the paused connector.
 func TestShadowRun(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	s, connect := newShopWithDebezium(t)
+	s := newShopWithDebezium(t)
 	page := manual.Read(t, "reference/shadow-run.md", "A shadow run beside Debezium")
 	shadowTopic := "shadow." + s.topic
 	testkit.CleanUpTopic(t, s.kafka.Addr(), shadowTopic)
@@ -32,13 +31,7 @@ func TestShadowRun(t *testing.T) {
 	id := s.app.write("shadowed", `{}`)
 	s.awaitFlow()
 	s.sh(relayRole, "walpost drain --debezium shadow.json --worker worker.properties")
-	isShadowed := slices.ContainsFunc(testkit.ReadAll(t, s.kafka.Addr(), shadowTopic), func(r topic.Record) bool {
-		header, _ := r.Header("id")
-		return string(header) == id
-	})
-	if !isShadowed {
-		t.Error("the shadow topic lacks the event")
-	}
+	s.awaitRecordOf(shadowTopic, id)
 	s.app.stop()
 	s.awaitEffects()
 	s.sh(relayRole, manual.Fill(t, page.Block("walpost verify"), "30m", began+" --settle 0s"))
@@ -54,16 +47,21 @@ func TestShadowRun(t *testing.T) {
 	s.awaitFlow()
 
 	s.sh(relayRole, manual.Read(t, "from-debezium.md", "Init").Block("walpost init"))
-	must.OK(t, connect.DeleteConnector(t.Context(), "outbox"))
-	s.startRelayWith(relayRole, manual.Read(t, "from-debezium.md", "Takeover").Block("debezium takeover"))
+	takeover := manual.Read(t, "from-debezium.md", "Takeover")
+	s.sh(relayRole, manual.Fill(t, takeover.Line("/stop"), "/stop", "/pause"))
+	testkit.Await(t, "the task to pause", func() bool {
+		return s.try(relayRole, `curl -fsS "$CONNECT/connectors/$NAME/status" | jq -e '.tasks[0].state == "PAUSED"'`).Code == 0
+	})
+	s.startRelayWith(relayRole, takeover.Line("debezium takeover")+" "+takeover.Inline("--terminate"))
 	s.awaitReady()
+	s.sh(relayRole, takeover.Line("DELETE"))
 	s.env["WALPOST_DEBEZIUM"] = "connector.json"
 	s.env["WALPOST_WORKER"] = "worker.properties"
 	s.finish(outcome{})
 }
 
 // newShopWithDebezium returns a shop whose events Debezium publishes. Commands have no settings but the connector's files.
-func newShopWithDebezium(t *testing.T) (*shop, *debezium.Process) {
+func newShopWithDebezium(t *testing.T) *shop {
 	t.Helper()
 	s := newEmptyShop(t, options{})
 	s.psql(adminRole, `create role walpost_relay login replication; create publication dbz_publication for all tables`)
@@ -108,5 +106,5 @@ func newShopWithDebezium(t *testing.T) (*shop, *debezium.Process) {
 	s.consumer.start()
 	s.app.start()
 	s.awaitFlow()
-	return s, connect
+	return s
 }

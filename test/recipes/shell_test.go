@@ -29,6 +29,7 @@ var kafkaTools = map[string]string{
 	"kafka-console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 	"kafka-console-producer": "org.apache.kafka.tools.ConsoleProducer",
 	"kafka-consumer-groups":  "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"kafka-delete-records":   "org.apache.kafka.tools.DeleteRecordsCommand",
 	"kafka-leader-election":  "org.apache.kafka.tools.LeaderElectionCommand",
 	"kafka-topics":           "org.apache.kafka.tools.TopicCommand",
 }

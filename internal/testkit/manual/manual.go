@@ -22,7 +22,7 @@ var (
 	lineBreak   = regexp.MustCompile(` *\n *`)
 )
 
-// Section is the text between a heading and the next heading of any level, or one step of that text.
+// Section is the text between a heading and the next heading of any level, or one step or table row of that text.
 type Section struct {
 	Text string
 
@@ -51,6 +51,14 @@ func (s Section) Step(number int) Section {
 		s.t.Fatalf("%s has no step %d", s.name, number)
 	}
 	return Section{Text: text, t: s.t, name: fmt.Sprintf("%s, step %d", s.name, number)}
+}
+
+// Row returns the table row whose first cell contains part.
+func (s Section) Row(part string) Section {
+	s.t.Helper()
+	row := regexp.MustCompile(`(?m)^\|[^|\n]*` + regexp.QuoteMeta(part) + `.*`)
+	text := s.only("table row", row.FindAllString(s.Text, -1), part)
+	return Section{Text: text, t: s.t, name: fmt.Sprintf("%s, row %q", s.name, part)}
 }
 
 // Blocks returns the fenced blocks in a language, or all of them for "", without the indentation of their list item.
