@@ -136,11 +136,11 @@ func (a *application) errors() []error {
 	return slices.Clone(a.failures)
 }
 
-// awaitWrites waits until the writers have committed a few more events.
+// awaitWrites waits until the writers have committed enough events to change every order.
 func (a *application) awaitWrites() {
 	t := a.shop.t
 	t.Helper()
-	want := len(a.events()) + orderCount
+	want := len(a.events()) + writerCount*orderCount
 	tolerated := len(a.errors()) + 50 // connections that a restart has broken fail once each
 	testkit.Await(t, "the writers to commit", func() bool {
 		if failures := a.errors(); len(failures) > tolerated {

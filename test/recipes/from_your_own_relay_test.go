@@ -35,6 +35,7 @@ create table outbox_events (
 func newShopWithOwnOutbox(t *testing.T, o options, partitioning string) *shop {
 	t.Helper()
 	s := newEmptyShop(t, o)
+	delete(s.env, "WALPOST_RETENTION_PUBLISHED") // cleanup would need a condition on the state columns
 	s.psql(adminRole, manual.Read(t, "production.md", "Roles").Block("create role walpost_relay"))
 	if o.polling {
 		s.psql(adminRole, `alter role walpost_relay noreplication; alter role shop_owner noreplication`)

@@ -132,7 +132,6 @@ func newMarkingShop(t *testing.T) *shop {
 	page := manual.Read(t, pollingPage, "A table that may not be altered")
 	s := newShopWithOwnOutbox(t, options{polling: true}, "")
 	s.env["WALPOST_MARK_COLUMN"] = "published_at"
-	s.env["WALPOST_RETENTION_PUBLISHED"] = ""
 	s.psql(ownerRole, `alter table outbox_events add primary key (seq)`)
 	s.psql(ownerRole, manual.Fill(t, page.Inline("create index"), "outbox (id)", "outbox_events (seq)"))
 	s.sh(ownerRole, "walpost init --grant-relay walpost_relay")
@@ -144,7 +143,7 @@ func TestSwitchingToMarks(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	page := manual.Read(t, pollingPage, "From a slot to marks")
-	s := newShopWithOwnOutbox(t, options{env: map[string]string{"WALPOST_RETENTION_PUBLISHED": ""}}, "")
+	s := newShopWithOwnOutbox(t, options{}, "")
 	s.psql(ownerRole, `alter table outbox_events add primary key (seq); create index on outbox_events (seq) where published_at is null`)
 	s.sh(ownerRole, "walpost init --grant-relay walpost_relay")
 	s.open()

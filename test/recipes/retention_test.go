@@ -87,7 +87,12 @@ func TestSwapForPlainTable(t *testing.T) {
 	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			s := newShop(t, options{initFlags: "--checks trigger", postgres: pgserver.Options{Major: major}})
-			s.psql(ownerRole, `alter table outbox_events add n serial; grant usage on outbox_events_n_seq to shop_app; grant select on outbox_events_n_seq to walpost_relay`)
+			s.psql(ownerRole, `
+			begin;
+			alter table outbox_events add n serial;
+			grant usage on outbox_events_n_seq to shop_app;
+			grant select on outbox_events_n_seq to walpost_relay;
+			commit`)
 			swapOutbox(s, page, swap)
 			s.psql(ownerRole, manual.Fill(t, page.Inline("owned by"), "SEQUENCE", "outbox_events_n_seq", "COLUMN", "n"))
 			wantSameProtections(s)

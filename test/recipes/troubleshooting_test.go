@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 func TestRecoverMissingSlot(t *testing.T) {
@@ -66,11 +65,12 @@ func TestRollBackTopicTemplate(t *testing.T) {
 			s.stopWithBacklog()
 			s.sh(relayRole, manual.Read(t, "production.md", "Configure and check the relay").Inline("maintenance start"))
 			s.startRelayWith(relayRole, "walpost run --topic 'outbox.event.<aggregate_type>.v2'")
+			first := s.app.write("new", `{}`)
 			if wrongTopicExists {
-				testkit.Await(t, "misrouted events", func() bool { return topic.Has(t.Context(), s.kafka.Addr(), wrong, 5) })
+				s.awaitRecordOf(wrong, first)
 				s.stopRelay()
 			} else {
-				s.awaitQuarantineNumber(s.app.write("1", `{}`))
+				s.awaitQuarantineNumber(first)
 				s.stopRelay()
 				s.shExit(1, relayRole, manual.Fill(t, page.Step(1).Inline("replace"), "WRONG", wrong, "TOPIC", s.topic))
 			}
@@ -78,11 +78,13 @@ func TestRollBackTopicTemplate(t *testing.T) {
 			s.sh(relayRole, page.Step(2).Inline("maintenance start"))
 			s.startRelay()
 			s.awaitReady()
+			s.app.write("new", `{}`)
 			s.sh(relayRole, page.Step(3).Inline("drain"))
 			verify := page.Step(3).Inline("walpost verify")
 			if wrongTopicExists {
 				result := s.shExit(3, relayRole, verify+" 2>&1")
 				s.sh(relayRole, s.printed(result.Stdout, `(walpost replay [^"\n]*)`))
+				s.awaitDroppedAsStale(first)
 			}
 			s.sh(relayRole, verify)
 			s.sh(relayRole, page.Step(4).Inline("acknowledge"))
