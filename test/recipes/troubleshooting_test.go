@@ -99,6 +99,10 @@ func TestRestoreDroppedColumn(t *testing.T) {
 	t.Parallel()
 	page := manual.Read(t, "troubleshooting.md", "A mapped column was dropped")
 	s := newShop(t, options{})
+	// An open transaction makes the gap cover rows that are already published.
+	older := testkit.Connect(t, s.dsn(ownerRole))
+	testkit.ExecOn(t, older, `begin; select pg_current_xact_id()`)
+	s.awaitFlow()
 	s.app.stop()
 	s.sh(relayRole, "walpost drain")
 	dropped := s.psql(ownerRole, `
@@ -111,6 +115,7 @@ func TestRestoreDroppedColumn(t *testing.T) {
 	s.awaitFinding("mapping")
 
 	s.relay.End(syscall.SIGTERM)
+	testkit.ExecOn(t, older, `commit`)
 	s.psql(ownerRole, page.Step(2).Block("add column"))
 	s.app.awaitWrites()
 	s.app.stop()
@@ -118,8 +123,9 @@ func TestRestoreDroppedColumn(t *testing.T) {
 	s.app.start()
 	s.psql(ownerRole, manual.Fill(t, page.Step(4).Block("update"), "VALUE", "body", "TIME", dropped))
 	s.sh(relayRole, page.Step(5).Inline("slot advance"))
-	s.sh(relayRole, page.Step(6).Inline("recover"))
+	s.shExit(3, relayRole, page.Step(6).Inline("recover"))
 	s.startRelay()
+	s.sh(relayRole, page.Step(7).Inline("--give-up"))
 	s.finish(outcome{})
 	s.wantTopicInOrder()
 	if !query[bool](s, consumerRole, `select bool_and(payload = '{}') from effects`) {
