@@ -80,11 +80,15 @@ func (s *shop) drainAndStop(step manual.Section) {
 // awaitRecordOf waits until the topic has an event.
 func (s *shop) awaitRecordOf(topicName, event string) {
 	s.t.Helper()
-	testkit.Await(s.t, "the record of "+event, func() bool {
-		return slices.ContainsFunc(testkit.ReadAll(s.t, s.kafka.Addr(), topicName), func(record topic.Record) bool {
-			id, _ := record.Header("id")
-			return string(id) == event
-		})
+	testkit.Await(s.t, "the record of "+event, func() bool { return s.hasRecordOf(topicName, event) })
+}
+
+// hasRecordOf reports whether the topic has an event.
+func (s *shop) hasRecordOf(topicName, event string) bool {
+	s.t.Helper()
+	return slices.ContainsFunc(testkit.ReadAll(s.t, s.kafka.Addr(), topicName), func(record topic.Record) bool {
+		id, _ := record.Header("id")
+		return string(id) == event
 	})
 }
 

@@ -31,7 +31,9 @@ func TestShadowRun(t *testing.T) {
 	id := s.app.write("shadowed", `{}`)
 	s.awaitFlow()
 	s.sh(relayRole, "walpost drain --debezium shadow.json --worker worker.properties")
-	s.awaitRecordOf(shadowTopic, id)
+	if !s.hasRecordOf(shadowTopic, id) {
+		t.Error("the shadow topic lacks the event")
+	}
 	s.app.stop()
 	s.awaitEffects()
 	s.sh(relayRole, manual.Fill(t, page.Block("walpost verify"), "30m", began+" --settle 0s"))
