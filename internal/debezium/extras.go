@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/catalog"
+	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -18,6 +19,7 @@ type extraPlan struct {
 	captured bool
 	name     string
 	changes  *router.Changes // nil: they are counted alone
+	facts    []column.Info   // from which changes was compiled
 }
 
 // HasExtras implements route.Extras.
@@ -36,6 +38,8 @@ func (t *Translator) Extra(ctx context.Context, c *decoder.Change, number int, r
 		}
 		made, err := t.router.Transaction(c, rec)
 		return t.checked(rec, made, err, "(transaction metadata)")
+	case decoder.KindRelation:
+		return false, t.refreshExtras(ctx, c.Relation)
 	case decoder.KindInsert, decoder.KindUpdate, decoder.KindDelete:
 	default:
 		return false, nil
@@ -83,10 +87,17 @@ func (t *Translator) extrasOf(ctx context.Context, rel *decoder.Relation) (*extr
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}
-	if b.changes, err = t.router.CompileChanges(rel, describe(rel, columns)); err != nil {
-		return nil, err
+	return b, t.compileChanges(b, rel, columns)
+}
+
+// compileChanges sets the plan for the changes of a table that the router leaves alone.
+func (t *Translator) compileChanges(b *extraPlan, rel *decoder.Relation, facts []column.Info) error {
+	changes, err := t.router.CompileChanges(rel, describe(rel, facts))
+	if err != nil {
+		return err
 	}
 	_, outbox := t.Lookup(rel.Namespace, rel.Name) // its rows are never dropped, also where the predicate leaves it out
-	b.changes.Tolerant = t.opt.Spec.Tolerant && !outbox
-	return b, nil
+	changes.Tolerant = t.opt.Spec.Tolerant && !outbox
+	b.changes, b.facts = changes, facts
+	return nil
 }

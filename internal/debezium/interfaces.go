@@ -8,6 +8,7 @@ var (
 	_ route.Extras       = (*Translator)(nil)
 	_ route.Observer     = (*Translator)(nil)
 	_ route.Unasked      = (*Translator)(nil)
+	_ route.CatalogPlan  = (*plan)(nil)
 	_ route.LookupPlan   = (*plan)(nil)
 	_ route.PlacedPlan   = (*plan)(nil)
 	_ route.SnapshotPlan = (*plan)(nil)

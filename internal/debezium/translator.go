@@ -298,7 +298,7 @@ func (t *Translator) Compile(ctx context.Context, rel *decoder.Relation, table i
 	if err != nil {
 		return nil, err
 	}
-	return &plan{t, p, uint32(table), t.Selected()[table].String()}, nil
+	return &plan{translator: t, plan: p, facts: columns, table: uint32(table), name: t.Selected()[table].String()}, nil
 }
 
 // describe puts together what the router wants to know of a table.
@@ -320,14 +320,22 @@ func describe(rel *decoder.Relation, columns []column.Info) router.Table {
 func (t *Translator) columns(ctx context.Context, rel *decoder.Relation, table int) ([]column.Info, error) {
 	columns, err := t.look(ctx, rel)
 	switch {
-	case err == nil && t.streams: // other translators also try relations that are not this table
-		t.mu.Lock()
-		t.known[table] = columns
-		t.mu.Unlock()
+	case err == nil:
+		t.rememberColumns(table, columns)
 	case errors.Is(err, catalog.ErrNotFound):
 		return t.columnsOf(table), nil // it is gone; this is what it was
 	}
 	return columns, err
+}
+
+// rememberColumns keeps a table's columns for the rows that are read after it has been dropped.
+func (t *Translator) rememberColumns(table int, columns []column.Info) {
+	if !t.streams { // other translators also try relations that are not this table
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.known[table] = columns
 }
 
 // look asks the catalog for the columns of a relation, as long as it takes. It does not retry a lock timeout: the
@@ -354,7 +362,7 @@ func (t *Translator) read(ctx context.Context, oid uint32) ([]column.Info, error
 	if err != nil {
 		return nil, err
 	}
-	if t.streams && len(t.Selected()) > 1 { // the first row of the next table may follow
+	if t.streams { // the first row of the next table or partition may follow
 		defer t.spare.Keep(conn, t.opt.Config)
 	} else {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
@@ -366,6 +374,7 @@ func (t *Translator) read(ctx context.Context, oid uint32) ([]column.Info, error
 type plan struct {
 	translator *Translator
 	plan       *router.Plan
+	facts      []column.Info // from which plan was compiled
 	table      uint32
 	name       string // of the table
 }

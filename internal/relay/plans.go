@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -37,6 +38,25 @@ func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error
 	}
 	p.plans[c.Relation] = plan
 	return plan, nil
+}
+
+// refreshPlan updates the plans after the server has described a relation.
+func (p *pump) refreshPlan(ctx context.Context, rel *decoder.Relation) error {
+	plan, known := p.plans[rel]
+	if !known { // the table was altered: no row comes in its older form
+		maps.DeleteFunc(p.plans, func(old *decoder.Relation, _ route.Plan) bool { return old.OID == rel.OID })
+	}
+	fromCatalog, ok := plan.(route.CatalogPlan)
+	if !ok {
+		return nil
+	}
+	defer p.blocked.Store(p.blocked.Swap(true))
+	err := fromCatalog.Refresh(ctx)
+	if _, unfit := errors.AsType[*event.Reject](err); unfit {
+		delete(p.plans, rel) // planOf reports the table at its next row
+		return nil
+	}
+	return err
 }
 
 // findPlan finds out which outbox table a relation is: by its OID, by the name that it

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync/atomic"
 	"time"
 
@@ -306,9 +305,7 @@ func (p *pump) change(waiting, delivery context.Context, c *decoder.Change) erro
 	switch c.Kind {
 	case decoder.KindRelation:
 		p.tableDescribed = true
-		if _, known := p.plans[c.Relation]; !known { // the table was altered: no row comes in its older form
-			maps.DeleteFunc(p.plans, func(rel *decoder.Relation, _ route.Plan) bool { return rel.OID == c.Relation.OID })
-		}
+		return p.refreshPlan(waiting, c.Relation)
 	case decoder.KindBegin:
 		if p.last.tx != 0 && c.Transaction.CommitLSN > p.last.commit {
 			return &incompleteTransactionError{missing: p.last.commit, got: c.Transaction.CommitLSN}

@@ -34,6 +34,13 @@ type Plan interface {
 	Record(c *decoder.Change, rec *sink.Record) (bool, error)
 }
 
+// CatalogPlan is a Plan that depends on facts that a Relation message lacks, such as defaults and NOT NULL.
+type CatalogPlan interface {
+	// Refresh reads those facts again, and retries until ctx ends. Call it when the server repeats the relation's
+	// description. An *event.Reject means that the table no longer fits.
+	Refresh(ctx context.Context) error
+}
+
 // PlacedPlan is a Plan that gives topic and key also for a row that cannot become a record.
 type PlacedPlan interface {
 	// Place gives the topic and the key of the records that have to keep their order

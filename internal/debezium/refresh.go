@@ -1,0 +1,66 @@
+package debezium
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/debezium/catalog"
+	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// Refresh implements route.CatalogPlan.
+func (p *plan) Refresh(ctx context.Context) error {
+	t, rel := p.translator, p.plan.Relation()
+	facts, changed, err := t.rereadFacts(ctx, rel, p.facts)
+	if !changed {
+		return err
+	}
+	compiled, err := t.router.Compile(rel, describe(rel, facts))
+	if err != nil {
+		return err
+	}
+	p.plan, p.facts = compiled, facts
+	t.rememberColumns(int(p.table), facts)
+	return nil
+}
+
+// refreshExtras is Refresh for a table whose changes are published without the router.
+func (t *Translator) refreshExtras(ctx context.Context, rel *decoder.Relation) error {
+	b := t.extras[rel]
+	if b == nil || b.changes == nil {
+		return nil
+	}
+	facts, changed, err := t.rereadFacts(ctx, rel, b.facts)
+	if changed && t.compileChanges(b, rel, facts) != nil {
+		delete(t.extras, rel) // Extra reports the table at its next change
+	}
+	return err
+}
+
+// rereadFacts returns the catalog's current facts about the known columns of a relation. The catalog can be ahead of
+// the stream, so a column that has been dropped, renamed or given another type keeps its known facts. It waits for a
+// locked table, because a reconnect would lose those facts.
+func (t *Translator) rereadFacts(ctx context.Context, rel *decoder.Relation, known []column.Info) (facts []column.Info, changed bool, err error) {
+	current, err := t.look(ctx, rel)
+	for pg.IsLocked(err) {
+		t.opt.Log.Warn("waiting for a locked table to look up its columns", zap.String("relation", rel.Namespace+"."+rel.Name))
+		current, err = t.look(ctx, rel)
+	}
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, false, err
+	}
+	facts = slices.Clone(known)
+	for i, old := range known {
+		same := func(c column.Info) bool { return c.Name == old.Name && c.TypeOID == old.TypeOID }
+		if at := slices.IndexFunc(current, same); at >= 0 {
+			facts[i] = current[at]
+		}
+	}
+	return facts, !reflect.DeepEqual(facts, known), nil
+}
