@@ -35,7 +35,7 @@ func TestCompletionOfValues(t *testing.T) {
 		"init --payload ":         {"jsonb", "json", "text", "bytea"},
 		"init --failover=":        {"true", "false"},
 		"help slot ":              {"advance", "drop"},
-		"run --debezium-version ": strings.Fields("1.9 2.0 2.1 2.2 2.3 2.4 2.5 2.6 2.7 3.0 3.1 3.2 3.3 3.4 3.5 3.6 3.7"),
+		"run --debezium-version ": strings.Fields("1.9 2.0 2.1 2.2 2.3 2.4 2.5 2.6 2.7 3.0 3.1 3.2 3.3 3.4 3.5 3.6 3.7 3.8"),
 	}
 	for _, o := range config.Options() {
 		if o.Enum != nil && !o.NoFlag {

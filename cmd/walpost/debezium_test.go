@@ -263,7 +263,7 @@ func TestDebeziumUsage(t *testing.T) {
 		"two files":   {[]string{"debezium", "convert", "a", "b"}, "error: walpost debezium convert takes one file, got 2 arguments\nhint: name the connector's file; see \"walpost debezium convert --help\"\n"},
 		"not there":   {[]string{"debezium", "explain", "no-such-file"}, "error: open no-such-file: no such file or directory\nhint: check the file's path and permissions\n"},
 		"subcommand":  {[]string{"debezium", "explian"}, "error: unknown command \"walpost debezium explian\"\nhint: did you mean \"walpost debezium explain\"?\n"},
-		"the version": {[]string{"debezium", "explain", "main.go", "--debezium-version=9"}, "error: debezium.version: \"9\" is not a version\nhint: specify the Debezium version to reproduce: 1.9, or 2.0 to 3.7, such as \"3.6\"\n"},
+		"the version": {[]string{"debezium", "explain", "main.go", "--debezium-version=9"}, "error: debezium.version: \"9\" is not a version\nhint: specify the Debezium version to reproduce: 1.9, or 2.0 to 3.8, such as \"3.6\"\n"},
 	} {
 		got := execute(t, nil, test.args...)
 		if diff := cmp.Diff(result{2, "", test.want}, got, cmp.AllowUnexported(result{})); diff != "" {

@@ -123,6 +123,9 @@ func decideExpand(r *reading, s *setting) verdict {
 	if bad := r.debugText("expanded JSON"); bad != nil {
 		return *bad
 	}
+	if r.version.atLeast(3, 8) {
+		return v
+	}
 	return noted(v.does, "if objects in an array have different fields, Debezium orders the fields by hash and walpost by first appearance")
 }
 

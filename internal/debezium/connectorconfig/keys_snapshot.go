@@ -59,6 +59,7 @@ func snapshotRules() []rule {
 			}
 			return noSignals
 		}},
+		{key: "signal.data.collection.validation.enabled", decide: ignore(never)},
 		{key: "signal.kafka.*", decide: ignore(never)},
 		{key: "signal.file", decide: ignore(never)},
 		{key: "signal.poll.interval.ms", decide: ignore(never)},

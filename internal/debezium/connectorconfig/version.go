@@ -22,7 +22,7 @@ type version struct {
 // patches are the newest releases of the versions.
 var patches = map[[2]int]string{
 	{1, 9}: "7", {2, 0}: "1", {2, 1}: "4", {2, 2}: "1", {2, 3}: "7", {2, 4}: "2", {2, 5}: "4", {2, 6}: "2", {2, 7}: "4",
-	{3, 0}: "8", {3, 1}: "3", {3, 2}: "7", {3, 3}: "2", {3, 4}: "3", {3, 5}: "2", {3, 6}: "1", {3, 7}: "1",
+	{3, 0}: "8", {3, 1}: "3", {3, 2}: "7", {3, 3}: "2", {3, 4}: "3", {3, 5}: "2", {3, 6}: "1", {3, 7}: "1", {3, 8}: "0",
 }
 
 // Versions returns the supported versions of Debezium, such as 3.6.
@@ -75,7 +75,7 @@ func parseVersion(text string) (version, error) {
 	if text == "" {
 		text = DefaultVersion
 	}
-	const hint = "specify the Debezium version to reproduce: 1.9, or 2.0 to 3.7, such as \"3.6\""
+	const hint = "specify the Debezium version to reproduce: 1.9, or 2.0 to 3.8, such as \"3.6\""
 	m := versionText.FindStringSubmatch(text)
 	if m == nil {
 		return version{}, &Error{Text: fmt.Sprintf("debezium.version: %q is not a version", text), HintText: hint}
@@ -83,7 +83,7 @@ func parseVersion(text string) (version, error) {
 	major, _ := strconv.Atoi(m[1])
 	minor, _ := strconv.Atoi(m[2])
 	v := version{major, minor, m[3]}
-	if !v.atLeast(1, 9) || v.atLeast(3, 8) {
+	if !v.atLeast(1, 9) || v.atLeast(3, 9) {
 		return version{}, &Error{Text: fmt.Sprintf("debezium.version: version %s is not supported", v), HintText: hint}
 	}
 	return v, nil

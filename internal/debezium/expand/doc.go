@@ -6,7 +6,7 @@
 // infers a Connect schema from the document, and makes the value that goes with
 // it. Its outcome is one of three, because Debezium has three: the text is kept,
 // it is expanded, or the schema is replaced while the value stays text, which is
-// what happens when Debezium notices too late that the value does not fit. The
+// what happens when Debezium before 3.7.1 notices too late that the value does not fit. The
 // last is passed on as it is: most converters refuse it, StringConverter prints
 // the text.
 //
@@ -16,11 +16,11 @@
 // named by the path that leads to it.
 //
 // Objects in one array that do not have the same members in the same order are
-// merged into one struct. Debezium takes them from a Java hash set whose order
-// changes with every start of its JVM; so do the order of the merged members and,
-// where two objects disagree about a member, whose type wins. Here the order is
-// that of first appearance. This is the one place where output may differ from a
-// given run of Debezium, and it differs between any two of its runs.
+// merged into one struct (merge.go). Before 3.8, Debezium takes them from a Java hash
+// set whose order changes with every start of its JVM; so do the order of the merged
+// members and, where two objects disagree about a member, whose schema wins. Here the
+// order is that of first appearance, and MergeNested keeps the nested members of all
+// objects. This is the one place where output may differ from a given run of Debezium.
 //
 // Schemas of one shape are one pointer, as long as the cache holds them, so a
 // converter can key what it derives by the pointer.

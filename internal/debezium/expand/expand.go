@@ -27,8 +27,11 @@ type Options struct {
 	JSONNull       string // table.json.payload.null.behavior: ignore (default), optional_bytes
 	JSONEmptyArray string // table.json.payload.empty.array.behavior: ignore (default), optional_string
 	RootName       string // the payload column, which names the outermost struct; default payload
-	// LastObject is Debezium up to 2.3.3: objects in an array have the schema of the last one.
-	LastObject bool
+	Merging        Merging
+	// KeepMisfit is Debezium from 3.7.1: a payload that does not fit its inferred schema is Kept, not Replaced.
+	KeepMisfit bool
+	// NeedsStruct says that a later step could refuse text, so MergeNested never prefers it to a struct.
+	NeedsStruct bool
 	// NullPrefix is Debezium up to 2.7: names of schemas in an array of arrays begin with null.
 	NullPrefix bool
 	// Limit bounds the memory of one payload, in bytes and about; zero: nothing does.
@@ -37,6 +40,7 @@ type Options struct {
 
 // Expander expands payloads. It is not safe for concurrent use.
 type Expander struct {
+	opt    Options
 	infer  inference
 	root   string
 	resets int
@@ -66,10 +70,10 @@ func (e *OptionError) Hint() string { return "use ignore or " + e.Other }
 
 // New makes an Expander.
 func New(o Options) (*Expander, error) {
-	e := &Expander{infer: inference{shapes: newShapes(), last: o.LastObject, nullPrefix: o.NullPrefix}, root: o.RootName}
+	e := &Expander{opt: o, infer: inference{shapes: newShapes(), nullPrefix: o.NullPrefix}, root: o.RootName}
 	e.infer.budget.Limit = o.Limit
 	e.seen, e.scanner.window = map[string]seenShape{}, 8
-	if o.LastObject {
+	if o.Merging == MergeNone {
 		e.scanner.window = 1
 	}
 	if e.root == "" {
@@ -141,37 +145,97 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 	e.infer.longest = 0
 	p := parser{text: text, budget: budget}
 	root, err := p.value(0)
-	var form *shape
+	r := result{err: err}
 	if err == nil {
-		form, err = e.infer.of(e.root, &root)
+		r = e.expandTree(&root)
 	}
-	if err == nil && form != nil {
-		err = budget.Spend(form.cost())
+	if errors.Is(r.err, kafkaconnect.ErrTooLarge) {
+		return nil, kafkaconnect.Value{}, TooLarge, r.err
+	}
+	if r.form != nil {
+		s = &r.form.schema
+		if r.form.id > newest {
+			e.infer.held += r.form.derived
+		}
 	}
 	switch {
-	case errors.Is(err, kafkaconnect.ErrTooLarge):
-		return nil, kafkaconnect.Value{}, TooLarge, err
-	case err != nil:
-		return nil, kafkaconnect.Value{}, Kept, err
+	case r.misfits() && !e.opt.KeepMisfit:
+		return s, kafkaconnect.Value{Valid: true, Text: true, Bytes: text}, Replaced, r.err
+	case r.err != nil:
+		return nil, kafkaconnect.Value{}, Kept, r.err
 	}
-	if form != nil && form.id > newest {
-		e.infer.held += form.derived
+	if signature != nil && !p.duplicates && !r.fallback {
+		e.seen[string(signature)] = seenShape{r.form, kafkaconnect.ValueCost + 2*e.infer.longest}
+		e.infer.held += len(signature) + entryBytes
+	}
+	return s, r.value, Expanded, nil
+}
+
+// result is what one pass over a document produces.
+type result struct {
+	form     *shape
+	value    kafkaconnect.Value
+	err      error
+	fallback bool // a smaller document with the same signature may get another form
+}
+
+// misfits reports whether the document does not fit the schema that was inferred from it.
+func (r *result) misfits() bool { return errors.Is(r.err, errRoot) || errors.Is(r.err, errMismatch) }
+
+// expandTree expands a parsed document. MergeNested is a second pass, for documents in which
+// MergeMembers had a choice. If it fails, the first result stands, and so remains publishable.
+func (e *Expander) expandTree(root *node) result {
+	if e.opt.Merging != MergeNested {
+		return e.pass(root, e.opt.Merging, failPayload)
+	}
+	parsed := e.infer.budget
+	narrow := e.pass(root, MergeMembers, failPayload)
+	if !e.infer.narrowed || narrow.err != nil && !narrow.misfits() {
+		return narrow
+	}
+	conflicts := dropMember
+	if narrow.err != nil {
+		conflicts = failUnlessOneFits
+	} else if e.opt.KeepMisfit && !e.opt.NeedsStruct {
+		conflicts = failPayload // some runs of Debezium publish the text, which has every member
+	}
+	e.infer.budget = parsed
+	wide := e.pass(root, MergeNested, conflicts)
+	// The nulls for absent members could make a record too large for Kafka. The limit is the scanner's,
+	// so that both paths agree.
+	tooLarge := errors.Is(wide.err, kafkaconnect.ErrTooLarge) || countValues(&wide.value)-countValues(&narrow.value) > maxScanValues
+	if tooLarge || wide.err != nil && conflicts != failPayload {
+		narrow.fallback = true
+		return narrow
+	}
+	return wide
+}
+
+// pass infers a document's shape and builds its value.
+func (e *Expander) pass(root *node, merging Merging, conflicts onConflict) result {
+	f := &e.infer
+	f.merging, f.conflicts, f.narrowed = merging, conflicts, false
+	form, err := f.of(e.root, root)
+	if err == nil && form != nil {
+		err = f.budget.Spend(form.cost())
+	}
+	if err != nil {
+		return result{err: err}
 	}
 	if form == nil || form.elem != nil {
-		err = errRoot
-	} else if v, err = structure(&root, form, budget); errors.Is(err, kafkaconnect.ErrTooLarge) {
-		return nil, kafkaconnect.Value{}, TooLarge, err
-	} else if err == nil {
-		if signature != nil && !p.duplicates {
-			e.seen[string(signature)] = seenShape{form, kafkaconnect.ValueCost + 2*e.infer.longest}
-			e.infer.held += len(signature) + entryBytes
-		}
-		return &form.schema, v, Expanded, nil
+		return result{form: form, err: errRoot}
 	}
-	if form != nil {
-		s = &form.schema
+	v, err := structure(root, form, &f.budget)
+	return result{form: form, value: v, err: err}
+}
+
+// countValues returns the number of values inside v, at all depths.
+func countValues(v *kafkaconnect.Value) int {
+	n := len(v.List)
+	for i := range v.List {
+		n += countValues(&v.List[i])
 	}
-	return s, kafkaconnect.Value{Valid: true, Text: true, Bytes: text}, Replaced, err
+	return n
 }
 
 // structure makes the value of an object for a struct: what the struct does not

@@ -181,13 +181,16 @@ func TestScannerAgreesWithParser(t *testing.T) {
 		{JSONNull: "optional_bytes"},
 		{JSONEmptyArray: "optional_string", RootName: "body"},
 		{JSONNull: "optional_bytes", JSONEmptyArray: "optional_string", NullPrefix: true},
-		{LastObject: true, NullPrefix: true},
-		{LastObject: true, JSONNull: "optional_bytes"},
+		{Merging: MergeNone, NullPrefix: true},
+		{Merging: MergeNone, JSONNull: "optional_bytes"},
+		{Merging: MergeNested},
+		{Merging: MergeNested, KeepMisfit: true, JSONNull: "optional_bytes", JSONEmptyArray: "optional_string"},
+		{Merging: MergeAll, KeepMisfit: true, JSONEmptyArray: "optional_string"},
 		{Limit: 1500},
 	} {
 		e, oracle := newExpander(t, o), newExpander(t, o)
 		d := documents{content: rand.New(rand.NewPCG(uint64(seed), 1))}
-		const count = 4000
+		const count = 3000
 		scanned := 0
 		for i := range count {
 			var with []kafkaconnect.Converter

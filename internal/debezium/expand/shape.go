@@ -3,7 +3,6 @@ package expand
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"strings"
 	"unicode"
 
@@ -47,6 +46,8 @@ type shapes struct {
 	held  int // bytes
 
 	text, boolean, integer, long, double, bytes *shape
+
+	empty *shape // an empty array with optional_string, which unlike list(text) yields to other arrays
 }
 
 func newShapes() *shapes {
@@ -63,6 +64,7 @@ func (s *shapes) reset() {
 	}
 	s.text, s.boolean, s.bytes = scalar(kafkaconnect.String), scalar(kafkaconnect.Boolean), scalar(kafkaconnect.Bytes)
 	s.integer, s.long, s.double = scalar(kafkaconnect.Int32), scalar(kafkaconnect.Int64), scalar(kafkaconnect.Float64)
+	s.empty = s.add(&shape{elem: s.text, schema: s.list(s.text).schema})
 }
 
 func (s *shapes) add(made *shape) *shape {
@@ -118,8 +120,11 @@ type inference struct {
 	*shapes
 	nullBytes   bool // a null is an optional BYTES
 	emptyString bool // an empty array is one of optional STRING
-	last        bool // objects in an array are like the last one
 	nullPrefix  bool // a name below none begins with null
+
+	merging   Merging // of the current pass over the document
+	conflicts onConflict
+	narrowed  bool // MergeMembers has chosen one of several shapes for a member
 
 	budget  kafkaconnect.Budget
 	longest int // path in this document, in bytes
@@ -144,10 +149,7 @@ func (f *inference) of(key string, n *node) (*shape, error) {
 		return f.double, nil
 	case array:
 		if len(n.nodes) == 0 {
-			if f.emptyString {
-				return f.list(f.text), nil
-			}
-			return nil, nil
+			return f.emptyArray(), nil
 		}
 		elem, err := f.element(key, n)
 		if err != nil {
@@ -161,6 +163,17 @@ func (f *inference) of(key string, n *node) (*shape, error) {
 		return f.bytes, nil
 	}
 	return nil, nil
+}
+
+// emptyArray returns the shape of an empty array, or nil if it is dropped.
+func (f *inference) emptyArray() *shape {
+	switch {
+	case !f.emptyString:
+		return nil
+	case f.merging == MergeNested || f.merging == MergeAll:
+		return f.empty
+	}
+	return f.list(f.text)
 }
 
 func (f *inference) object(key string, n *node) (*shape, error) {
@@ -196,101 +209,6 @@ func (f *inference) object(key string, n *node) (*shape, error) {
 		names, fields = append(names, name), append(fields, field)
 	}
 	return f.structure(key, true, names, fields), nil
-}
-
-// element returns the shape of an array's elements.
-func (f *inference) element(key string, n *node) (*shape, error) {
-	sample, err := f.sample(n)
-	if err != nil {
-		return nil, err
-	}
-	if sample.kind != object {
-		elem, err := f.of("", sample)
-		if err == nil && elem == nil {
-			err = errors.New("the elements of an array have no type")
-		}
-		return elem, err
-	}
-	var distinct []*shape
-	var last *shape
-	seen := map[*shape]bool{}
-	for i := range n.nodes {
-		if n.nodes[i].kind != object {
-			continue
-		}
-		elem, err := f.object(key, &n.nodes[i])
-		if err != nil {
-			return nil, err
-		}
-		last = elem
-		if seen[elem] {
-			continue
-		}
-		// The merged schema is charged later, but not the shapes that it is made from.
-		if seen[elem], distinct = true, append(distinct, elem); len(distinct) > few {
-			if err := f.budget.Spend(shapeBytes); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if len(distinct) == 1 || f.last {
-		return last, nil
-	}
-	return f.merge(distinct), nil
-}
-
-// sample returns the first element that is not null, all others being of its
-// kind; or null.
-func (f *inference) sample(n *node) (*node, error) {
-	sample := &node{kind: null}
-	for i := range n.nodes {
-		e := &n.nodes[i]
-		switch {
-		case e.kind == null:
-			continue
-		case sample.kind == null:
-			sample = e
-		case e.kind.String() != sample.kind.String():
-			return nil, fmt.Errorf("an array mixes %v and %v", sample.kind, e.kind)
-		}
-		if number(e.kind) != number(sample.kind) {
-			return nil, errors.New("an array mixes numbers of different types")
-		}
-	}
-	return sample, nil
-}
-
-// number tells the types of numbers apart.
-func number(k kind) kind {
-	switch k {
-	case integer, long, double:
-		return k
-	case big:
-		return double
-	}
-	return null
-}
-
-// merge makes one struct of several, required as Debezium's is: members in order
-// of first appearance, and of each the first schema that is not BYTES.
-func (f *inference) merge(all []*shape) *shape {
-	var names []string
-	var fields []*shape
-	place := map[string]int{}
-	for _, s := range all {
-		for i, field := range s.fields {
-			name := s.schema.Fields[i].Name
-			at, ok := place[name]
-			switch {
-			case !ok:
-				place[name] = len(names)
-				names, fields = append(names, name), append(fields, field)
-			case fields[at].schema.Type == kafkaconnect.Bytes && field.schema.Type != kafkaconnect.Bytes:
-				fields[at] = field
-			}
-		}
-	}
-	return f.structure(all[0].schema.Name, false, names, fields)
 }
 
 // blank is Java's String.isBlank.

@@ -19,10 +19,12 @@ func (e *Error) Error() string { return e.Converter + ": " + e.Problem }
 // Hint says in one line what to do.
 func (e *Error) Hint() string { return e.HintText }
 
+// HintMisfit is the hint for an expanded payload that does not fit its inferred schema.
+const HintMisfit = "Debezium also fails on this payload, but from 3.7.1 publishes it as text; set debezium.version to 3.7 to do the same, or change the payload"
+
 const (
 	hintBytes    = "this converter accepts only bytea; set the converter to " + ClassString + " or " + ClassJSON + ", or set delegate.converter.type"
 	hintNull     = "the column is NOT NULL in the schema and the value is null; make the column nullable"
-	hintExpand   = "Debezium's task also fails on this payload; disable table.expand.json.payload or change the payload"
 	hintDate     = "choose another time.precision.mode, or " + ClassJSON
 	hintIdentity = "use " + ClassJSON + ", or a mode that turns the column into text"
 	hintDepth    = "nest the payload less deeply, or disable schemas.enable"

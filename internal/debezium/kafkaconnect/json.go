@@ -98,7 +98,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) (
 	}
 	if v.Text && s.Type != String {
 		return dst, &Error{
-			Converter: c.w.name, HintText: hintExpand,
+			Converter: c.w.name, HintText: HintMisfit,
 			Problem: "invalid type for " + s.Type.javaName() + ": class java.lang.String",
 		}
 	}

@@ -90,6 +90,18 @@ type Registered interface {
 	Headers() []Header
 }
 
+// WritesSchema reports whether a converter writes schemas into records or registers them.
+func WritesSchema(c Converter) bool {
+	switch c := c.(type) {
+	case *jsonConverter:
+		return c.schemas
+	case binary:
+		return WritesSchema(c.delegate)
+	}
+	_, registers := c.(Registered)
+	return registers
+}
+
 // Header of a record.
 type Header struct {
 	Name  string

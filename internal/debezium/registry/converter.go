@@ -142,8 +142,7 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 		return dst, false, c.refuse("a value without a schema", "remove the transform that drops the schema")
 	}
 	if isMisfit(s, v) {
-		return dst, false, c.fail("a string where a "+kindName(s.Type)+" is expected",
-			"Debezium's task also fails on this payload; disable table.expand.json.payload or change the payload")
+		return dst, false, c.fail("a string where a "+kindName(s.Type)+" is expected", kafkaconnect.HintMisfit)
 	}
 	known := c.schemas[s]
 	if known == nil {

@@ -103,7 +103,7 @@ func (p *Plan) wrap(c *decoder.Change, payload *kafkaconnect.Schema, v kafkaconn
 	}
 	if payload == nil || v.Text {
 		return nil, kafkaconnect.Value{}, p.reject(c, p.fields[p.payload].column.Name, "the payload could not be expanded, although its schema was inferred",
-			"Debezium's task also fails on such a payload; disable table.expand.json.payload or change the payload")
+			kafkaconnect.HintMisfit)
 	}
 	s := p.envelopeSchema(payload)
 	if cap(p.list) < len(s.Fields) {

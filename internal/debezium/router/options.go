@@ -46,7 +46,7 @@ type Options struct {
 	// envelope schema, and messages have fewer fields.
 	Early bool
 	// Release is the emulated version with its patch number, which decides about expanded payloads and
-	// the fields of change events and messages; zero: the newest.
+	// the fields of change events and messages; zero: DefaultVersion.
 	Release [3]int
 	// FieldEventPayloadID is table.field.event.payload.id of Debezium 1.x, the column
 	// of the key where FieldEventKey is none or NULL; aggregateid.
@@ -107,7 +107,7 @@ type Options struct {
 // before says that the emulated version is older than a release, of which the patch number may be left out.
 func (o *Options) before(release ...int) bool {
 	if o.Release == [3]int{} {
-		return o.Early
+		return o.Early || slices.Compare([]int{3, 6, 1}, release) < 0
 	}
 	return slices.Compare(o.Release[:], release) < 0
 }

@@ -362,3 +362,31 @@ func TestExpandedByRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestIrregularPayloadsByRelease(t *testing.T) {
+	t.Parallel()
+	const (
+		nested = `{"items":[{"attrs":{}},{"attrs":{"size":"x"}}]}`
+		prices = `{"items":[{"price":10},{"price":9.99}]}`
+	)
+	for _, test := range []struct {
+		release       [3]int
+		converter     []string
+		payload, want string
+	}{
+		{[3]int{2, 5, 4}, jsonValue, nested, `[{"attrs":{"size":null}},{"attrs":{"size":"x"}}]`},
+		{[3]int{3, 7, 1}, jsonSchema, nested, `[{"attrs":{}},{"attrs":{}}]`},
+		{[3]int{3, 8, 0}, jsonSchema, nested, `[{"attrs":{"size":null}},{"attrs":{"size":"x"}}]`},
+		{[3]int{3, 7, 1}, jsonValue, prices, `[{\"price\":10},{\"price\":9.99}]`},
+		{[3]int{3, 7, 0}, jsonSchema, `[]`, `{"schema":null,`},
+		{[3]int{3, 7, 1}, jsonSchema, `[]`, `{"schema":{"type":"string",`},
+	} {
+		o := config(t, pairs(test.converter, []string{"table.expand.json.payload", "true"})...)
+		o.Release = test.release
+		row := usualRow()
+		row[4] = test.payload
+		if got := string(setup(t, o, usual).must(row).Value); !strings.Contains(got, test.want) {
+			t.Errorf("%v: got %s, want %s in it", test.release, got, test.want)
+		}
+	}
+}

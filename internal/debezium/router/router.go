@@ -92,7 +92,8 @@ func New(o Options) (*Router, error) {
 	}
 	expander, err := expand.New(expand.Options{
 		JSONNull: o.JSONNull, JSONEmptyArray: o.JSONEmptyArray, RootName: o.FieldEventPayload, Limit: o.ExpandLimit,
-		LastObject: o.before(2, 3, 4), NullPrefix: o.before(3, 0),
+		Merging: r.merging(), NullPrefix: o.before(3, 0), KeepMisfit: !o.before(3, 7, 1),
+		NeedsStruct: slices.ContainsFunc(o.After, func(c transform.Config) bool { return strings.Contains(c.Class, "Value") }),
 	})
 	if err != nil {
 		return nil, err
@@ -127,6 +128,20 @@ func New(o Options) (*Router, error) {
 		r.transactions, err = r.newTransactions()
 	}
 	return r, err
+}
+
+// merging returns how the elements of expanded arrays are merged. Before 3.8, nested members are added
+// only where nothing can refuse the wider schema, as a registry or a versioned envelope could.
+func (r *Router) merging() expand.Merging {
+	switch o := &r.opt; {
+	case o.before(2, 3, 4):
+		return expand.MergeNone
+	case !o.before(3, 8):
+		return expand.MergeAll
+	case kafkaconnect.WritesSchema(o.Value), r.enveloped && o.FieldEventSchemaVersion != "":
+		return expand.MergeMembers
+	}
+	return expand.MergeNested
 }
 
 func (o *Options) defaults() {
