@@ -128,5 +128,8 @@ func (c *corpus) save(dir string) error {
 	if err != nil {
 		return err
 	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
 	return os.WriteFile(filepath.Join(dir, c.name+fileExt), content, 0o644)
 }

@@ -17,6 +17,7 @@ import (
 // run is what came of a corpus, on either side.
 type run struct {
 	records []record
+	counts  []int // records after each stage of the rows
 	began   int64 // milliseconds; clock times lie between the two
 	ended   int64
 	refused bool   // it did not start
@@ -24,6 +25,7 @@ type run struct {
 	lane    bool   // only one partition is held: the others go on
 	reason  string // why the start was refused, or an event is held
 	behind  int    // records after the one that is held, which Debezium's producer does not send
+	varied  int    // records whose values differ only in what varies in Debezium
 	notes   []string
 	schemas []schema // in the registry
 }
@@ -55,7 +57,10 @@ func verdictOf(c *corpus, r *run) verdict {
 	drops := r.held && c.connector.Config["errors.tolerance"] == "all"
 	diffs := compare(c, r, fails || drops)
 	v := verdict{pass: len(diffs) == 0, diffs: diffs}
-	equal := fmt.Sprintf("%d records equal", len(r.records)-r.behind)
+	equal := fmt.Sprintf("%d records equal", len(r.records)-r.behind-r.varied)
+	if r.varied > 0 {
+		equal += fmt.Sprintf(", %d within Debezium's own variation", r.varied)
+	}
 	switch {
 	case c.crashed() && !r.stopped():
 		v.how = fmt.Sprintf("%d records equal, then only Debezium ends, with %s", len(c.records), cause(c.outcome.Message))
@@ -219,7 +224,11 @@ func differ(c *corpus, want, got *record, r *run) string {
 	if heartbeat {
 		wantValue, gotValue = milliseconds.ReplaceAll(c.readable(wantValue), []byte("?")), milliseconds.ReplaceAll(c.readable(gotValue), []byte("?"))
 	}
-	if !sameBytes(wantValue, gotValue) {
+	switch {
+	case sameBytes(wantValue, gotValue):
+	case len(wantValue) > 0 && c.varies(wantValue, gotValue):
+		r.varied++
+	default:
 		what = append(what, "value")
 	}
 	switch {

@@ -52,7 +52,7 @@ func TestRandomConfigurations(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	ctx, dir := testkit.Context(t), t.TempDir()
-	o := options{seed: 1, configs: 3, rows: 60, log: t.Logf}
+	o := options{seed: 1, configs: 3, rows: 60, lanes: 2, shrink: true, log: t.Logf}
 	var err error
 	if o.binary, err = testkit.BuildIn(ctx, dir, "cmd/walpost"); err != nil {
 		t.Fatal(err)

@@ -200,6 +200,13 @@ func runTime(r *record) (int64, bool) {
 	return ms, true
 }
 
+// catchUp is a line in rows.sql at which the relay must have published all earlier rows. It precedes an
+// ALTER TABLE, because both relays read the current catalog when they reach a table's first row.
+const catchUp = "-- catch up\n"
+
+// stages splits the rows at each catchUp.
+func (c *corpus) stages() []string { return strings.Split(c.rows, catchUp) }
+
 // option finds a router's option.
 func (c *corpus) option(name string) string {
 	for _, alias := range strings.Split(c.connector.Config["transforms"], ",") {

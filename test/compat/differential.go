@@ -9,44 +9,32 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
-// both runs a configuration through the two at once.
+// both runs a configuration through walpost and then through Debezium.
 type both struct {
 	product *product
 	peer    *peer
-	lane    *lane // walpost's Kafka
+	lane    *lane
 }
 
 func (b *both) run(ctx context.Context, in *corpus) (*corpus, *run, error) {
-	var recorded *corpus
-	var r *run
 	in.outcome.Java, in.outcome.Debezium = b.peer.java, b.peer.version
-	other := make(chan *run, 1) // has the run of walpost, once
-	b.peer.others = other
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() (err error) {
-		if recorded, err = b.peer.run(ctx, in); err != nil {
-			return fmt.Errorf("run of Debezium: %w", err)
-		}
-		return nil
-	})
-	group.Go(func() (err error) {
-		if r, err = b.product.run(ctx, b.lane, in); err != nil {
-			return fmt.Errorf("run of walpost: %w", err)
-		}
-		other <- r
-		return nil
-	})
-	err := group.Wait()
-	return recorded, r, err
+	r, err := b.product.run(ctx, b.lane, in)
+	if err != nil {
+		return nil, nil, fmt.Errorf("run of walpost: %w", err)
+	}
+	recorded, err := b.peer.run(ctx, b.lane, in, expectation{r.counts, r.stopped()})
+	if err != nil {
+		return nil, nil, fmt.Errorf("run of Debezium: %w", err)
+	}
+	return recorded, r, nil
 }
 
 func (o *options) runDifferential(ctx context.Context, dir string, out io.Writer) (failed int, err error) {
-	s, err := startServers(ctx, o.pg, 2, o.log)
+	s, err := startServers(ctx, o.pg, o.lanes, o.log)
 	if err != nil {
 		return 0, err
 	}
@@ -56,42 +44,45 @@ func (o *options) runDifferential(ctx context.Context, dir string, out io.Writer
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, p.close(context.WithoutCancel(ctx))) }()
-	return o.compareRandom(ctx, &both{&product{binary: o.binary, servers: s}, p, s.lanes[1]}, out)
+	return o.compareRandom(ctx, &product{binary: o.binary, servers: s}, p, out)
 }
 
-// compareRandom prints a line for each configuration, and for one that differs both
-// sides and what is left of it.
-func (o *options) compareRandom(ctx context.Context, b *both, out io.Writer) (failed int, err error) {
+// compareRandom prints a line for each configuration, and both sides of its first differences.
+func (o *options) compareRandom(ctx context.Context, ours *product, theirs *peer, out io.Writer) (failed int, err error) {
 	began := time.Now()
+	var mu sync.Mutex // guards out and the counts
 	total, tried := 0, 0
-	for number := range o.configs {
+	err = ours.servers.inLanes(ctx, o.configs, func(ctx context.Context, l *lane, number int) error {
 		if o.names != "" && !slices.Contains(o.selected(), strconv.Itoa(number)) {
-			continue
+			return nil
 		}
-		tried++
-		g := generate(o.seed, number, o.rows)
+		b, g := &both{ours, theirs, l}, generate(o.seed, number, o.rows, o.debezium)
 		recorded, r, err := b.run(ctx, g.corpus())
+		if err == nil && o.keep != "" {
+			err = recorded.save(o.keep)
+		}
 		if ctx.Err() != nil {
-			return failed, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
-		if err != nil {
+		v, records, smallest := verdict{how: fmt.Sprint(err)}, 0, ""
+		if err == nil {
+			v, records = verdictOf(recorded, r), len(recorded.records)
+			if !v.pass && o.shrink {
+				smallest, v = b.shrink(ctx, g, v, o.log)
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		tried++
+		total += records
+		if !v.pass {
 			failed++
-			fmt.Fprintf(out, "DIFFERS  %-14s %v\n", g.name, err)
-			continue
 		}
-		total += len(recorded.records)
-		v := verdictOf(recorded, r)
-		if v.pass {
-			fmt.Fprintf(out, "pass     %-14s %s, %s\n", g.name, recorded.outcome.State, v.how)
-			continue
-		}
-		failed++
-		fmt.Fprintf(out, "DIFFERS  %-14s %s\n", g.name, v.how)
-		small, v := b.shrink(ctx, g, v, o.log)
-		for i := range min(len(v.diffs), 3) {
-			fmt.Fprintf(out, "  %s\n", &v.diffs[i])
-		}
-		fmt.Fprintf(out, "  with:\n%s", small)
+		_, err = io.WriteString(out, v.report(g.name, true)+smallest)
+		return err
+	})
+	if err != nil {
+		return failed, err
 	}
 	fmt.Fprintf(out, "seed %d: %d configurations of %d rows, %d records of Debezium's, %d differ (%.0f s)\n",
 		o.seed, tried, o.rows, total, failed, time.Since(began).Seconds())

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -10,13 +9,15 @@ import (
 
 // generated is a random configuration with its rows.
 type generated struct {
-	name    string
-	prelude string // types
-	table   string // quoted
-	columns []column
-	places  []string // of table.fields.additional.placement
-	config  map[string]string
-	rows    []row
+	name     string
+	version  string // of Debezium
+	expanded bool
+	prelude  string // types
+	table    string // quoted
+	columns  []column
+	places   []string // of table.fields.additional.placement
+	config   map[string]string
+	rows     []row
 }
 
 type column struct {
@@ -28,9 +29,13 @@ type column struct {
 
 // row is what is done about one event: an insert, and more.
 type row struct {
-	id  string
-	sql string
+	id       string
+	sql      string
+	existing bool // written before the connector starts
 }
+
+// payloadColumn is the index of the payload among the columns.
+const payloadColumn = 4
 
 const (
 	stringConverter = "org.apache.kafka.connect.storage.StringConverter"
@@ -42,15 +47,16 @@ const (
 
 func ident(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// generate makes the configuration of a number, of a seed.
-func generate(seed int64, number, rows int) *generated {
+// generate makes the configuration of a number, of a seed. Odd numbers expand their payloads.
+func generate(seed int64, number, rows int, version string) *generated {
 	d := dice{rand.New(rand.NewPCG(uint64(seed), uint64(number)))}
 	g := &generated{
 		name:    fmt.Sprintf("seed-%d-%d", seed, number),
+		version: version, expanded: number%2 == 1,
 		prelude: "create type mood as enum ('happy', 'sad', 'so so', 'it''s');\ncreate domain note as text;\n",
 		config: map[string]string{
 			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "tasks.max": "1",
-			"topic.prefix": fmt.Sprintf("app%d-%d", seed, number), "database.dbname": "app", "plugin.name": "pgoutput", "slot.name": "s",
+			"topic.prefix": fmt.Sprintf("app%d_%d", seed, number), "database.dbname": "app", "plugin.name": "pgoutput", "slot.name": "s",
 			"publication.name": "p", "publication.autocreate.mode": "filtered", "snapshot.mode": "no_data",
 			"transforms": "outbox", routerPrefix + "type": "io.debezium.transforms.outbox.EventRouter",
 		},
@@ -63,9 +69,7 @@ func generate(seed int64, number, rows int) *generated {
 	g.outbox(d)
 	g.extras(d)
 	g.chain(d)
-	for i := range rows {
-		g.rows = append(g.rows, g.row(d, i))
-	}
+	g.history(d, rows)
 	return g
 }
 
@@ -77,7 +81,11 @@ func (g *generated) set(d dice, key string, values ...string) {
 
 func (g *generated) modes(d dice) {
 	g.set(d, "decimal.handling.mode", "", "precise", "string", "double")
-	g.set(d, "time.precision.mode", "", "", "adaptive", "connect", "isostring", "microseconds", "nanoseconds", "adaptive_time_microseconds")
+	precisions := []string{"", "", "adaptive", "connect", "adaptive_time_microseconds"}
+	if !isBefore(g.version, 3, 1) {
+		precisions = append(precisions, "isostring", "microseconds", "nanoseconds")
+	}
+	g.set(d, "time.precision.mode", precisions...)
 	g.set(d, "binary.handling.mode", "", "", "bytes", "base64", "base64-url-safe", "hex")
 	g.set(d, "interval.handling.mode", "", "numeric", "string")
 	g.set(d, "extended.headers.enabled", "", "", "true", "false")
@@ -91,13 +99,16 @@ func (g *generated) converters(d dice) {
 		if role == "header" && d.one(2) {
 			continue // SimpleHeaderConverter
 		}
-		if role != "header" && d.one(3) {
+		if role == "value" && g.expanded {
+			class = jsonConverter
+		}
+		if role != "header" && d.one(4) {
 			g.registered(d, role)
 			continue
 		}
 		g.config[role+".converter"] = class
 		if class == jsonConverter {
-			g.set(d, role+".converter.schemas.enable", "false", "true")
+			g.set(d, role+".converter.schemas.enable", "false", "false", "true")
 			g.set(d, role+".converter.decimal.format", "", "", "NUMERIC", "BASE64")
 			g.set(d, role+".converter.replace.null.with.default", "", "", "false")
 		}
@@ -175,16 +186,33 @@ func (g *generated) outbox(d dice) {
 	if g.structured("value") && d.one(4) {
 		payload = find(pick(d, "bytea", "integer", "numeric(10,2)", "timestamptz", "text[]", "xml", "uuid", "point"))
 	}
+	if g.expanded {
+		payload = find(pick(d, "jsonb", "jsonb", "json", "text"))
+	}
 	rest := pick(d, "", "", "not null")
 	if payload.sql == "jsonb" && d.one(6) {
 		rest = `default '{"d": 1}'`
 	}
 	g.columns = append(g.columns, column{name: g.field(d, "table.field.event.payload", "payload"), kind: payload, rest: rest})
-	if at := len(g.columns) - 1; g.structured("value") && payload.sql == "jsonb" && d.one(2) {
-		g.config[routerPrefix+"table.expand.json.payload"] = "true"
-		g.set(d, routerPrefix+"table.json.payload.null.behavior", "", "ignore", "optional_bytes")
-		g.columns[at].fix = func(d dice) string { return quote(d.jsonObject(2, true)) }
+	if g.expanded {
+		g.expansion(d)
 	}
+}
+
+// expansion draws the options of JSON expansion, and the payloads that suit them.
+func (g *generated) expansion(d dice) {
+	const nulls = routerPrefix + "table.json.payload.null.behavior"
+	g.config[routerPrefix+"table.expand.json.payload"] = "true"
+	g.set(d, nulls, "", "ignore", "optional_bytes")
+	g.set(d, routerPrefix+"table.json.payload.empty.array.behavior", "", "ignore", "optional_string")
+	p := payloads{
+		uniform:   isBefore(g.version, 3, 8) && g.config["value.converter.schemas.enable"] != "false",
+		fitting:   isBefore(g.version, 3, 7, 1),
+		avroNames: g.config["value.converter"] == avroConverter,
+	}
+	p.noNestedNulls = p.fitting && g.config[nulls] == "optional_bytes"
+	payload := &g.columns[payloadColumn]
+	payload.fix, payload.kind.value = p.literal, p.literal
 }
 
 // extras makes more columns, and what the router does with them.
@@ -233,8 +261,6 @@ func (g *generated) extras(d dice) {
 			return pick(d, "null", "'2019-03-24 20:52:59.123456'", "'1999-12-31 23:59:59.9999'", "'1970-01-01 00:00:00.001999'", "'2020-01-01'")
 		}})
 		g.config[routerPrefix+"table.field.event.timestamp"] = "at"
-		// These headers have the run's id. Without it, a test cannot tell which times come from the clock.
-		delete(g.config, "extended.headers.enabled")
 	}
 	// The router keeps one schema for a version, which expanded payloads do not fit.
 	if d.one(3) && g.config[routerPrefix+"table.expand.json.payload"] == "" {
@@ -288,9 +314,13 @@ func (g *generated) corpus() *corpus {
 	}
 	c.table = g.prelude + "create table " + g.table + " (\n  " + strings.Join(lines, ",\n  ") + "\n);\n"
 	for _, r := range g.rows {
-		c.rows += r.sql
+		if r.existing {
+			c.table += r.sql
+		} else {
+			c.rows += r.sql
+		}
 	}
-	config := maps.Clone(g.config)
+	config := inDialect(g.config, g.version)
 	if len(g.places) > 0 {
 		config[routerPrefix+"table.fields.additional.placement"] = strings.Join(g.places, ",")
 	}

@@ -25,7 +25,7 @@ func (o *options) runPublished(ctx context.Context, dir string, out io.Writer) (
 	if err != nil {
 		return 0, err
 	}
-	s, err := startServers(ctx, o.pg, 2, o.log)
+	s, err := startServers(ctx, o.pg, 1, o.log)
 	if err != nil {
 		return 0, err
 	}
@@ -69,7 +69,7 @@ func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*e
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, p.close(context.WithoutCancel(ctx))) }()
-	b := &both{&product{binary: o.binary, servers: s, plans: true}, p, s.lanes[1]}
+	b := &both{&product{binary: o.binary, servers: s, plans: true}, p, s.lanes[0]}
 	for _, e := range list {
 		e.live = true
 		recorded, r, err := b.run(ctx, e.generated(o.rows).corpus())
@@ -118,9 +118,6 @@ var elsewhere = regexp.MustCompile(`^(database\.|producer\.|consumer\.|admin\.|t
 
 // reference is one that only its owner can resolve.
 var reference = regexp.MustCompile(`\$\{\w+:[^}]*\}`)
-
-// avroNames are members that Avro takes.
-var avroNames = strings.NewReplacer("with space", "with_space", "ünï", "uni", "a.b", "a_b")
 
 // generated makes a table with the columns that the configuration names, and rows.
 func (e *explained) generated(rows int) *generated {
@@ -202,13 +199,14 @@ func (e *explained) addColumns(g *generated) {
 	}
 	add(o.RouteByField, column{kind: find("varchar(40)"), rest: "not null", fix: func(d dice) string { return quote(pick(d, "Order", "user-1")) }})
 	payload := kind{sql: "jsonb"}
-	fix := func(d dice) string { return quote(d.jsonObject(2, true)) }
+	regular := payloads{uniform: true, fitting: true}
+	fix := func(d dice) string { return quote(regular.document(d)) }
 	if strings.Contains(e.spec.Value.Class, "Avro") {
-		fix = func(d dice) string { return quote(avroNames.Replace(d.jsonObject(2, true))) }
+		regular.avroNames = true
 	}
 	if class := e.spec.Value.Class; strings.Contains(class, "ByteArray") || strings.Contains(class, "BinaryData") && e.spec.Value.Options["delegate.converter.type"] == "" {
 		payload.sql = "bytea"
-		fix = func(d dice) string { return quote(fmt.Sprintf(`\x%x`, d.jsonObject(2, true))) }
+		fix = func(d dice) string { return quote(fmt.Sprintf(`\x%x`, regular.document(d))) }
 	}
 	add(o.FieldEventPayload, column{kind: payload, rest: "not null", fix: fix})
 	add(o.FieldEventTimestamp, column{kind: kind{sql: "timestamp"}, rest: "not null", fix: func(d dice) string {

@@ -16,7 +16,8 @@ import (
 // options are the flags.
 type options struct {
 	golden, published, regenerate, importFrom, out, names, binary, home, debezium string
-	swap, explain, verbose                                                        bool
+	keep, unlike                                                                  string
+	swap, explain, verbose, shrink                                                bool
 	seed                                                                          int64
 	configs, rows, lanes, pg                                                      int
 	log                                                                           func(format string, args ...any)
@@ -42,8 +43,11 @@ func (o *options) parse(args []string, out io.Writer) error {
 	flags.StringVar(&o.regenerate, "regenerate", "", "run the corpora of this `folder` through Debezium and write what came of them")
 	flags.StringVar(&o.importFrom, "import", "", "write the corpora of this `folder` in our own form")
 	flags.StringVar(&o.out, "out", "test/compat/testdata", "`folder` that -regenerate and -import write to")
+	flags.StringVar(&o.unlike, "unlike", "", "with -import: only the corpora whose results differ from those in this `folder`")
 	flags.BoolVar(&o.swap, "swap", false, "Debezium under load, then walpost on its slot, then Debezium again")
 	flags.Int64Var(&o.seed, "seed", 0, "run random configurations of this `seed` through both, live")
+	flags.StringVar(&o.keep, "keep", "", "with -seed: write Debezium's results to this `folder`, for -golden")
+	flags.BoolVar(&o.shrink, "shrink", true, "with -seed: reduce a configuration that differs, and print it")
 	flags.IntVar(&o.configs, "random", 20, "`number` of random configurations")
 	flags.IntVar(&o.rows, "rows", 0, "`number` of rows for each, or of each phase of -swap; 0 means 200, or 10000")
 	flags.StringVar(&o.names, "run", "", "only these corpora, or these numbers of random configurations: `names` separated by commas")
@@ -98,6 +102,9 @@ func main() {
 func (o *options) do(ctx context.Context) (failed int, err error) {
 	if o.importFrom != "" {
 		all, err := loadAll(o.importFrom, o.selected())
+		if err == nil && o.unlike != "" {
+			all, err = withOtherResults(all, o.unlike)
+		}
 		if err != nil {
 			return 0, err
 		}

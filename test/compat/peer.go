@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/fetch"
@@ -28,23 +27,22 @@ type peer struct {
 	lane    *lane // the worker's Kafka
 	java    int
 	version string // of Debezium; empty: that of the corpora
-	// thorough waits longer for a task to fail: where the producer fails, the task
-	// does so only seconds later.
-	thorough bool
-	// others is the run of walpost, once it is over; nil: there is none. Less records than
-	// it has, or no failure where it stops, may be for want of time.
-	others  <-chan *run
 	process *debezium.Process
 	keeper  *database
 }
 
-// silence is how long no record may come before a run of Debezium is over: it does
-// not say when it has sent everything.
+// Debezium does not report when it has sent everything. A run waits up to lateRecords for the expected
+// result, and then until no record has arrived for the length of silence.
 const (
-	silence     = 2 * time.Second
-	lateFailure = 4 * time.Second
-	lateRecords = 20 * time.Second
+	silence     = time.Second
+	lateRecords = 30 * time.Second
 )
+
+// expectation is the likely result of a run. It only decides how long the run waits.
+type expectation struct {
+	counts []int // records after each stage of the rows
+	fails  bool
+}
 
 // startPeer starts the worker, with a connector that has nothing to do: a worker
 // does not start without one, and others come and go by its REST interface.
@@ -72,11 +70,12 @@ func startPeer(ctx context.Context, s *servers, l *lane, o *options, dir string)
 	}
 	config["topic.prefix"] = "idle" // the JVM's beans are named by it
 	if o.debezium == debezium.LastOfOne {
-		config["database.server.name"], config["snapshot.mode"] = "idle", "never"
+		config["database.server.name"] = "idle"
 	}
 	p.process, err = debezium.Start(ctx, debezium.Options{
-		Name: "idle", Connector: config, Brokers: l.brokers(), Dir: dir, Home: o.home, Version: o.debezium, Heap: "768m", Log: s.log,
+		Name: "idle", Connector: inDialect(config, o.debezium), Brokers: l.brokers(), Dir: dir, Home: o.home, Version: o.debezium, Heap: "768m", Log: s.log,
 		Worker: map[string]string{"offset.flush.interval.ms": "1000"},
+		JVM:    []string{"-XX:TieredStopAtLevel=1"}, // runs are too short to gain from the optimizing compiler
 	})
 	return p, err
 }
@@ -102,8 +101,8 @@ func (p *peer) close(ctx context.Context) error {
 }
 
 // run runs the inputs of a corpus, and gives what came of them as one.
-func (p *peer) run(ctx context.Context, in *corpus) (_ *corpus, err error) {
-	if err := p.lane.clear(ctx); err != nil {
+func (p *peer) run(ctx context.Context, l *lane, in *corpus, expect expectation) (_ *corpus, err error) {
+	if err := l.clear(ctx); err != nil {
 		return nil, err
 	}
 	d, err := p.servers.newDatabase(ctx)
@@ -114,6 +113,7 @@ func (p *peer) run(ctx context.Context, in *corpus) (_ *corpus, err error) {
 	if err := d.execute(ctx, in.table); err != nil {
 		return nil, fmt.Errorf("%s: %w", partTable, err)
 	}
+	began := time.Now().UnixMilli()
 	c := *in
 	c.records = nil
 	c.outcome = outcome{Java: p.java, Debezium: p.version}
@@ -121,92 +121,74 @@ func (p *peer) run(ctx context.Context, in *corpus) (_ *corpus, err error) {
 	defer schemas.Close()
 	// Offsets are kept by name.
 	name := testkit.Unique("compat")
-	if rejected, err := p.create(ctx, name, located(d.rewritten(in.connector.Config), schemas)); err != nil || rejected != "" {
+	if rejected, err := p.create(ctx, l, name, located(d.rewritten(in.connector.Config), schemas)); err != nil || rejected != "" {
 		c.outcome.State, c.outcome.Message = stateRejected, rejected
 		return &c, err
 	}
 	defer func() {
 		err = errors.Join(err, p.rest(context.WithoutCancel(ctx), http.MethodDelete, "/"+name, nil, nil))
 	}()
-	failed := false
-	reading := func(cond func() (bool, error)) func() (bool, error) {
-		return func() (bool, error) {
-			if state, _, err := p.status(ctx, name); err == nil && state == debezium.StateFailed {
-				failed = true
-			}
-			if failed {
-				return true, nil
-			}
-			return cond()
-		}
-	}
-	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "Debezium to read its slot", reading(func() (bool, error) { return d.streaming(ctx) }))
-	if err != nil {
+	if err := p.follow(ctx, l, d, name, in.stages(), expect); err != nil {
 		return nil, err
 	}
-	if err := d.execute(ctx, in.rows); err != nil {
-		return nil, fmt.Errorf("%s: %w", partRows, err)
-	}
-	end, err := d.end(ctx)
-	if err != nil {
+	if c.records, err = l.quiet(ctx, silence); err != nil {
 		return nil, err
-	}
-	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "PostgreSQL to send everything to Debezium", reading(func() (bool, error) { return d.sent(ctx, end) }))
-	if err != nil {
-		return nil, err
-	}
-	if c.records, err = p.lane.quiet(ctx, silence); err != nil {
-		return nil, err
-	}
-	if p.thorough && !failed && len(c.records) == 0 { // a converter's first record loads its classes
-		if c.records, err = p.lane.quiet(ctx, lateRecords/2); err != nil {
-			return nil, err
-		}
-	}
-	if p.others != nil {
-		select {
-		case r := <-p.others:
-			late := time.Now().Add(lateRecords)
-			for r.stopped() && !failed && time.Now().Before(late) {
-				if _, err := reading(func() (bool, error) { return false, retry.Wait(ctx, silence/4) })(); err != nil {
-					return nil, err
-				}
-			}
-			for len(c.records) < len(r.records) && time.Now().Before(late) {
-				if c.records, err = p.lane.quiet(ctx, silence); err != nil {
-					return nil, err
-				}
-			}
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
 	}
 	for i := range c.records {
 		r := &c.records[i]
 		r.Value = renamed(r.Value, d.name, in.connector.Config["database.dbname"])
 	}
-	if p.thorough && !failed {
-		began := time.Now()
-		err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "a failure", reading(func() (bool, error) { return time.Since(began) > lateFailure, nil }))
-		if err != nil {
-			return nil, err
-		}
-	}
 	state, trace, err := p.status(ctx, name)
 	c.outcome.State, c.outcome.Message, c.outcome.Records = state, errorLines(trace), len(c.records)
 	c.outcome.Registry, c.outcome.Schemas = in.outcome.Registry, registered(schemas)
 	for i, isClock := range clocks(&c) {
-		if isClock {
+		if at := c.records[i].Timestamp; isClock || at >= began && at <= time.Now().UnixMilli() {
 			c.records[i].Timestamp = clockTime
 		}
 	}
 	return &c, err
 }
 
+// follow writes the rows, and waits for the connector after each stage.
+func (p *peer) follow(ctx context.Context, l *lane, d *database, name string, stages []string, expect expectation) error {
+	awaitUnlessFailed := func(what string, cond func() (bool, error)) error {
+		return testkit.AwaitFor(ctx, patience, 300*time.Millisecond, what, func() (bool, error) {
+			if done, err := cond(); done || err != nil {
+				return done, err
+			}
+			state, _, err := p.status(ctx, name)
+			return err == nil && state == debezium.StateFailed, nil
+		})
+	}
+	if err := awaitUnlessFailed("Debezium to read its slot", func() (bool, error) { return d.streaming(ctx) }); err != nil {
+		return err
+	}
+	for i, stage := range stages {
+		if err := d.execute(ctx, stage); err != nil {
+			return fmt.Errorf("%s: %w", partRows, err)
+		}
+		late, last := time.Now().Add(lateRecords), i >= len(expect.counts)-1
+		err := awaitUnlessFailed("Debezium's records", func() (bool, error) {
+			if last && expect.fails {
+				return time.Now().After(late), nil
+			}
+			count, err := l.count(ctx)
+			return count >= max(expect.counts[i], 1) || time.Now().After(late), err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // create creates a connector; rejected is what Connect's validation says.
-func (p *peer) create(ctx context.Context, name string, config map[string]string) (rejected string, err error) {
+func (p *peer) create(ctx context.Context, l *lane, name string, config map[string]string) (rejected string, err error) {
 	config = maps.Clone(config)
 	config["name"] = name
+	config["producer.override.bootstrap.servers"] = strings.Join(l.brokers(), ",")
+	config["admin.override.bootstrap.servers"] = strings.Join(l.brokers(), ",")
+	config["custom.metric.tags"] = "run=" + name // connectors with one topic.prefix would wait for each other's JMX names
 	err = p.rest(ctx, http.MethodPost, "", connectorFile{name, config}, nil)
 	var refusal *restError
 	if errors.As(err, &refusal) && refusal.status == http.StatusBadRequest {
@@ -253,7 +235,7 @@ func (e *restError) Error() string { return fmt.Sprintf("Connect answers %d: %s"
 
 // rest asks Connect about connectors.
 func (p *peer) rest(ctx context.Context, method, path string, body, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	content, err := json.Marshal(body)
 	if err != nil {

@@ -116,7 +116,7 @@ func (p *product) follow(ctx context.Context, l *lane, d *database, w *walpost, 
 		}
 		return r.refused
 	}
-	err := testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "walpost to read its slot", func() (bool, error) {
+	err := testkit.AwaitFor(ctx, patience, 100*time.Millisecond, "walpost to read its slot", func() (bool, error) {
 		if ended() {
 			return true, nil
 		}
@@ -129,26 +129,36 @@ func (p *product) follow(ctx context.Context, l *lane, d *database, w *walpost, 
 		r.records, err = l.records(ctx)
 		return r, err
 	}
-	if err := d.execute(ctx, c.rows); err != nil {
-		return nil, err
-	}
-	end, err := d.end(ctx)
-	if err != nil {
-		return nil, err
-	}
-	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "walpost to confirm everything", func() (bool, error) {
-		if ended() {
-			return true, nil
+	for _, stage := range c.stages() {
+		if err := d.execute(ctx, stage); err != nil {
+			return nil, err
 		}
-		var h hold
-		if h, r.held = w.holds(ctx); r.held {
-			r.reason, r.lane = h.why, h.lane
-			return h.still, nil
+		end, err := d.end(ctx)
+		if err != nil {
+			return nil, err
 		}
-		return d.confirmed(ctx, end)
-	})
-	if err != nil {
-		return nil, errors.Join(err, errors.New(proc.Tail(w.file("walpost.log"), 15)))
+		err = testkit.AwaitFor(ctx, patience, 100*time.Millisecond, "walpost to confirm everything", func() (bool, error) {
+			if ended() {
+				return true, nil
+			}
+			var h hold
+			if h, r.held = w.holds(ctx); r.held {
+				r.reason, r.lane = h.why, h.lane
+				return h.still, nil
+			}
+			return d.confirmed(ctx, end)
+		})
+		if err != nil {
+			return nil, errors.Join(err, errors.New(proc.Tail(w.file("walpost.log"), 15)))
+		}
+		count, err := l.count(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r.counts = append(r.counts, count)
+		if r.stopped() {
+			break
+		}
 	}
 	if r.refused || !r.held {
 		r.records, err = l.records(ctx)
@@ -182,16 +192,16 @@ func (l *lane) quiet(ctx context.Context, silence time.Duration) ([]record, erro
 	before := -1
 	since := time.Now()
 	for {
-		records, err := l.records(ctx)
+		count, err := l.count(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if len(records) != before {
-			before, since = len(records), time.Now()
+		if count != before {
+			before, since = count, time.Now()
 		} else if time.Since(since) >= silence {
-			return records, nil
+			return l.records(ctx)
 		}
-		if err := retry.Wait(ctx, silence/4); err != nil {
+		if err := retry.Wait(ctx, silence/2); err != nil {
 			return nil, err
 		}
 	}

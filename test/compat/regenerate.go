@@ -17,7 +17,7 @@ func (o *options) runRegenerate(ctx context.Context, dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	s, err := startServers(ctx, o.pg, 1, o.log)
+	s, err := startServers(ctx, o.pg, min(o.lanes, len(all)), o.log)
 	if err != nil {
 		return err
 	}
@@ -27,16 +27,15 @@ func (o *options) runRegenerate(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.close(context.WithoutCancel(ctx))) }()
-	p.thorough = true
-	for _, c := range all {
-		recorded, err := p.run(ctx, c)
+	return s.inLanes(ctx, len(all), func(ctx context.Context, l *lane, i int) error {
+		c := all[i]
+		c.connector.Config = inDialect(c.connector.Config, o.debezium)
+		counts := append(make([]int, len(c.stages())-1), len(c.records))
+		recorded, err := p.run(ctx, l, c, expectation{counts, c.outcome.State != stateRunning})
 		if err != nil {
 			return fmt.Errorf("corpus %s: %w", c.name, err)
 		}
-		if err := recorded.save(o.out); err != nil {
-			return err
-		}
 		fmt.Printf("%-28s %s, %d records\n", c.name, recorded.outcome.State, len(recorded.records))
-	}
-	return nil
+		return recorded.save(o.out)
+	})
 }

@@ -76,7 +76,7 @@ func TestTextKeepsBytes(t *testing.T) {
 func TestGeneratedIsOfItsSeed(t *testing.T) {
 	t.Parallel()
 	for n := range 50 {
-		a, b := generate(7, n, 5).corpus(), generate(7, n, 5).corpus()
+		a, b := generate(7, n, 5, "").corpus(), generate(7, n, 5, "").corpus()
 		if a.table != b.table || a.rows != b.rows {
 			t.Errorf("configuration %d differs from itself", n)
 		}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -40,16 +43,39 @@ func startServers(ctx context.Context, major, lanes int, log func(string, ...any
 	if err != nil {
 		return nil, err
 	}
-	for range lanes {
-		kafka, err := kafkaserver.Start(ctx, kafkaserver.Options{
-			AutoCreateTopics: true, Log: log, Settings: map[string]string{"num.partitions": partitions},
+	started := make([]*lane, lanes)
+	var group errgroup.Group
+	for i := range started {
+		group.Go(func() error {
+			kafka, err := kafkaserver.Start(ctx, kafkaserver.Options{
+				AutoCreateTopics: true, Log: log, Settings: map[string]string{"num.partitions": partitions},
+			})
+			if err == nil {
+				started[i] = &lane{kafka}
+			}
+			return err
 		})
-		if err != nil {
-			return nil, err
-		}
-		s.lanes = append(s.lanes, &lane{kafka})
 	}
-	return s, nil
+	err = group.Wait()
+	s.lanes = slices.DeleteFunc(started, func(l *lane) bool { return l == nil })
+	return s, err
+}
+
+// inLanes calls do for each index below n, with one call at a time in each lane. The first error ends it.
+func (s *servers) inLanes(ctx context.Context, n int, do func(ctx context.Context, l *lane, i int) error) error {
+	var taken atomic.Int64
+	group, ctx := errgroup.WithContext(ctx)
+	for _, l := range s.lanes {
+		group.Go(func() error {
+			for i := int(taken.Add(1)); i <= n && ctx.Err() == nil; i = int(taken.Add(1)) {
+				if err := do(ctx, l, i-1); err != nil {
+					return err
+				}
+			}
+			return context.Cause(ctx)
+		})
+	}
+	return group.Wait()
 }
 
 func (s *servers) close() error {
@@ -68,6 +94,22 @@ func (l *lane) brokers() []string { return l.kafka.Addr() }
 // records are all that are there. A starved broker may not answer in time.
 func (l *lane) records(ctx context.Context) ([]record, error) {
 	return patiently(ctx, l.read)
+}
+
+// count returns the number of records without reading them.
+func (l *lane) count(ctx context.Context) (int, error) {
+	return patiently(ctx, func(ctx context.Context) (int, error) {
+		names, err := topic.List(ctx, l.brokers())
+		total := 0
+		for _, name := range names {
+			n, err := topic.Count(ctx, l.brokers(), name)
+			if err != nil {
+				return 0, err
+			}
+			total += int(n)
+		}
+		return total, err
+	})
 }
 
 // patiently tries a few times.

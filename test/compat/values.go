@@ -77,43 +77,19 @@ func (d dice) clock() string {
 
 func (d dice) zone() string { return pick(d, "+00", "+02", "-05:30", "+14", "-12") }
 
-// jsonValue is JSON text; plain keeps to what can be expanded.
-func (d dice) jsonValue(depth int, plain bool) string {
-	scalar := func() string {
-		s := []string{`"text"`, `""`, `"Grüße 😀"`, `"\u00e9\ud83d\ude00\t\"\\\/"`, "true", "false", "0", "-1", "42", "2147483648", "-9007199254740993", "1.5", "1.50", "4.9", "1e10", "0.0000001"}
-		if !plain {
-			s = append(s, "null", "12345678901234567890123", "1e400", `"<&>"`)
-		}
-		return pick(d, s...)
+// jsonValue is any JSON text.
+func (d dice) jsonValue(depth int) string {
+	switch {
+	case depth == 0 || d.one(4):
+		return pick(d, `"text"`, `""`, `"Grüße 😀"`, `"\u00e9\ud83d\ude00\t\"\\\/"`, `"<&>"`, "true", "false", "null",
+			"0", "-1", "42", "2147483648", "-9007199254740993", "12345678901234567890123", "1.5", "1.50", "4.9", "1e10", "0.0000001", "1e400")
+	case d.one(3):
+		return "[" + d.jsonValue(depth-1) + ", " + d.jsonValue(depth-1) + "]"
 	}
-	if depth == 0 {
-		return scalar()
-	}
-	switch d.IntN(4) {
-	case 0:
-		return scalar()
-	case 1:
-		if plain {
-			return pick(d, "[1, 2, 3]", `["a", "", "b"]`, "[true, false]", "[1.5, 2.5]", "[]", `[[1], [2, 3]]`, `[{"a": 1}, {"a": 2}]`, `["dog", null]`, "[]")
-		}
-		return "[" + d.jsonValue(depth-1, plain) + ", " + d.jsonValue(depth-1, plain) + "]"
-	default:
-		return d.jsonObject(depth-1, plain)
-	}
-}
-
-func (d dice) jsonObject(depth int, plain bool) string {
 	var members []string
 	for _, name := range []string{"a", "b", "fullName", "with space", "ünï", "a.b", "z9", ""} {
-		if plain && name == "" {
-			continue
-		}
 		if d.one(3) {
-			v := d.jsonValue(depth, plain)
-			if plain && d.one(6) {
-				v = "null"
-			}
-			members = append(members, `"`+name+`": `+v)
+			members = append(members, `"`+name+`": `+d.jsonValue(depth-1))
 		}
 	}
 	return "{" + strings.Join(members, ", ") + "}"
@@ -166,8 +142,8 @@ func kinds() []kind {
 		{"varchar(40)", quoted(func(d dice) string { return d.text(40) })},
 		{"char(5)", quoted(func(d dice) string { return d.text(5) })},
 		{"uuid", quoted(dice.uuid)},
-		{"json", quoted(func(d dice) string { return " " + d.jsonValue(2, false) })},
-		{"jsonb", quoted(func(d dice) string { return d.jsonValue(2, false) })},
+		{"json", quoted(func(d dice) string { return " " + d.jsonValue(2) })},
+		{"jsonb", quoted(func(d dice) string { return d.jsonValue(2) })},
 		{"xml", quoted(func(d dice) string { return "<a>" + pick(d, "", "x", "Grüße", "&lt;") + "</a>" })},
 		{"bytea", quoted(func(d dice) string {
 			return pick(d, `\x`, `\x00`, `\xdeadbeef`, `\x7b7d`, `\x`+fmt.Sprintf("%016x", d.Uint64()))

@@ -15,6 +15,8 @@ const (
 	Version = "3.6.1.Final"
 	// LastOfOne is the last version of Debezium 1.
 	LastOfOne = "1.9.7.Final"
+	// versionTwo is the version in pom-2.xml.
+	versionTwo = "2.5.4.Final"
 )
 
 // Options says what worker to start.
@@ -39,6 +41,8 @@ type Options struct {
 	// Heap is the JVM's limit, such as "512m"; "" means 2g, as Connect's own
 	// start script has.
 	Heap string
+	// JVM lists further options of the JVM.
+	JVM []string
 	// Log receives what is worth saying; nil drops it.
 	Log func(format string, args ...any)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,6 +25,8 @@ var (
 	pom []byte
 	//go:embed pom-1.xml
 	pom1 []byte // of Debezium 1.x
+	//go:embed pom-2.xml
+	pom2 []byte // of Debezium 2.x
 	//go:embed log4j2.properties
 	log4j []byte
 )
@@ -98,7 +101,7 @@ func (p *Process) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if early(p.opts.Version) { // whose Connect does not know JSON here
+	if early(p.opts.Version) || isTwo(p.opts.Version) { // whose Connect does not know JSON here
 		connector = []byte("name=" + p.opts.Name + "\n" + properties(p.opts.Connector))
 	}
 	for name, content := range map[string][]byte{
@@ -132,6 +135,9 @@ func jars(ctx context.Context, home, version string, log func(string, ...any)) (
 		if early(version) {
 			return cache.Jars(ctx, "debezium-"+version, bytes.ReplaceAll(pom1, []byte(LastOfOne), []byte(version)))
 		}
+		if isTwo(version) {
+			return cache.Jars(ctx, "debezium-"+version, bytes.ReplaceAll(pom2, []byte(versionTwo), []byte(version)))
+		}
 		return cache.Jars(ctx, "debezium-"+version, bytes.ReplaceAll(pom, []byte(Version), []byte(version)))
 	}
 	for _, pattern := range []string{"debezium-connector-postgres-*.jar", "connect-runtime-*.jar"} {
@@ -147,6 +153,8 @@ func jars(ctx context.Context, home, version string, log func(string, ...any)) (
 }
 
 func early(version string) bool { return strings.HasPrefix(version, "1.") }
+
+func isTwo(version string) bool { return strings.HasPrefix(version, "2.") }
 
 func (p *Process) file(name string) string { return filepath.Join(p.path, name) }
 
@@ -164,14 +172,14 @@ func (p *Process) StartAgain(ctx context.Context) error {
 	process, err := proc.Start(proc.Spec{
 		Path: p.java,
 		// The flags of Kafka's own start script.
-		Args: []string{
+		Args: slices.Concat(p.opts.JVM, []string{
 			"-Xmx" + p.opts.Heap, "-Xms256m", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 			"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true",
 			"-XX:-UsePerfData", // leaves files in the temporary directory
 			"-Dlog4j2.configurationFile=" + p.file("log4j2.properties"),
 			"-cp", filepath.Join(p.jars, "*"),
 			"org.apache.kafka.connect.cli.ConnectStandalone", p.file("worker.properties"), p.file("connector.json"),
-		},
+		}),
 		Env:         proc.Env(),
 		Log:         p.LogPath(),
 		User:        proc.Self(),
