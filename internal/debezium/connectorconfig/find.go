@@ -13,6 +13,7 @@ type finder struct {
 	connectors []candidate
 	worker     []pair
 	errs       Errors
+	badWorker  bool // one of errs concerns the worker
 	maps       variableMaps
 	parameters map[string]*node
 }
@@ -45,8 +46,11 @@ func search(name string, documents []*node) *finder {
 
 // content is what was found, with the connector that is meant.
 func (f *finder) content() (content, error) {
-	if len(f.errs) > 0 {
+	if f.badWorker {
 		return content{}, f.errs
+	}
+	if len(f.errs) > 0 {
+		return content{worker: f.worker, parameters: f.parameters}, f.errs
 	}
 	if len(f.connectors) == 0 && len(f.worker) > 0 {
 		return content{worker: f.worker, parameters: f.parameters}, nil

@@ -22,7 +22,7 @@ func (f *finder) resource(n *node) {
 	case "KafkaConnector":
 		f.strimzi(n)
 	case "KafkaConnect":
-		f.connect(n.get("spec"))
+		f.connect(n.get("spec").orEmpty())
 	case "Connector": // of Confluent's operator, or of Conduktor
 		f.confluent(n)
 	case "DebeziumServer":
@@ -180,8 +180,16 @@ func (f *finder) debeziumServer(spec *node) {
 	f.add("", pairs)
 }
 
+// strimziDefaults are the worker's settings that Strimzi's operator supplies.
+var strimziDefaults = []pair{
+	{key: "key.converter", value: classJSON, isDefault: true},
+	{key: "value.converter", value: classJSON, isDefault: true},
+	{key: "offset.storage.topic", value: "connect-cluster-offsets", isDefault: true},
+}
+
 // connect reads Strimzi's KafkaConnect, the worker.
 func (f *finder) connect(spec *node) {
+	errsBefore := len(f.errs)
 	for _, m := range spec.members() {
 		switch m.key {
 		case "bootstrapServers":
@@ -208,6 +216,11 @@ func (f *finder) connect(spec *node) {
 			f.worker = append(f.worker, p)
 		}
 	}
+	if topic := spec.scalar("offsetStorageTopic"); topic != "" { // it overrides the key in config
+		f.worker = append(f.worker, pair{key: "offset.storage.topic", value: topic, line: spec.get("offsetStorageTopic").line})
+	}
+	f.worker = append(f.worker, strimziDefaults...)
+	f.badWorker = f.badWorker || len(f.errs) > errsBefore
 }
 
 // embedded reads a file inside a ConfigMap, if it holds a connector.

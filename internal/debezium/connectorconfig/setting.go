@@ -82,15 +82,9 @@ func (r *reading) load() error {
 	pairs = r.inForce(pairs)
 	r.spec.Strimzi = slices.ContainsFunc(pairs, func(p pair) bool { return p.strimzi })
 	r.template = !r.server && render(pairs)
-	worker, err := r.content(r.opt.Worker, r.opt.WorkerData)
+	worker, err := r.readWorkerFile()
 	if err != nil {
 		return err
-	}
-	if isServer(worker.connector) {
-		return &Error{Text: r.opt.Worker + ": this file configures Debezium Server, not a Connect worker", HintText: "pass it as the connector's file"}
-	}
-	if worker.worker != nil {
-		worker.connector = nil // a KafkaConnect, maybe with its connectors
 	}
 	if len(pairs) == 0 && own.worker != nil {
 		return &Error{Text: r.opt.Config + ": this file configures a worker, not a connector", HintText: "pass it with --worker, in addition to the connector's file"}
@@ -99,8 +93,11 @@ func (r *reading) load() error {
 	for _, layer := range []struct {
 		file  string
 		pairs []pair
-	}{{r.opt.Config, own.worker}, {r.opt.Worker, worker.worker}, {r.opt.Worker, worker.connector}} {
+	}{{r.opt.Config, own.worker}, {r.opt.Worker, worker}} {
 		for _, p := range layer.pairs {
+			if p.isDefault && r.worker.byKey[p.key] != nil {
+				continue
+			}
 			if r.server {
 				p.aside, p.hint = "Debezium Server has no Connect worker", ""
 			}
@@ -128,6 +125,18 @@ func (r *reading) load() error {
 		r.connector.add(s)
 	}
 	return r.resolveAll()
+}
+
+// readWorkerFile returns the settings in the worker's file. It ignores the file's connectors and their errors.
+func (r *reading) readWorkerFile() ([]pair, error) {
+	c, err := r.content(r.opt.Worker, r.opt.WorkerData)
+	switch {
+	case isServer(c.connector):
+		return nil, &Error{Text: r.opt.Worker + ": this file configures Debezium Server, not a Connect worker", HintText: "pass it as the connector's file"}
+	case c.worker != nil, slices.ContainsFunc(c.connector, func(p pair) bool { return p.strimzi }):
+		return c.worker, nil
+	}
+	return c.connector, err // a plain list of keys is read like a connector's
 }
 
 func newSetting(p pair, origin string, worker bool) *setting {

@@ -25,6 +25,8 @@ type pair struct {
 	strimzi bool
 	// ofWorker marks a setting of the worker that belongs to this connector only. Such pairs follow the connector's own.
 	ofWorker bool
+	// isDefault marks a setting of the worker that applies only if no file has set the key before.
+	isDefault bool
 }
 
 // maxFile bounds what is read: a configuration is some kilobytes.
@@ -38,7 +40,8 @@ type content struct {
 	scripts           []pair           // the shell scripts that were searched for the connector, each with its first line
 }
 
-// readContent reads any of the forms in which people keep a connector.
+// readContent reads any of the forms in which people keep a connector. If an error concerns only the file's
+// connectors, the result still has the worker's settings.
 func readContent(name string, data []byte) (content, error) {
 	if len(data) > maxFile {
 		return content{}, &Error{Text: name + ": larger than 1 MiB", HintText: "pass a file that contains only the connector's configuration"}

@@ -154,7 +154,7 @@ func variableIn(name, otherwise string, server bool) string {
 // The variables that the image of Debezium's worker knows beside CONNECT_*, with
 // their defaults.
 var workerVariables = map[string]string{
-	"BOOTSTRAP_SERVERS": "", "GROUP_ID": "", "KEY_CONVERTER": classJSON, "VALUE_CONVERTER": classJSON,
+	"BOOTSTRAP_SERVERS": "", "GROUP_ID": "", "OFFSET_STORAGE_TOPIC": "", "KEY_CONVERTER": classJSON, "VALUE_CONVERTER": classJSON,
 }
 
 // worker gives the worker's settings, if the image of a Connect worker would make any of
