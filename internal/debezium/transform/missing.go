@@ -34,6 +34,8 @@ func hint(class string) string {
 		return "remove it, and name the topics with the router's route.topic.regex and route.topic.replacement, or with RegexRouter"
 	case "ExpandJSON$Value", "ExpandJSON":
 		return "remove it, and use the router's table.expand.json.payload"
+	case "DecodeLogicalDecodingMessageContent":
+		return "keep using Debezium for this connector: without the transform, events that are written as logical messages would not reach their topics"
 	}
 	if class == debezium+"Filter" {
 		return "remove it if it passes every outbox insert; otherwise use Kafka's Filter with a TopicNameMatches predicate"
