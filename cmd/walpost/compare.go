@@ -149,4 +149,7 @@ func (a *app) compareBriefly(cmd *cobra.Command, cfg *config.Config) {
 		}
 		a.Warn(fmt.Sprintf("%v (%s)", err, strings.Join(kinds, "; ")), next)
 	}
+	if r != nil && r.Pending > 0 {
+		a.Note(health.Plural(r.Pending, "event") + " pending and not compared: no record was found, and Debezium has not confirmed them")
+	}
 }

@@ -46,4 +46,6 @@ func testCompare(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
 	expect("compare --wait 5s", with("table.include.list", "public.other"), 3, "dropped: 20 events")
 	withoutID := with("transforms", "outbox,d", "transforms.d.type", "org.apache.kafka.connect.transforms.DropHeaders", "transforms.d.headers", "id")
 	expect("compare --events 20", withoutID, 3, "header id: 20 events")
+	o.debeziumRows(21, 5, 3)
+	expect("takeover --plan", nil, 0, "5 events pending")
 }
