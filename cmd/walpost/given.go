@@ -49,15 +49,19 @@ var selectsNoRelay = []string{"config", "debezium", "drill"}
 // complete adds the flags that a command lacks. A command that names another slot is about another relay, and gets
 // only the configuration file, unless it creates that slot for the same tables.
 func (g *given) complete(c walpost.Command) walpost.Command {
-	if family, _, _ := strings.Cut(c.Name(), " "); slices.Contains(selectsNoRelay, family) {
+	slot, _ := c.Flag("slot")
+	takesOverCopy := c.Name() == walpost.TakeoverCopy.Name() && slot != ""
+	if family, _, _ := strings.Cut(c.Name(), " "); slices.Contains(selectsNoRelay, family) && !takesOverCopy {
 		return c
 	}
-	slot, _ := c.Flag("slot")
 	kind, _ := c.Flag("source")
 	target := g.source.CompareNamed(slot, kind)
 	createsSlot := (c.Name() == "init" || c.Name() == "recover") && target.SameKind
 	var missing strings.Builder
 	for _, flag := range g.flags {
+		if takesOverCopy && flag.name == "debezium" { // the file is its argument
+			continue
+		}
 		if _, named := c.Flag(flag.name); !named && (!target.Other || createsSlot || flag.name == config.FileFlag) {
 			missing.WriteString(" --" + flag.name + " " + shell.Quote(flag.value))
 		}

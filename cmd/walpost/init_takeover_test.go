@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestAdviceWhileDebeziumStreams checks that init names no command that publishes beside Debezium, and that status
+// TestAdviceWhileDebeziumStreams checks that init and status name no command that publishes beside Debezium, and that status
 // warns of a connector that drops its slot.
 func TestAdviceWhileDebeziumStreams(t *testing.T) {
 	tier.Long(t, tier.Core)
@@ -33,12 +33,23 @@ func TestAdviceWhileDebeziumStreams(t *testing.T) {
 	expectNext(takeover, filesOf(), "--wait=1m", "--dsn", r.cfg.ConnString())
 	expectNext(takeover+" --slot copied", filesOf(), "--slot=copied")
 	expectNext(takeover+" --plan", dropping)
+	expectNext(takeover+" --slot copied", dropping, "--slot=copied")
 
 	status := execute(t, []string{"WALPOST_ADMIN_LISTEN=off"}, append([]string{"status"}, dropping...)...)
 	if !strings.Contains(status.stdout+status.stderr, "slot.drop.on.stop") {
 		t.Errorf("status does not warn of slot.drop.on.stop: %+v", status)
 	}
 
+	expectAdviceOnCopy := func(want, unwanted string) {
+		t.Helper()
+		got := execute(t, []string{"WALPOST_ADMIN_LISTEN=off"}, append([]string{"status", "--slot=copied"}, dropping...)...)
+		if text := steady(got.stdout); !strings.Contains(text, want) || strings.Contains(text, unwanted) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+	expectAdviceOnCopy("walpost debezium takeover --worker worker.properties connector.json --slot copied", "walpost run")
+
 	stop()
+	expectAdviceOnCopy("walpost run", "walpost debezium takeover")
 	expectNext("walpost run --debezium connector.json --worker worker.properties", filesOf())
 }

@@ -47,7 +47,7 @@ func (a *app) takeoverAfterInit(cmd *cobra.Command, cfg *config.Config) string {
 	if len(cfg.Kafka.Brokers) == 0 {
 		next += " --brokers HOST:9092"
 	}
-	if a.Connector.SlotDropOnStop { // other steps must come first
+	if a.Connector.SlotDropOnStop && cfg.Postgres.Slot == a.Connector.SlotName { // other steps must come first
 		next += " --plan"
 	}
 	return next

@@ -46,6 +46,7 @@ func NewOutbox(opt Options) *tables.Outbox {
 		Failover:          spec.SlotFailover,
 		ConfirmNone:       spec.FlushManual,
 		DropsSlot:         spec.SlotDropOnStop,
+		ConnectorSlot:     spec.SlotName,
 		HeartbeatQuery:    spec.HeartbeatQuery,
 		HeartbeatInterval: spec.HeartbeatInterval,
 		Predecessor:       c,

@@ -48,13 +48,13 @@ func TestMigrationPage(t *testing.T) {
 			m.slot += "_walpost"
 			m.run(m.block(section, "FAILOVER"))
 			m.stopConnector()
-			r := m.startRelay(m.block(section, "takeover walpost.json"))
+			r := m.startRelay(m.block(section, "takeover connector.json"))
 			r.awaitReady()
 			m.awaitConfirmed()
 			testkit.Await(t, "Debezium to drop its slot", func() bool {
 				return query[bool](m.outbox, `select not exists (select from pg_replication_slots where slot_name = $1)`, original)
 			})
-			m.restartAndGoBack(r, m.block(section, "run --debezium walpost.json"))
+			m.restartAndGoBack(r, m.block(section, "run --debezium connector.json"))
 		})
 	}
 }

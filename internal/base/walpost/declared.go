@@ -113,5 +113,6 @@ var (
 	DrillHelp       = declare("drill", "--help")
 	DrillList       = declare("drill list", "")
 	Takeover        = declare("debezium takeover", "FILE")
+	TakeoverCopy    = declare("debezium takeover", "FILE --slot NAME")
 	TakeoverPlan    = declare("debezium takeover", "--plan FILE")
 )

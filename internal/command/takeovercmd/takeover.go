@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
@@ -140,6 +142,11 @@ func DropOnStop(ctx context.Context, a *command.App, cfg *config.Config, log *za
 	if a.Connector == nil || !a.Connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
 		return
 	}
+	if !fileNamesSlot(a, cfg) {
+		log.Warn("slot kept: slot.drop.on.stop=true applies only to the slot that the file names", zap.String("slot", cfg.Postgres.Slot),
+			zap.String("hint", a.Textf("the slot retains WAL until the next start; if there will be none, run %q", walpost.SlotDropWhy)))
+		return
+	}
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return // it was right when the relay began
@@ -164,4 +171,13 @@ func DropOnStop(ctx context.Context, a *command.App, cfg *config.Config, log *za
 		return
 	}
 	log.Warn("slot dropped because slot.drop.on.stop=true: events committed before the next start will not be published", zap.String("slot", cfg.Postgres.Slot))
+}
+
+// fileNamesSlot reports whether the relay's slot is the connector's slot.name, or the postgres.slot of a converted file.
+func fileNamesSlot(a *command.App, cfg *config.Config) bool {
+	if a.Connector.SlotName != "" {
+		return a.Connector.SlotName == cfg.Postgres.Slot
+	}
+	origin := cfg.Origin("postgres.slot")
+	return !strings.HasPrefix(origin, "flag ") && !strings.HasPrefix(origin, "env ")
 }

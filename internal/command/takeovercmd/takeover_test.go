@@ -78,6 +78,12 @@ func TestDropOnStop(t *testing.T) {
 		t.Errorf("there is an event, and the slot is there: %t; %v", there(), logs.All())
 	}
 	testkit.Exec(t, cfg.Postgres.DSN, "select pg_replication_slot_advance('s', pg_current_wal_insert_lsn())", "insert into other values (1)")
+	a.Connector.SlotName = "original"
+	DropOnStop(t.Context(), a, cfg, zap.New(core))
+	if !there() || logs.FilterMessageSnippet("slot kept").Len() != 2 {
+		t.Errorf("the file names another slot, and this one exists: %t; %v", there(), logs.All())
+	}
+	a.Connector.SlotName = "s"
 	DropOnStop(t.Context(), a, cfg, zap.New(core))
 	if there() {
 		t.Errorf("there is no event, and the slot is kept: %v", logs.All())

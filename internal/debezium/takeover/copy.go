@@ -11,13 +11,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-const (
-	// copyFirstHint replaces the advice to stop the connector where that would drop the slot.
-	copyFirstHint = "leave the connector running and unchanged, and take over a copy of its slot, as the takeover's --plan describes"
-	// keepCopyText is the step that keeps walpost from dropping the copy.
-	keepCopyText = "set slot.drop.on.stop=false in a copy of the connector's file that only walpost reads, and put the copy's name into every walpost command. " +
-		"Never change the key in Kafka Connect: that restarts the task, which drops the slot"
-)
+// copyFirstHint replaces the advice to stop the connector where that would drop the slot.
+const copyFirstHint = "leave the connector running and unchanged, and take over a copy of its slot, as the takeover's --plan describes"
 
 // foreign reports whether Debezium reads the slot with another plugin than pgoutput.
 func (p *Plan) foreign() bool {
@@ -31,8 +26,7 @@ func (p *Plan) lookAtDropOnStop(opt *Options) {
 		return
 	}
 	if opt.Slot != opt.Spec.SlotName {
-		p.find(LevelFinding, "slot.drop.on.stop=true: walpost drops the slot when it stops, and misses the events until its next start",
-			problem.Plain(keepCopyText))
+		p.find(LevelNote, fmt.Sprintf("slot.drop.on.stop=true applies only to slot %q: walpost keeps %q, which retains WAL while no relay runs", opt.Spec.SlotName, opt.Slot), nil)
 		return
 	}
 	p.DropsSlot = true
@@ -63,9 +57,6 @@ func (p *Plan) lookAtOriginal(ctx context.Context, conn *pgx.Conn, opt *Options)
 // copySteps lists the steps that take over a copy of the slot. The copy is made while Debezium runs, because
 // stopping it may drop the original.
 func (p *Plan) copySteps(opt *Options) {
-	if opt.Spec.SlotDropOnStop {
-		p.addStep(You, keepCopyText)
-	}
 	suffix := "_walpost"
 	if p.foreign() {
 		suffix = "_pgoutput"

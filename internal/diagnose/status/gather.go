@@ -166,6 +166,7 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		each.Run("the tables' owners", func() error { return queryRefused(ctx, conn, f) })
 	}
 	each.Run("the rows' time zone", func() error { return g.queryLocalTime(ctx, conn, f) })
+	each.Run("the connector's slot", func() error { return g.queryConnectorSlot(ctx, conn, f) })
 	if !inRecovery { // else other slots are on the primary
 		each.Run("other slots", func() (err error) {
 			if f.Stranded, err = setup.Stranded(ctx, conn, f.Name, f.Tables); err != nil {

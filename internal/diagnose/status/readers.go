@@ -9,8 +9,10 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/readers"
+	"github.com/walpost/walpost/slot"
 )
 
 // queryReaders adds the findings about other slots and cursors of the same tables.
@@ -39,6 +41,19 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
 				f.Found[len(f.Found)-1].NeedOwner()
 			}
 		}
+	}
+	return err
+}
+
+// queryConnectorSlot sets Facts.Takeover if the relay's slot is idle while Debezium reads the one in the connector's file.
+func (g *Gatherer) queryConnectorSlot(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
+	file := g.Config.Debezium.Config
+	if file == "" || g.Outbox.ConnectorSlot == f.Name || f.Slot == nil || f.Slot.Active {
+		return nil
+	}
+	original, err := slot.Inspect(ctx, conn, g.Outbox.ConnectorSlot)
+	if err == nil && slot.Stranger(original) != nil && original.Database == f.Slot.Database {
+		f.Takeover = new(walpost.TakeoverCopy.With(config.Mask(file, false), f.Name))
 	}
 	return err
 }

@@ -85,7 +85,10 @@ type Traits struct {
 
 	Failover    bool // standbys may synchronize a new slot
 	ConfirmNone bool // the slot never moves
-	DropsSlot   bool // a clean stop drops the slot
+	DropsSlot   bool // slot.drop.on.stop is set, so a start may find no slot
+
+	// ConnectorSlot is a connector's slot.name. It differs from Slot if the relay reads a copy.
+	ConnectorSlot string
 
 	// HeartbeatQuery runs at each HeartbeatInterval, if both are set.
 	HeartbeatQuery    string

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -24,6 +25,8 @@ type Facts struct {
 	Failed []FailedQuery
 	// FullLimit says whose connections fill a connection limit; empty: none is reached, or that is unknown.
 	FullLimit string
+	// Takeover is the command that starts the relay if Debezium still reads the original of its slot, or nil.
+	Takeover *walpost.Command
 
 	Slot           *slot.Info // nil for a cursor
 	SlotErr        error      // the slot is not what the relay needs

@@ -297,6 +297,9 @@ func (f *Facts) noRelay() Finding {
 	text, hint := f.Source.inactive(f, hint)
 	found := finding(code, text, hint)
 	switch running := f.Relay != nil || len(f.Instances) > 0; {
+	case !running && f.Takeover != nil:
+		found.advise(problem.Describe("Debezium still reads the connector's own slot, so a relay would publish each event again: start %q, and stop the connector", *f.Takeover))
+		found.run(*f.Takeover)
 	case !running && f.Older: // a plain start would publish newer events before these rows
 		found.advise(f.olderRowsFinding().Hint)
 	case !running && f.GapsDenied != nil:
