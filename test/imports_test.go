@@ -72,7 +72,7 @@ var mayImport = map[string][]string{
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
 	"internal/command/comparecmd": {
-		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/kafka/client", "internal/kafka/codec",
+		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/debezium/router", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange",
 		"internal/record/rows", "sink", "slot",
 	},

@@ -24,16 +24,21 @@ import (
 func newCompareCommand(a *app) *cobra.Command {
 	var opt comparecmd.Options
 	cmd := &cobra.Command{
-		Use:   "compare FILE [flags]",
+		Use:   "compare [FILE] [flags]",
 		Short: "Compare walpost's records with a running Debezium's",
 		Long: `Build walpost's records for the events in a temporary copy of the connector's slot, and
 compare them with the records that Debezium publishes. Nothing is changed. It needs
 Debezium's role, one free replication slot and READ on the topics. The exit code is 3 if
-records differ, or if nothing could be compared.`,
+records differ, or if nothing could be compared. FILE can also come from --debezium.`,
 		Example: `  walpost debezium compare connector.json --worker connect.properties
   walpost debezium compare connector.json --events 100000 --wait 1h -o json`,
-		Args: oneFile,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.compareWithDebezium(cmd, args[0], opt) },
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return oneFile(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return a.compareWithDebezium(cmd, args, opt) },
 	}
 	cmd.Flags().IntVar(&opt.Events, "events", 1000, "number of events to compare")
 	cmd.Flags().DurationVar(&opt.Wait, "wait", 2*time.Minute, "time limit for the comparison")
@@ -42,14 +47,19 @@ records differ, or if nothing could be compared.`,
 	return cmd
 }
 
-func (a *app) compareWithDebezium(cmd *cobra.Command, file string, opt comparecmd.Options) error {
+func (a *app) compareWithDebezium(cmd *cobra.Command, args []string, opt comparecmd.Options) error {
 	if opt.Events <= 0 || opt.Wait <= 0 {
 		return cli.UsageError("--events and --wait must be greater than zero", "use values such as --events 1000 --wait 2m")
 	}
-	if err := cmd.Flags().Set("debezium", file); err != nil {
-		return err
+	if len(args) == 1 {
+		if err := cmd.Flags().Set("debezium", args[0]); err != nil {
+			return err
+		}
 	}
 	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
+	if err == nil && a.Connector == nil {
+		err = oneFile(cmd, args)
+	}
 	if err != nil {
 		return err
 	}
@@ -70,8 +80,8 @@ func (a *app) compareWithDebezium(cmd *cobra.Command, file string, opt comparecm
 func comparisonError(r *comparecmd.Result) error {
 	err := &problem.Error{Code: cli.Findings}
 	switch {
-	case r.Equal < r.Compared:
-		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", thousands(r.Compared-r.Equal), thousands(r.Compared))
+	case r.Different() > 0:
+		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", thousands(r.Different()), thousands(r.Compared))
 		err.HintText = "check the named settings against the running connector and its worker; --show-payloads shows how values differ"
 	case r.Compared > 0:
 		return nil
@@ -102,14 +112,17 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 	if r.Unpublished > 0 {
 		t.Row(thousands(r.Unpublished) + " published by neither")
 	}
-	for _, d := range r.Differences {
+	for _, d := range slices.Concat(r.Differences, r.Notes) {
 		e := d.Example
-		place := e.Topic
+		place := cmp.Or(e.Topic, "no topic")
 		if e.Offset >= 0 {
 			place += fmt.Sprintf(", partition %d, offset %d", e.Partition, e.Offset)
 		}
 		t.Row("")
 		t.Row(differenceTitle(d))
+		if d.Explanation != "" {
+			t.Row("  note", d.Explanation)
+		}
 		t.Row("  example", "event "+cmp.Or(cli.Printable([]byte(e.EventID)), "without id")+" in "+place)
 		t.Row("  Debezium", e.Debezium)
 		t.Row("  walpost", e.Walpost)
@@ -121,7 +134,11 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 }
 
 func equalRecords(r *comparecmd.Result) string {
-	return fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", thousands(r.Equal), thousands(r.Compared))
+	text := fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", thousands(r.Equal), thousands(r.Compared))
+	if r.Varied > 0 {
+		text += fmt.Sprintf("; %s more differ only in what varies between Debezium's own runs", thousands(r.Varied))
+	}
+	return text
 }
 
 func differenceTitle(d *comparecmd.Difference) string {

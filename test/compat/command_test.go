@@ -61,6 +61,9 @@ func TestCompareCommand(t *testing.T) {
 		})
 	}
 	run("drift", "partition-integer", testDrift)
+	run("envelope name", "envelope-json-schemas", testEnvelopeName)
+	run("array members", "expand-json-plain", testArrayMembers)
+	run("array schemas", "expand-json-schemas", testArraySchemas)
 	run("slot", "default-string", testSlotCopy)
 	for _, name := range []string{
 		"avro-expand-evolution", "avro-key-and-value", "avro-headers", "avro-binary-delegate", "avro-envelope", "json-ext",
@@ -79,9 +82,41 @@ func testNoFalseAlarm(l *liveConnector, c *corpus) {
 	command := l.compare(events)
 	l.awaitCopies(1)
 	l.execute(c.rows)
-	if got := l.wait(command, 0); got.Equal+got.Unpublished != events {
+	if got := l.wait(command, 0); got.Equal+got.Varied+got.Unpublished != events {
 		l.t.Errorf("got %+v, want %d events", got, events)
 	}
+}
+
+// insert writes 50 events. The payload is a format in which %s stands for a name that differs in each row.
+func (l *liveConnector) insert(aggregateType, payload string) {
+	l.execute(`insert into outboxevent (id, aggregatetype, aggregateid, type, payload)
+		select gen_random_uuid(), '` + aggregateType + `', n, 'Placed', format('` + payload + `', left(md5(n::text), 5))::json from generate_series(1, 50) n`)
+}
+
+// expectVariation checks that the true file passes with one kind of note.
+func (l *liveConnector) expectVariation(kind, payload string) {
+	command := l.compare(50)
+	l.awaitCopies(1)
+	l.insert("Order", payload)
+	if got := l.wait(command, 0); got.Compared != 50 || got.Varied == 0 || len(got.Notes) != 1 || got.Notes[0].Kind != kind {
+		l.t.Errorf("want only the note %q, got %s", kind, &command.stdout)
+	}
+}
+
+// testEnvelopeName compares from a later slot, so that Debezium's first event is not the comparison's.
+func testEnvelopeName(l *liveConnector, _ *corpus) {
+	l.insert("Invoice", "{}")
+	l.execute("select pg_create_logical_replication_slot('later', 'pgoutput')")
+	l.config["slot.name"] = "later"
+	l.expectVariation("envelope_name", "{}")
+}
+
+func testArrayMembers(l *liveConnector, _ *corpus) {
+	l.expectVariation("nested_members", `{"items": [{"attrs": {"%s": "x"}}, {"attrs": {}}]}`)
+}
+
+func testArraySchemas(l *liveConnector, _ *corpus) {
+	l.expectVariation("member_order", `{"items": [{"sku": 1, "quantity": 1}, {"sku": 2, "%s": true, "quantity": 2}]}`)
 }
 
 func testDrift(l *liveConnector, c *corpus) {

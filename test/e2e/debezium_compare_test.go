@@ -1,14 +1,17 @@
 package e2e
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/command/comparecmd"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // testCompare shows that "debezium compare" and the takeover's plan need READ on the topic, and no other ACL.
@@ -48,4 +51,30 @@ func testCompare(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
 	expect("compare --events 20", withoutID, 3, "header id: 20 events")
 	o.debeziumRows(21, 5, 3)
 	expect("takeover --plan", nil, 0, "5 events pending")
+}
+
+// TestCompareBesideOtherTables has a publication of all tables, with a locked one and another connector's outbox.
+func TestCompareBesideOtherTables(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	other := *o
+	other.table = "public.other"
+	o.debeziumTable("other", "json")
+	o.exec(`create table locked (id serial); create publication ` + o.slot + ` for all tables`)
+	o.exec(`select pg_create_logical_replication_slot($1 || suffix, 'pgoutput') from unnest(array['', '_other']) suffix`, o.slot)
+	o.exec(`insert into locked default values`)
+	for _, each := range []*outbox{&other, o} {
+		each.debeziumRows(1, 20, 3)
+		each.publishAs("order", 1, 20)
+	}
+	testkit.ExecOn(t, testkit.Connect(t, o.dsn), `begin; lock table locked`)
+	connector, worker := o.connectorFiles(nil)
+	stdout, stderr, code := o.runPlain("debezium", "compare", "--debezium", connector, "--worker", worker,
+		"--debezium-context-headers=false", "--events", "20", "-o", "json")
+	var got comparecmd.Result
+	err := json.Unmarshal([]byte(stdout), &got)
+	if err != nil || code != 0 || got.Equal != 20 || len(got.Notes) != 1 || got.Notes[0].Kind != "unselected" {
+		t.Errorf("want 20 equal records and a note, got exit code %d: %s%s", code, stdout, stderr)
+	}
 }

@@ -26,6 +26,9 @@ type builder struct {
 	translator route.Translator
 	tables     map[*decoder.Relation]*table
 	payloads   bool
+	variation  variation
+	registry   bool // a converter uses a schema registry
+	otherSlots bool // another connector may read the database
 }
 
 // table is the mapping of one version of a relation.
@@ -34,6 +37,9 @@ type table struct {
 	plan     route.Plan
 	unfit    error // why there is no plan
 }
+
+const otherSlotsSQL = `
+select exists (select from pg_replication_slots where database = current_database() and not temporary and slot_name <> $1)`
 
 func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builder, error) {
 	opt := s.StartOptions(s.Config, s.ConnConfig, zap.NewNop())
@@ -44,8 +50,17 @@ func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builde
 	if err != nil {
 		return nil, command.StartExit(err)
 	}
-	translator, err := outbox.NewTranslator()
-	return &builder{Session: s, translator: translator, tables: map[*decoder.Relation]*table{}, payloads: payloads}, err
+	b := &builder{Session: s, tables: map[*decoder.Relation]*table{}, payloads: payloads, variation: variationOf(&opt.Spec.Router)}
+	for _, options := range []map[string]string{opt.Spec.Key.Options, opt.Spec.Value.Options, opt.Spec.Header.Options} {
+		for key := range options {
+			b.registry = b.registry || strings.HasSuffix(key, "registry.url")
+		}
+	}
+	if err := s.Conn.QueryRow(ctx, otherSlotsSQL, s.Config.Postgres.Slot).Scan(&b.otherSlots); err != nil {
+		return nil, pg.Describe(err)
+	}
+	b.translator, err = outbox.NewTranslator()
+	return b, err
 }
 
 // build returns the event of a row, or nil if the row is none.
@@ -71,13 +86,17 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		return nil, nil
 	}
 	e := &expected{
-		id: b.eventID(rec.Headers), topic: rec.Topic, unselected: !t.selected,
+		id: b.eventID(rec.Headers), topic: rec.Topic, unselected: !t.selected, variation: b.variation,
 		commit: uint64(row.Transaction.CommitLSN), committed: row.Transaction.CommitTime,
 	}
 	if publish {
 		e.setRecord(&rec, b.payloads)
 		if e.unselected {
-			e.withheld = newDifference("dropped", "a record", "does not select table "+row.Relation.Namespace+"."+row.Relation.Name)
+			kind := "dropped"
+			if b.otherSlots {
+				kind = "unselected"
+			}
+			e.withheld = newDifference(kind, "a record", "does not select table "+row.Relation.Namespace+"."+row.Relation.Name)
 		}
 		return e, nil
 	}
@@ -88,8 +107,10 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	}
 	e.withheld = newDifference("dropped", "a record", "a transform drops the event")
 	if err != nil {
-		e.row = row
 		e.withheld = newDifference("rejected", "a record", cli.Cut(err.Error()))
+		if b.registry {
+			e.row = row
+		}
 	}
 	return e, nil
 }
@@ -107,7 +128,7 @@ func (b *builder) findTable(ctx context.Context, rel *decoder.Relation) (*table,
 	}
 	index, selected := b.translator.Lookup(rel.Namespace, rel.Name)
 	if !selected {
-		root, _, _, err := slot.Root(ctx, b.Conn, b.Config.Postgres.Publication, rel.OID)
+		root, _, _, err := slot.Root(ctx, b.Conn, "", rel.OID) // listing a publication would wait for locks on its tables
 		if err != nil {
 			return nil, err
 		}
@@ -124,7 +145,10 @@ func (b *builder) findTable(ctx context.Context, rel *decoder.Relation) (*table,
 		t.plan, t.unfit = b.translator.Compile(ctx, rel, index)
 	}
 	if pg.IsLocked(t.unfit) {
-		return nil, t.unfit
+		if selected {
+			return nil, t.unfit
+		}
+		b.Note("skipping a table that the file does not select: " + t.unfit.Error())
 	}
 	b.tables[rel] = t
 	return t, nil

@@ -179,7 +179,7 @@ func (c *comparison) judgeWindow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if rebuilt != nil && rebuilt.row == nil {
+		if rebuilt != nil && !rebuilt.isRejected() {
 			*e = *rebuilt
 			readAgain = true
 		} else if e.pair != nil && c.window.isOverdue(e) {

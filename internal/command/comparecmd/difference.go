@@ -20,6 +20,8 @@ type Difference struct {
 	Count   int64   `json:"count"`
 	Setting string  `json:"setting"` // empty if none is known
 	Example Example `json:"example"`
+	// Explanation is set in a note, which does not fail the comparison.
+	Explanation string `json:"explanation,omitempty"`
 }
 
 // Example shows both sides of one event.
@@ -48,12 +50,27 @@ var settings = map[string]string{
 	"timestamp":    "table.field.event.timestamp",
 	"absent":       "transforms, table.include.list, table.field.event.id, route.topic.replacement",
 	"dropped":      "transforms, table.include.list",
+	"blocked":      "errors.tolerance, and the transform or converter that rejects the row",
+	"unselected":   "table.include.list",
+}
+
+// explanations has the kinds that are notes.
+var explanations = map[string]string{
+	"member_order":   "Debezium orders the members of objects in an array differently in each run",
+	"nested_members": "Debezium drops some nested members of an array's elements by chance, and walpost keeps them",
+	"envelope_name":  "Debezium names an envelope's schema after the first event since its start, and so does walpost",
+	"unselected":     "another connector may publish this table; if this connector does, add the table to the file",
+}
+
+// areNotes reports whether none of the differences fails the comparison.
+func areNotes(found []*Difference) bool {
+	return !slices.ContainsFunc(found, func(d *Difference) bool { return d.Explanation == "" })
 }
 
 const contextPrefix = "__debezium.context."
 
 func newDifference(kind, theirs, ours string) *Difference {
-	return &Difference{Kind: kind, Setting: settings[kind], Example: Example{Debezium: theirs, Walpost: ours}}
+	return &Difference{Kind: kind, Setting: settings[kind], Explanation: explanations[kind], Example: Example{Debezium: theirs, Walpost: ours}}
 }
 
 // differences compares the event's record with Debezium's, whose value has the given digest.
@@ -73,10 +90,12 @@ func (e *expected) differences(r *dedup.Record, value digest) []*Difference {
 	if !sameBytes(r.Key, ours.Key) {
 		add("key", excerpt(r.Key, ours.Key), excerpt(ours.Key, r.Key))
 	}
-	if value != e.value && e.payloads {
-		add("value", excerpt(r.Value, ours.Value), excerpt(ours.Value, r.Value))
-	} else if value != e.value {
-		add("value", value.String(), e.value.String())
+	for _, kind := range e.valueDifferences(r, value) {
+		if e.payloads {
+			add(kind, excerpt(r.Value, ours.Value), excerpt(ours.Value, r.Value))
+		} else {
+			add(kind, value.String(), e.value.String())
+		}
 	}
 	if e.dated && !r.Time.Equal(ours.Time) {
 		add("timestamp", r.Time.UTC().Format(time.RFC3339Nano), ours.Time.UTC().Format(time.RFC3339Nano))
@@ -85,6 +104,17 @@ func (e *expected) differences(r *dedup.Record, value digest) []*Difference {
 		add("timestamp", r.Time.UTC().Format(time.RFC3339Nano), "the time of publishing")
 	}
 	return append(found, headerDifferences(r.Headers, ours.Headers)...)
+}
+
+// valueDifferences returns the kinds of difference between the event's value and the record's.
+func (e *expected) valueDifferences(r *dedup.Record, value digest) []string {
+	if value == e.value {
+		return nil
+	}
+	if kinds := e.variation.explain(r.Value, e.record.Value); kinds != nil {
+		return kinds
+	}
+	return []string{"value"}
 }
 
 // headerDifferences returns one difference for each name whose values differ, or else one for the headers' order.

@@ -19,13 +19,14 @@ type expected struct {
 
 	topic     string
 	partition int32
-	record    codec.Record // has the value only if payloads are shown
+	record    codec.Record // has the value only if it is shown or can vary
 	value     digest
 	dated     bool // a column supplies the timestamp
 	payloads  bool
+	variation variation
 
 	withheld   *Difference     // set if walpost would not publish the event; it counts if Debezium does
-	row        *decoder.Change // a rejected row, which is tried again
+	row        *decoder.Change // a rejected row, which is tried again because a schema may get registered
 	unselected bool            // the file does not select its table
 
 	sought bool // a round has ended without a verdict
@@ -56,7 +57,7 @@ func (d digest) String() string {
 
 func (e *expected) setRecord(r *sink.Record, payloads bool) {
 	borrowed := codec.Record{Key: r.Key, Headers: codec.CastHeaders[codec.Header](r.Headers), Time: r.Time}
-	if payloads {
+	if payloads || e.variation != (variation{}) {
 		borrowed.Value = r.Value
 	}
 	e.record = borrowed.Clone()
@@ -66,7 +67,10 @@ func (e *expected) setRecord(r *sink.Record, payloads bool) {
 	e.payloads = payloads
 }
 
-func (e *expected) isEqual() bool { return e.pair != nil && len(e.pair.differences) == 0 }
+func (e *expected) isEqual() bool { return e.pair != nil && areNotes(e.pair.differences) }
+
+// isRejected reports whether the relay would quarantine the event.
+func (e *expected) isRejected() bool { return e.withheld != nil && e.withheld.Kind == "rejected" }
 
 func (e *expected) isPairedInTopic() bool { return e.pair != nil && e.pair.Topic == e.topic }
 

@@ -23,11 +23,12 @@ type content struct {
 type matcher struct {
 	byContent map[content][]*expected // the events without an equal record
 	byName    map[name][]*expected    // the events without a record in their topic
+	varying   map[name][]*expected    // those of byContent whose values can vary
 	taken     map[Place]*expected
 }
 
 func newMatcher(w *window) *matcher {
-	m := &matcher{byContent: map[content][]*expected{}, byName: map[name][]*expected{}, taken: map[Place]*expected{}}
+	m := &matcher{byContent: map[content][]*expected{}, byName: map[name][]*expected{}, varying: map[name][]*expected{}, taken: map[Place]*expected{}}
 	for _, e := range w.events {
 		n := name{id: e.id}
 		if e.id == "" {
@@ -38,6 +39,9 @@ func newMatcher(w *window) *matcher {
 		}
 		if e.withheld == nil {
 			m.byContent[content{n, e.value}] = append(m.byContent[content{n, e.value}], e)
+		}
+		if e.withheld == nil && e.variation != (variation{}) {
+			m.varying[n] = append(m.varying[n], e)
 		}
 		if e.withheld == nil || e.id != "" {
 			m.byName[n] = append(m.byName[n], e)
@@ -65,6 +69,12 @@ func (m *matcher) offer(id string, r *dedup.Record) {
 	for _, e := range dropPaired(m.byContent, same, (*expected).isEqual) {
 		if !e.isEqual() && len(e.differences(r, value)) == 0 {
 			e.pair = &pair{Place: at}
+			return
+		}
+	}
+	if next := dropPaired(m.varying, n, (*expected).isEqual); len(next) > 0 {
+		if found := next[0].differences(r, value); areNotes(found) {
+			next[0].pair = &pair{Place: at, differences: found}
 			return
 		}
 	}
@@ -97,7 +107,7 @@ func (e *expected) mayOwn(r *dedup.Record, value digest) bool {
 	}
 	switch {
 	case e.unselected: // it may be an archived copy, or another connector's event
-		return timely && len(e.differences(r, value)) == 0
+		return timely && areNotes(e.differences(r, value))
 	case e.id == "":
 		return timely
 	}

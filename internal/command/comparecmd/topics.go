@@ -110,7 +110,8 @@ func (t *topics) searchElsewhere(ctx context.Context) {
 	w := t.window
 	due := time.Now().After(t.nextSearch)
 	i := slices.IndexFunc(w.events, func(e *expected) bool {
-		return e.sought && e.pair == nil && e.id != "" && !e.unselected && w.isOverdue(e) && (due || e.commit < w.confirmed)
+		last := e.commit < w.confirmed || e.isRejected() && e.commit <= w.lastPaired
+		return e.sought && e.pair == nil && e.id != "" && !e.unselected && w.isOverdue(e) && (due || last)
 	})
 	if i < 0 {
 		return

@@ -16,13 +16,18 @@ const (
 
 // Result is the outcome of a comparison.
 type Result struct {
-	Compared    int64            `json:"compared"` // equal or different
+	Compared    int64            `json:"compared"` // equal, varied or different
 	Equal       int64            `json:"equal"`
+	Varied      int64            `json:"varied"`      // they differ only in what varies between Debezium's own runs
 	Pending     int64            `json:"pending"`     // Debezium has neither published nor confirmed them
 	Unpublished int64            `json:"unpublished"` // neither side publishes them
 	Topics      map[string]int64 `json:"topics"`      // the equal records
 	Differences []*Difference    `json:"differences"`
+	Notes       []*Difference    `json:"notes"`
 }
+
+// Different returns the number of events that fail the comparison.
+func (r *Result) Different() int64 { return r.Compared - r.Equal - r.Varied }
 
 // window pairs the events that have no verdict yet with Debezium's records.
 type window struct {
@@ -36,7 +41,7 @@ type window struct {
 }
 
 func newWindow() *window {
-	return &window{offsets: map[dedup.Partition]int64{}, result: Result{Topics: map[string]int64{}, Differences: []*Difference{}}}
+	return &window{offsets: map[dedup.Partition]int64{}, result: Result{Topics: map[string]int64{}, Differences: []*Difference{}, Notes: []*Difference{}}}
 }
 
 func (w *window) add(e *expected) {
@@ -58,9 +63,11 @@ func (w *window) settle() {
 		case e.isEqual(), e.pair != nil && w.isOverdue(e):
 			w.countPair(e)
 		case missing && e.withheld == nil && e.commit < w.confirmed:
-			w.count(e, Place{Topic: e.topic, Partition: -1, Offset: -1}, newDifference("absent", "confirmed, but no record was found", "a record"))
+			w.count(e, nowhere(e), newDifference("absent", "confirmed, but no record was found", "a record"))
 		case missing && e.withheld != nil && (e.commit < w.confirmed || e.commit <= lastPaired), missing && e.unselected:
-			if !e.unselected {
+			if e.isRejected() {
+				w.countBlocked(e)
+			} else if !e.unselected {
 				w.result.Unpublished++
 			}
 		default:
@@ -76,6 +83,8 @@ func (w *window) finish() *Result {
 		switch {
 		case e.isEqual(), e.pair != nil && e.id != "" && e.row == nil:
 			w.countPair(e)
+		case e.isRejected() && e.row == nil:
+			w.countBlocked(e)
 		case !e.unselected:
 			w.result.Pending++
 		}
@@ -83,7 +92,19 @@ func (w *window) finish() *Result {
 	return &w.result
 }
 
+// nowhere is the place of an event without a record.
+func nowhere(e *expected) Place { return Place{Topic: e.topic, Partition: -1, Offset: -1} }
+
+// countBlocked counts a rejected row that has no record.
+func (w *window) countBlocked(e *expected) {
+	w.count(e, nowhere(e), newDifference("blocked", "no record was found", "quarantines the event, which blocks its aggregate: "+e.withheld.Example.Walpost))
+}
+
 func (w *window) countPair(e *expected) {
+	if e.unselected && e.isEqual() { // another connector's record shows nothing about this one's progress
+		w.list(e, e.pair.Place, e.withheld)
+		return
+	}
 	if e.isEqual() || e.id != "" && e.isPairedInTopic() { // other pairs are too uncertain to skip the records before them
 		p := dedup.Partition{Topic: e.topic, Number: e.pair.Partition}
 		w.offsets[p] = max(w.offsets[p], e.pair.Offset+1)
@@ -92,22 +113,33 @@ func (w *window) countPair(e *expected) {
 	w.count(e, e.pair.Place, e.pair.differences...)
 }
 
-// count adds a verdict to the result. The first event with each kind of difference becomes its example.
+// count adds a verdict to the result.
 func (w *window) count(e *expected, at Place, differences ...*Difference) {
 	r := &w.result
 	r.Compared++
 	if len(differences) == 0 {
 		r.Equal++
 		r.Topics[e.topic]++
+	} else if areNotes(differences) {
+		r.Varied++
 	}
 	for _, d := range differences {
-		i := slices.IndexFunc(r.Differences, func(known *Difference) bool { return known.Kind == d.Kind && known.Header == d.Header })
-		if i < 0 {
-			i = len(r.Differences)
-			d.Example.EventID = e.id
-			d.Example.Place = at
-			r.Differences = append(r.Differences, d)
-		}
-		r.Differences[i].Count++
+		w.list(e, at, d)
 	}
+}
+
+// list adds a difference or a note to the result. The first event of each kind becomes its example.
+func (w *window) list(e *expected, at Place, d *Difference) {
+	list := &w.result.Differences
+	if d.Explanation != "" {
+		list = &w.result.Notes
+	}
+	i := slices.IndexFunc(*list, func(known *Difference) bool { return known.Kind == d.Kind && known.Header == d.Header })
+	if i < 0 {
+		i = len(*list)
+		d.Example.EventID = e.id
+		d.Example.Place = at
+		*list = append(*list, d)
+	}
+	(*list)[i].Count++
 }

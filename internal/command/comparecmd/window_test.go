@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
@@ -133,5 +134,41 @@ func TestEventThatBothDropIsNoDifference(t *testing.T) {
 	judge(w, "2")
 	if got := w.finish(); got.Unpublished != 1 || got.Compared != 1 || got.Equal != 1 {
 		t.Errorf("got %+v, want one equal and one unpublished event", got)
+	}
+}
+
+func TestVariationIsCountedApart(t *testing.T) {
+	t.Parallel()
+	for _, id := range []string{"", "1"} {
+		e, r := bothSides(id, `[{"a":1,"b":2},{"a":3,"b":4}]`, 1)
+		e.variation.order = true
+		r.Value = []byte(`[{"b":2,"a":1},{"b":4,"a":3}]`)
+		_, older := bothSides(id, "older", 0)
+		w := newWindow()
+		w.add(e)
+		judge(w, id, older, r)
+		if got := w.finish(); got.Varied != 1 || got.Equal != 0 || got.Different() != 0 || len(got.Notes) != 1 || kindsOf(got) != "" {
+			t.Errorf("id %q: got %+v, want one varied record", id, got)
+		}
+	}
+}
+
+func TestRejectedRowWithoutRecordBlocks(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		confirmed uint64
+		retried   *decoder.Change
+		want      string
+	}{{101, nil, "blocked"}, {100, nil, "blocked"}, {101, &decoder.Change{}, "blocked"}, {100, &decoder.Change{}, ""}} {
+		e, _ := bothSides("1", "", 0)
+		e.withheld, e.row = newDifference("rejected", "", ""), test.retried
+		w := newWindow()
+		w.confirmed = test.confirmed
+		w.add(e)
+		judge(w, "")
+		judge(w, "")
+		if got := w.finish(); kindsOf(got) != test.want || got.Different()+got.Pending != 1 {
+			t.Errorf("%+v: got %q in %+v", test, kindsOf(got), got)
+		}
 	}
 }
