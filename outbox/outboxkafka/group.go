@@ -3,7 +3,7 @@ package outboxkafka
 import (
 	"context"
 	"errors"
-	"slices"
+	"maps"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -12,11 +12,13 @@ import (
 // joinBackoff is the wait after a failed attempt to join the group.
 const joinBackoff = time.Second
 
-// runMember is a member of the group until ctx ends, or a topic is created or deleted.
+// runMember is a member of the group until ctx ends, or the topics' partitions change. It then
+// leaves, because Kafka does not rebalance when a follower rejoins with the same subscription.
 func (r *Runner) runMember(ctx context.Context) error {
 	group := &membership{runner: r, topics: r.existingTopics(), disconnect: func() {}}
 	defer group.leave(ctx)
-	for ctx.Err() == nil && slices.Equal(r.existingTopics(), group.topics) {
+	counts := maps.Clone(r.partitionCounts)
+	for ctx.Err() == nil && maps.Equal(r.partitionCounts, counts) {
 		partitions, err := group.join(ctx)
 		if ctx.Err() != nil || isRejoinRequest(err) {
 			continue

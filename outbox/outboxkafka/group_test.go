@@ -143,9 +143,15 @@ func TestReset(t *testing.T) {
 // setOffsets sets the offsets of a group without members.
 func (r *rig) setOffsets(offsets ...int64) {
 	r.Helper()
+	r.setOffsetsWith("", offsets...)
+}
+
+// setOffsetsWith is setOffsets with the commit's metadata.
+func (r *rig) setOffsetsWith(metadata string, offsets ...int64) {
+	r.Helper()
 	var list []kafka.OffsetCommit
 	for p, offset := range offsets {
-		list = append(list, kafka.OffsetCommit{Partition: p, Offset: offset})
+		list = append(list, kafka.OffsetCommit{Partition: p, Offset: offset, Metadata: metadata})
 	}
 	r.again("set offsets", func() error {
 		response, err := r.client.OffsetCommit(r.Context(), &kafka.OffsetCommitRequest{
@@ -183,6 +189,21 @@ func TestNewPartitions(t *testing.T) {
 	r.awaitEffects(3)
 	m.stop()
 	r.check(3)
+}
+
+// TestNewPartitionsOfAFollower grows a topic to which the group's leader does not subscribe.
+func TestNewPartitionsOfAFollower(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	other := testkit.Unique("payments")
+	r.createTopic(other, 1)
+	leader := r.start(Options{Topics: []string{other}})
+	testkit.Await(t, "the leader's partition", func() bool { return leader.owned() == 1 })
+	follower := r.start(Options{WatchEvery: 50 * time.Millisecond})
+	testkit.Await(t, "the follower's partition", func() bool { return follower.owned() == 1 })
+	r.grow(2)
+	r.publish(event(1, "b", 1))
+	r.awaitEffects(1)
 }
 
 // grow gives the topic more partitions.
