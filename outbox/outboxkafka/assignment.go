@@ -47,7 +47,7 @@ func newAssignment(r *Runner, topic string, partition int) *assignment {
 
 // run fetches and dispatches records until ctx ends. The next fetch overlaps the processing of the previous one.
 func (a *assignment) run(ctx context.Context, to dispatcher, fetchBytes int64) {
-	f := &fetcher{assignment: a, maxBytes: fetchBytes}
+	f := &fetcher{assignment: a, maxBytes: fetchBytes, requestBytes: minFetch}
 	if !a.start(ctx, f) {
 		return
 	}

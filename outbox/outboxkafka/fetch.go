@@ -19,6 +19,7 @@ const (
 // batch is the result of a fetch.
 type batch struct {
 	records []kafka.Message
+	bytes   int64 // of the records, decompressed
 	next    int64 // where the partition continues after the records
 	sample  sample
 	rewound bool // the topic was recreated, and is read from next; there are no records
@@ -27,7 +28,8 @@ type batch struct {
 // fetcher reads a partition in order.
 type fetcher struct {
 	*assignment
-	maxBytes int64
+	maxBytes     int64 // bounds the decompressed records of a fetch
+	requestBytes int64 // bounds the next response, which may be compressed
 
 	next      int64
 	sample    sample // the last record that was fetched
@@ -51,6 +53,11 @@ func (f *fetcher) run(ctx context.Context, to chan<- batch) {
 		f.sample = b.sample
 		paused := time.Now()
 		f.send(ctx, to, b)
+		if b.bytes > 2*f.maxBytes {
+			// These records fill the room of both fetches. An empty batch is taken only after they are dispatched.
+			b = batch{next: b.next, sample: b.sample}
+			f.send(ctx, to, b)
+		}
 		f.verified = f.verified && time.Since(paused) < maxUnwatched
 	}
 }
@@ -71,7 +78,7 @@ func (f *fetcher) send(ctx context.Context, to chan<- batch, b batch) {
 }
 
 func (f *fetcher) fetchBatch(ctx context.Context) (batch, error) {
-	result, err := f.fetchRecords(ctx, f.next, f.maxBytes)
+	result, err := f.fetchRecords(ctx, f.next, f.requestBytes)
 	if errors.Is(err, kafka.OffsetOutOfRange) {
 		f.verified = false
 		return f.returnToRange(ctx)
@@ -84,14 +91,26 @@ func (f *fetcher) fetchBatch(ctx context.Context) (batch, error) {
 	if b, err := f.verifyTopic(ctx); err != nil || b.rewound {
 		return b, err
 	}
-	b := batch{records: result.records, next: f.next, sample: f.sample}
+	b := batch{records: result.records, bytes: result.bytes, next: f.next, sample: f.sample}
 	if len(b.records) > 0 {
 		b.sample = sampleOf(&b.records[len(b.records)-1])
 		b.next = b.sample.offset + 1
 	} else if f.next < result.end {
 		b.next, err = f.skipEmptyRange(ctx, result)
 	}
+	f.resizeRequest(result, b.next < result.end)
 	return b, err
+}
+
+// resizeRequest adapts the size of requests to the topic's compression. kafka-go decompresses
+// a whole response at once, so requests start small, and grow only while a backlog fills them.
+func (f *fetcher) resizeRequest(last fetchResult, hasBacklog bool) {
+	switch {
+	case last.truncated:
+		f.requestBytes = minFetch
+	case hasBacklog && last.bytes <= f.maxBytes/2:
+		f.requestBytes = min(2*f.requestBytes, f.maxBytes)
+	}
 }
 
 // fetchRecords fetches from an offset, and waits as long as a quota demands.

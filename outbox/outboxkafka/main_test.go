@@ -30,7 +30,8 @@ type rig struct {
 	topic        string
 	group        string
 	partitions   int
-	abandonAfter time.Duration // of the members; 0 is the default
+	compression  kafka.Compression // of the published records
+	abandonAfter time.Duration     // of the members; 0 is the default
 	db           *outboxtest.Database
 	client       *kafka.Client
 }
@@ -104,7 +105,7 @@ func (r *rig) publish(records ...kafka.Message) {
 				list = append(list, kafka.Record{Key: kafka.NewBytes(m.Key), Value: kafka.NewBytes(m.Value), Headers: m.Headers})
 			}
 			response, err := r.client.Produce(r.Context(), &kafka.ProduceRequest{
-				Topic: r.topic, Partition: p, RequiredAcks: kafka.RequireAll, Records: kafka.NewRecordReader(list...),
+				Topic: r.topic, Partition: p, RequiredAcks: kafka.RequireAll, Compression: r.compression, Records: kafka.NewRecordReader(list...),
 			})
 			if err != nil {
 				return err

@@ -15,6 +15,7 @@ import (
 
 // Options configure a Runner. Brokers, Group, Topics and a handler are required.
 type Options struct {
+	// Brokers are host:port addresses. List several, since one of them must be reachable for metadata and rebalances.
 	Brokers []string
 	// Group is the consumer group, and by default the consumer's name in the database.
 	Group  string
@@ -40,8 +41,8 @@ type Options struct {
 	// one handler for each. In both cases, one further handler retries parked events.
 	// The pool needs Workers + 2 connections. Workers cannot be combined with Batch.
 	Workers int
-	// MaxBytes bounds the fetched, unfinished records of all partitions. The default is 64 MiB. Kafka returns
-	// a whole record batch even if it is larger, and a compressed one grows when it is read.
+	// MaxBytes bounds the fetched, unfinished records of all partitions, by their decompressed size. The default is 64 MiB.
+	// Kafka returns only whole record batches, so each partition can exceed its share by one batch.
 	MaxBytes int64
 	// CommitEvery is the interval between offset commits. The default is 1 s.
 	CommitEvery time.Duration

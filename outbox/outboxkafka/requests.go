@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -41,6 +42,11 @@ func (a *assignment) queryStart(ctx context.Context, first, end int64) (int64, e
 	if err != nil {
 		return 0, err
 	}
+	return a.queryOffsetAt(ctx, since, end)
+}
+
+// queryOffsetAt returns the offset of the first record that is not older than since, or else the fallback.
+func (a *assignment) queryOffsetAt(ctx context.Context, since time.Time, fallback int64) (int64, error) {
 	found, err := a.listOffsets(ctx, kafka.TimeOffsetOf(a.partition, since))
 	if err != nil {
 		return 0, err
@@ -50,7 +56,7 @@ func (a *assignment) queryStart(ctx context.Context, first, end int64) (int64, e
 			return offset, nil
 		}
 	}
-	return end, nil
+	return fallback, nil
 }
 
 func (a *assignment) listOffsets(ctx context.Context, requests ...kafka.OffsetRequest) (kafka.PartitionOffsets, error) {
@@ -70,20 +76,22 @@ func (a *assignment) listOffsets(ctx context.Context, requests ...kafka.OffsetRe
 
 // fetchResult is the answer to one fetch request.
 type fetchResult struct {
-	records []kafka.Message
-	end     int64
-	batches []batchStart
+	records   []kafka.Message
+	bytes     int64 // of the records' keys, values and headers
+	truncated bool  // further record batches were dropped for lack of room
+	end       int64
+	batches   []batchStart
 	// throttle is set instead of the other fields if a quota makes the client wait.
 	throttle time.Duration
 }
 
 // requestRecords sends one fetch request. It bypasses kafka.Client.Fetch, which reports a throttled answer as a missing topic.
-func (a *assignment) requestRecords(ctx context.Context, from, maxBytes int64) (fetchResult, error) {
-	response, err := send[*fetch.Response](ctx, a.runner.client, longPoll+requestTimeout, &fetch.Request{
+func (f *fetcher) requestRecords(ctx context.Context, from, maxBytes int64) (fetchResult, error) {
+	response, err := send[*fetch.Response](ctx, f.runner.client, longPoll+requestTimeout, &fetch.Request{
 		ReplicaID: -1, SessionID: -1, SessionEpoch: -1,
 		MaxWaitTime: int32(longPoll.Milliseconds()), MinBytes: 1, MaxBytes: int32(maxBytes),
-		Topics: []fetch.RequestTopic{{Topic: a.topic, Partitions: []fetch.RequestPartition{{
-			Partition: int32(a.partition), FetchOffset: from, PartitionMaxBytes: int32(maxBytes),
+		Topics: []fetch.RequestTopic{{Topic: f.topic, Partitions: []fetch.RequestPartition{{
+			Partition: int32(f.partition), FetchOffset: from, PartitionMaxBytes: int32(maxBytes),
 			CurrentLeaderEpoch: -1, LogStartOffset: -1,
 		}}}},
 	})
@@ -94,15 +102,15 @@ func (a *assignment) requestRecords(ctx context.Context, from, maxBytes int64) (
 	case response.ErrorCode != 0:
 		return fetchResult{}, kafka.Error(response.ErrorCode)
 	case len(response.Topics) > 0 && len(response.Topics[0].Partitions) > 0:
-		return a.decodeRecords(&response.Topics[0].Partitions[0], from)
+		return f.decodeRecords(&response.Topics[0].Partitions[0], from)
 	case response.ThrottleTimeMs > 0:
 		return fetchResult{throttle: time.Duration(response.ThrottleTimeMs) * time.Millisecond}, nil
 	}
 	return fetchResult{}, errors.New("the broker's answer to a fetch does not include the partition")
 }
 
-// decodeRecords copies a response's records from an offset on.
-func (a *assignment) decodeRecords(p *fetch.ResponsePartition, from int64) (fetchResult, error) {
+// decodeRecords copies a response's records from an offset on: one record batch, and further ones within maxBytes.
+func (f *fetcher) decodeRecords(p *fetch.ResponsePartition, from int64) (fetchResult, error) {
 	if p.ErrorCode != 0 {
 		return fetchResult{}, kafka.Error(p.ErrorCode)
 	}
@@ -112,29 +120,55 @@ func (a *assignment) decodeRecords(p *fetch.ResponsePartition, from int64) (fetc
 		// This happens when tiered storage is slow, and does not mean that the offset is empty.
 		return result, fmt.Errorf("the broker returned no records from offset %d, although the partition ends at %d", from, result.end)
 	}
-	if hasBatches {
-		result.batches = batchStarts(stream)
+	if !hasBatches {
+		return result, nil
 	}
-	for hasBatches {
-		r, err := stream.ReadRecord()
-		if errors.Is(err, io.EOF) {
-			break
+	result.batches = batchStarts(stream)
+	for _, recordBatch := range stream.Records {
+		if _, isMarker := recordBatch.(*protocol.ControlBatch); isMarker {
+			continue
 		}
+		before := len(result.records)
+		size, err := f.appendRecords(&result, recordBatch, from)
 		if err != nil {
 			return result, err
+		}
+		if before > 0 && result.bytes+size > f.maxBytes {
+			result.records = slices.Clone(result.records[:before]) // frees the dropped records
+			result.truncated = true
+			break
+		}
+		result.bytes += size
+	}
+	return result, nil
+}
+
+// appendRecords copies a record batch's records from an offset on, and returns their size.
+func (a *assignment) appendRecords(to *fetchResult, recordBatch protocol.RecordReader, from int64) (size int64, err error) {
+	for {
+		r, err := recordBatch.ReadRecord()
+		if errors.Is(err, io.EOF) {
+			return size, nil
+		}
+		if err != nil {
+			return 0, err
 		}
 		key, keyErr := copyBytes(r.Key)
 		value, valueErr := copyBytes(r.Value)
 		if err := cmp.Or(keyErr, valueErr); err != nil {
-			return result, fmt.Errorf("record at offset %d: %w", r.Offset, err)
+			return 0, fmt.Errorf("record at offset %d: %w", r.Offset, err)
 		}
-		if r.Offset >= from { // a record batch is sent whole
-			result.records = append(result.records, kafka.Message{
-				Topic: a.topic, Partition: a.partition, Offset: r.Offset, Time: r.Time, Key: key, Value: value, Headers: r.Headers,
-			})
+		if r.Offset < from { // a record batch is sent whole
+			continue
+		}
+		to.records = append(to.records, kafka.Message{
+			Topic: a.topic, Partition: a.partition, Offset: r.Offset, Time: r.Time, Key: key, Value: value, Headers: r.Headers,
+		})
+		size += int64(len(key) + len(value))
+		for _, h := range r.Headers {
+			size += int64(len(h.Key) + len(h.Value))
 		}
 	}
-	return result, nil
 }
 
 // copyBytes copies a key or value out of kafka-go's pages, and releases them. nil is Kafka's null.
