@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 )
 
 // Bookmark is a Kafka loop's place in a partition, kept in the consumer's database. Kafka expires a group's offsets as it does
@@ -28,6 +29,9 @@ const (
 values ($1, $2, $3, -1, -1, 0, $4, $5, $6)
 on conflict (consumer, topic, partition) do update set next_offset = excluded.next_offset,
   sample_offset = excluded.sample_offset, sample_checksum = excluded.sample_checksum, updated_at = now()`
+	// unreadSinceSQL relies on the crash guard, which writes a row at a partition's first message, also in tables without bookmarks.
+	unreadSinceSQL = `select max(since) from {schema}consumer_groups
+ where consumer = $1 and not exists (select from {schema}consumer_starts` + wherePartition + `)`
 )
 
 // OpenPartition returns the bookmark of a newly assigned partition, whose end offset is end. Under
@@ -62,6 +66,17 @@ func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition in
 	defer c.mu.Unlock()
 	c.workerGuards[key] = guard
 	return b, nil
+}
+
+// UnreadSince returns the time of [Consumer.Since] if the database has neither a bookmark nor a crash guard's record
+// of the partition. It returns the zero time otherwise, or if the consumer keeps no bookmarks.
+func (c *Consumer) UnreadSince(ctx context.Context, topic string, partition int32) (time.Time, error) {
+	if !c.keepsBookmarks() {
+		return time.Time{}, nil
+	}
+	var since *time.Time
+	err := c.queryRow(ctx, "check whether the partition was read", unreadSinceSQL, []any{c.opt.Name, topic, partition}, &since)
+	return valueOrZero(since), err
 }
 
 // SaveBookmark stores a bookmark. It does nothing with SharedName, or if Join found tables older than version 10.

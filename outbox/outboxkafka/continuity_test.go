@@ -69,10 +69,34 @@ func TestOldOffsetInRecreatedTopic(t *testing.T) {
 	m.stop()
 	r.recreateTopic()
 	r.publish(r.some(4, 13)...)
-	r.setOffsets(3)
+	r.setOffsetsWith(m.opt.commitMark(), 3)
 	r.start(Options{})
 	r.awaitEffects(13)
 	r.check(13)
+}
+
+// TestResetOnAnotherLog also restarts the member before it has read a record of that log.
+func TestResetOnAnotherLog(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]int64{"shorter": 2, "as long": 3, "longer": 5} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := setup(t, 1)
+			r.publish(r.some(1, 3)...)
+			r.consumeTo(3, Options{})
+			r.recreateTopic()
+			for version := range end {
+				r.publish(event(0, "skipped", version+1))
+			}
+			r.setOffsets(end)
+			m := r.start(Options{})
+			testkit.Await(t, "a bookmark without a sample", func() bool { return r.scalar("select sample_offset from consumer_starts") < 0 })
+			m.stop()
+			r.publish(r.some(4, 4)...)
+			r.consumeTo(end+1, Options{})
+			r.check(4)
+		})
+	}
 }
 
 // TestSampleIsFrozen also varies the record's time, as compaction can.

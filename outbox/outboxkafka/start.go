@@ -28,28 +28,63 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 	if !ok {
 		return false
 	}
+	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
 	switch {
 	case a.groupOffset.marked && stored.Next < 0:
-		a.log.WarnContext(ctx, "the database has no copy of the group's offset; continuing at that offset", "offset", f.next,
-			"hint", "if the database was restored or replaced, stop the group and reset its offsets")
-	case a.groupOffset.marked && stored.Next < f.next:
-		f.next = stored.Next
-		a.rewinding.Store(true)
-	case a.groupOffset.next < 0 && stored.Next >= 0 && stored.Next < first:
+		ok = retryBlocking(ctx, func() error { return f.rewindWithoutBookmark(ctx) }, a)
+	case a.groupOffset.marked:
+		f.next = min(f.next, stored.Next)
+	case a.groupOffset.next >= 0:
+		ok = a.retryRead(ctx, func() error { return f.dropReplacedSample(ctx, first, end) })
+	case stored.Next >= 0 && stored.Next < first:
 		a.reportLoss(ctx, stored.Next, first) // the group's offset has expired too
 	}
-	if stored.Next != f.next {
+	if !ok {
+		return false
+	}
+	a.rewinding.Store(f.next < a.groupOffset.next)
+	if stored.Next != f.next || stored.SampleOffset != f.sample.offset {
 		stored.Next = f.next
+		stored.SampleOffset = f.sample.offset
+		stored.SampleChecksum = f.sample.checksum
 		save := func() error { return a.runner.consumer.SaveBookmark(ctx, stored) }
 		if !retryBlocking(ctx, save, a) {
 			return false
 		}
 	}
-	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
 	a.updateBookmarks(func(b *bookmarks) {
 		*b = bookmarks{opened: true, uncommitted: true, finished: stored, committed: stored, stored: stored}
 	})
 	return true
+}
+
+// rewindWithoutBookmark returns to the consumer's registration if the database has never seen the partition, as after the
+// restore of an older backup. A fresh database rewinds nothing, because its registration is newer than the committed records.
+func (f *fetcher) rewindWithoutBookmark(ctx context.Context) error {
+	since, err := f.runner.consumer.UnreadSince(ctx, f.topic, int32(f.partition))
+	if err != nil {
+		return err
+	}
+	if !since.IsZero() {
+		offset, err := f.queryOffsetAt(ctx, since, f.next)
+		if err != nil {
+			return err
+		}
+		f.next = min(f.next, offset)
+	}
+	f.log.WarnContext(ctx, "the database has no copy of the group's offset", "offset", f.groupOffset.next, "start", f.next,
+		"hint", "if the database was restored or replaced, and lacks the effects of records before this start, stop the group and reset its offsets")
+	return nil
+}
+
+// dropReplacedSample forgets a sample from another log, which would overrule an operator's reset.
+func (f *fetcher) dropReplacedSample(ctx context.Context, first, end int64) error {
+	replaced, err := f.isSampleReplaced(ctx, first, end)
+	if replaced {
+		f.sample = noSample
+		f.log.WarnContext(ctx, "the topic is not the one that was last read; starting at the offset to which the group was reset", "offset", f.next)
+	}
+	return err
 }
 
 // open calls Consumer.OpenPartition until it succeeds. It returns false if ctx ends first.

@@ -2,6 +2,7 @@ package outboxkafka
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/walpost/walpost/outbox"
@@ -80,15 +81,50 @@ func TestForwardResetIsRespected(t *testing.T) {
 	}
 }
 
-func TestNoRewindWithoutBookmark(t *testing.T) {
+func TestResetWithTheMarkIsUndone(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
-	r.publish(r.some(1, 3)...)
-	r.consumeTo(3, Options{})
-	r.exec("select reset_consumer(consumer) from consumer_groups")
-	r.publish(r.some(4, 4)...)
-	r.consumeTo(4, Options{})
-	r.check(4)
+	r.publish(r.some(1, 2)...)
+	m := r.consumeTo(2, Options{})
+	r.publish(r.some(3, 6)...)
+	r.setOffsetsWith(m.opt.commitMark(), 5)
+	r.consumeTo(6, Options{})
+	r.check(6)
+}
+
+// TestStartWithoutBookmark forgets the processed events of three partitions, so that any rewind has effects.
+func TestStartWithoutBookmark(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change  string
+		effects int // of each partition, in the second run
+	}{
+		"backup from before the topic": {"delete from consumer_starts", 3},
+		"fresh database":               {"select reset_consumer(consumer) from consumer_groups", 1},
+		"tables just migrated":         {"update consumer_starts set next_offset = null, sample_offset = null, sample_checksum = null", 1},
+		"tables without bookmarks":     {"delete from consumer_starts; alter table consumer_starts drop column failing", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := setup(t, 3)
+			awaitOffsets := func(next int64) {
+				testkit.Await(t, fmt.Sprint("offset ", next), func() bool { return slices.Min(r.committed()) == next })
+			}
+			r.publish(r.some(1, 1)...) // older than the consumer
+			m := r.start(Options{})
+			awaitOffsets(1)
+			r.publish(r.some(2, 3)...)
+			awaitOffsets(3)
+			m.stop()
+			r.exec("truncate effects, processed_events, consumer_positions; " + c.change)
+			r.publish(r.some(4, 4)...)
+			r.start(Options{})
+			awaitOffsets(4)
+			if got := r.scalar("select count(*) from effects"); got != 3*c.effects {
+				t.Errorf("got %d effects, want %d", got, 3*c.effects)
+			}
+		})
+	}
 }
 
 func TestRestoreWhileRunning(t *testing.T) {
