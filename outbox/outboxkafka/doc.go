@@ -2,7 +2,7 @@
 // Package [outbox] writes them. One call is a complete consumer:
 //
 //	err := outboxkafka.Run(ctx, pool, outboxkafka.Options{
-//		Brokers:  []string{"kafka:9092"},
+//		Brokers:  []string{"kafka-1:9092", "kafka-2:9092", "kafka-3:9092"},
 //		Group:    "billing",
 //		Topics:   []string{"outbox.event.order"},
 //		Handler:  bill,
@@ -56,7 +56,7 @@
 // # Kafka clients
 //
 // The runner uses kafka-go, with one connection for each partition. [OAuthBearer] adds logins by token.
-// A group with members of another client is not supported: to switch clients, stop all members first.
+// During a change of client, the group's members need only a balancer in common: see Options.Balancers.
 //
 // Records of aborted Kafka transactions are read too, because an event is committed in PostgreSQL before it is published.
 package outboxkafka
