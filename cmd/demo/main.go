@@ -17,8 +17,8 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 func main() {
@@ -165,9 +165,11 @@ func parse(args []string) (*options, error) {
 		return nil, cli.UsageError("--kafka and --brokers are both set", "keep one of them")
 	}
 	if o.dsn != "" {
-		if _, err := pg.ParseDSN(o.dsn); err != nil {
-			return nil, &problem.Error{Code: cli.Usage, Err: fmt.Errorf("--dsn: %w", err)}
+		cfg, err := config.LoadDSN("--dsn", o.dsn, config.Sources{Environ: os.Environ(), ReadFile: smallfile.Read})
+		if err != nil {
+			return nil, &problem.Error{Code: cli.Usage, Err: err}
 		}
+		o.dsn = cfg.Postgres.DSN
 	}
 	for i, b := range o.brokers {
 		if !strings.Contains(b, ":") {

@@ -22,7 +22,8 @@ import (
 // locateFlags are the options of locate, and the flags that are parsed into them.
 type locateFlags struct {
 	locatecmd.Options
-	aggregate, from, consumerDSN string
+	aggregates, events []string // lists, so that a repeated flag is noticed
+	from, consumerDSN  string
 }
 
 func newLocateCommand(a *app) *cobra.Command {
@@ -39,8 +40,8 @@ if it finds no event, or if one is stuck, is under way or cannot be checked.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.locate(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.aggregate, "aggregate", "", "follow this aggregate, given as `TYPE/ID`")
-	flags.StringVar(&f.Event, "event", "", "follow the event with this `id`")
+	flags.StringArrayVar(&f.aggregates, "aggregate", nil, "follow this aggregate, given as `TYPE/ID`")
+	flags.StringArrayVar(&f.events, "event", nil, "follow the event with this `id`")
 	flags.StringVar(&f.from, "from", "24h", "search rows and records from this `time` on: a timestamp or an age")
 	flags.StringSliceVar(&f.Topics, "in-topic", nil, "`topics` to search, where they cannot be derived")
 	flags.StringVar(&f.TimeColumn, "time-column", "", "`column` with the time of a row, as for verify")
@@ -55,13 +56,18 @@ if it finds no event, or if one is stuck, is under way or cannot be checked.`,
 
 // parse checks the flags and completes the options, except for the consumer's database.
 func (f *locateFlags) parse(now time.Time) (err error) {
-	if (f.aggregate == "") == (f.Event == "") {
+	if len(f.aggregates) > 1 || len(f.events) > 1 {
+		return cli.UsageError("locate follows only one --aggregate or --event", "run it once for each")
+	}
+	aggregate := cmp.Or(f.aggregates...)
+	f.Event = cmp.Or(f.events...)
+	if (aggregate == "") == (f.Event == "") {
 		return cli.UsageError("exactly one of --aggregate and --event is required", "for example --aggregate order/42")
 	}
-	if f.aggregate != "" {
-		f.Aggregate, err = command.ParseAggregate(f.aggregate)
+	if aggregate != "" {
+		f.Aggregate, err = command.ParseAggregate(aggregate)
 		if err != nil || f.Aggregate.ID == "" {
-			return cli.UsageError(fmt.Sprintf("--aggregate: %q is not TYPE/ID", f.aggregate), "for example order/42")
+			return cli.UsageError(fmt.Sprintf("--aggregate: %q is not TYPE/ID", aggregate), "for example order/42")
 		}
 	}
 	if f.Consumer.Name == "" && (f.consumerDSN != "" || f.Consumer.ByVersion || f.Consumer.Schema != "public") {
@@ -75,6 +81,10 @@ func (f *locateFlags) parse(now time.Time) (err error) {
 	f.From, err = config.ParseTime(f.from, now)
 	if err != nil {
 		return cli.UsageError("--from: "+err.Error(), "use a timestamp (2026-12-02T14:00, UTC by default) or an age (90m)")
+	}
+	if f.From.After(now) {
+		return cli.UsageError("--from: "+f.From.UTC().Format(time.RFC3339)+" is in the future",
+			"a time without a zone is in UTC: add the zone, or use an age such as 90m")
 	}
 	return nil
 }
@@ -92,7 +102,7 @@ func (a *app) locate(cmd *cobra.Command, f *locateFlags) error {
 	}
 	f.Consumer.Database, err = a.consumerDatabase(cfg, f.consumerDSN)
 	if err != nil {
-		return cli.UsageError("the consumer's database: "+err.Error(), problem.RemedyOf(err))
+		return err
 	}
 	report, err := locatecmd.Locate(cmd.Context(), &a.App, cfg, f.Options)
 	if err != nil {
@@ -106,17 +116,23 @@ func (a *app) locate(cmd *cobra.Command, f *locateFlags) error {
 
 // consumerDatabase returns the database of the flag, of the environment, or of the outbox, whichever is set first.
 func (a *app) consumerDatabase(cfg *config.Config, dsn string) (*pgx.ConnConfig, error) {
+	place := "--consumer-dsn"
 	for _, variable := range a.Environ {
-		if value, found := strings.CutPrefix(variable, config.ConsumerDSNEnv+"="); found {
-			dsn = cmp.Or(dsn, value)
+		if value, found := strings.CutPrefix(variable, config.ConsumerDSNEnv+"="); found && dsn == "" {
+			place, dsn = config.ConsumerDSNEnv, value
 		}
 	}
 	if dsn == "" {
 		return connection.Postgres(cfg)
 	}
 	// The relay's token is for its own server and role, so it is not sent to this one.
-	own := &config.Config{}
-	own.Postgres.DSN = dsn
+	own, err := config.LoadDSN(place, dsn, config.Sources{Environ: a.Environ, ReadFile: a.ReadFile, Need: config.NeedSink})
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range own.Warnings {
+		a.Warn(w.Text, w.Remedy())
+	}
 	own.Postgres.Owners = cfg.Postgres.Owners
 	return connection.Postgres(own)
 }

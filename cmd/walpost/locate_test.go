@@ -10,6 +10,7 @@ func TestLocateRefusesInvalidFlags(t *testing.T) {
 	env := []string{"WALPOST_DSN=postgres://127.0.0.1:1/shop", "WALPOST_BROKERS=127.0.0.1:1"}
 	for _, flags := range []string{
 		"", "--aggregate order", "--aggregate order/1 --event 1", "--event 1 --from soon", "--event 1 --in-topic a/b",
+		"--aggregate order/1 --aggregate order/2", "--event 1 --event 2", "--event 1 --from 2999-01-01",
 		"--event 1 --by-version", "--event 1 --consumer billing --consumer-dsn mysql://u:hunter2@127.0.0.1:1",
 	} {
 		got := execute(t, env, strings.Fields("locate "+flags)...)

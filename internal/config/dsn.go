@@ -11,6 +11,19 @@ import (
 
 const dsnKey = "postgres.dsn"
 
+// LoadDSN translates and checks a connection string as Load does postgres.dsn, and returns a configuration with only
+// that string and its warnings. Every other flag that takes a DSN uses it. place is the name of the flag or variable.
+func LoadDSN(place, dsn string, src Sources) (*Config, error) {
+	l := newLoader(src)
+	l.cfg.Postgres.DSN = dsn
+	l.cfg.origins[dsnKey] = Origin{place: place}
+	l.checkDSN()
+	if len(l.errs) > 0 {
+		return nil, l.errs
+	}
+	return l.cfg, nil
+}
+
 // checkDSN never quotes the connection string, nor what the driver says about
 // it: in a broken one any part can be the password.
 func (l *loader) checkDSN() {
@@ -38,6 +51,9 @@ func (l *loader) checkDSN() {
 	}
 	if l.cfg.origins[name].place == "--dsn" && hasPassword(l.cfg.Postgres.DSN) {
 		l.warn("every user of this machine can read the password in --dsn", "use --dsn-file, WALPOST_DSN or the password file")
+	}
+	if l.place(name) == "--consumer-dsn" && hasPassword(l.cfg.Postgres.DSN) {
+		l.warn("every user of this machine can read the password in --consumer-dsn", "use "+ConsumerDSNEnv+" or the password file")
 	}
 	if l.needs(NeedSink) && pg.Unverified(&conn.Config) {
 		l.warn("the PostgreSQL server certificate is not verified, so an attacker on the network can impersonate the server",
@@ -88,7 +104,7 @@ func (l *loader) adoptDSN() bool {
 	}
 	hint := "they configure the application's driver; remove them to silence this warning"
 	if slices.ContainsFunc(ignored, func(name string) bool { return strings.HasSuffix(fold(name), "schema") || fold(name) == "searchpath" }) {
-		hint = "walpost takes the outbox's schema from postgres.tables: write schema.table there"
+		hint = "walpost takes the outbox's schema from postgres.tables: write schema.table there; a consumer's schema comes from --schema"
 	}
 	l.warn(l.place(dsnKey)+": ignored parameters: "+strings.Join(ignored, ", "), hint)
 	return true
