@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -51,13 +52,16 @@ func (c Consumer) fill(statement string) string {
 }
 
 // readConsumer gives each event its receipt.
-func (s *search) readConsumer(ctx context.Context) error {
+func (s *search) readConsumer(ctx context.Context, session *command.Session) error {
 	c := s.Consumer
 	conn, err := pg.Connect(ctx, c.Database, "walpost/locate")
 	if err != nil {
 		return problem.New(err.Error(), problem.Plain("check --consumer-dsn or WALPOST_CONSUMER_DSN, and that the server is running"))
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if err := pg.MayReadConsumer(ctx, conn, c.Schema); err != nil {
+		return err
+	}
 	err = conn.QueryRow(ctx, c.fill(consumerSQL), c.Name, c.fill("{schema}retry_events")).Scan(&s.hasRepairs, &s.consumerKnown)
 	if err != nil {
 		return problem.New(pg.Describe(err).Error(), problem.Plain("name the consumer's database with --consumer-dsn and its schema with --schema; "+
@@ -86,6 +90,7 @@ func (s *search) readConsumer(ctx context.Context) error {
 		}
 	}
 	s.searched = append(s.searched, "consumer "+c.Name)
+	s.noteFailure("the consumer's failing events", s.readFailing(ctx, conn, session))
 	return nil
 }
 

@@ -57,6 +57,7 @@ type event struct {
 	inKafka   bool
 	doubt     string // why the lack of a record proves nothing
 	receipt   receipt
+	blocker   *failingEvent // the event itself or an earlier one; nil if none is known
 }
 
 // lacksRecord reports whether Kafka may have a record of the event that has not been found.

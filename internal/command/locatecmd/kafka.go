@@ -46,13 +46,13 @@ func (s *search) readKafka(ctx context.Context, session *command.Session) error 
 			return true
 		},
 	}
-	read.spans, err = s.scan(ctx, kafka, opt)
+	read.spans, err = s.scan(ctx, kafka, opt, s.addRecord)
 	if err != nil {
 		return err
 	}
 	if len(s.events) == 0 || slices.ContainsFunc(s.events, (*event).lacksRecord) {
 		opt.Skip = func(p dedup.Partition, _ int) bool { return read.spans[p] != nil }
-		others, err := s.scan(ctx, kafka, opt)
+		others, err := s.scan(ctx, kafka, opt, s.addRecord)
 		if err != nil {
 			return err
 		}
@@ -83,8 +83,8 @@ func (s *search) explainAbsences(ctx context.Context, kafka *dedup.Reader, read 
 	return nil
 }
 
-// scan passes the records of some partitions to addRecord.
-func (s *search) scan(ctx context.Context, kafka *dedup.Reader, opt dedup.ScanOptions) (map[dedup.Partition]*dedup.Span, error) {
+// scan passes the records of some partitions to each, one at a time.
+func (s *search) scan(ctx context.Context, kafka *dedup.Reader, opt dedup.ScanOptions, each func(*dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
 	progress := cli.NewProgress(s.app.Stderr, nil)
 	defer progress.End()
 	opt.Show = func(done, of int64) { progress.Show("records read", done, of) }
@@ -93,7 +93,7 @@ func (s *search) scan(ctx context.Context, kafka *dedup.Reader, opt dedup.ScanOp
 		mu.Lock()
 		defer mu.Unlock()
 		for i := range records {
-			if err := s.addRecord(&records[i]); err != nil {
+			if err := each(&records[i]); err != nil {
 				return err
 			}
 		}

@@ -93,7 +93,7 @@ func Locate(ctx context.Context, a *command.App, cfg *config.Config, opt Options
 		s.noteFailure(kafkaTopics, s.readKafka(ctx, offline))
 	}
 	if opt.Consumer.Name != "" {
-		s.noteFailure(consumerTables, s.readConsumer(ctx))
+		s.noteFailure(consumerTables, s.readConsumer(ctx, offline))
 	}
 	if slices.ContainsFunc(s.failures, func(f failure) bool { return errors.Is(f.err, errTooMany) }) {
 		return nil, errTooMany

@@ -51,6 +51,10 @@ func (f *facts) repairStep(e *event, later []*event) *problem.Remedy {
 	switch {
 	case consumer == parked:
 		return f.parkedStep(e)
+	case consumer == failing || consumer == behind:
+		return problem.Do("fix the error that consumer %s logs for offset %d in partition %d of %s; a running consumer retries that event by itself",
+			f.Consumer.Name, e.blocker.offset, e.Partition, e.Topic).
+			Or("to park the event before RetryFor has passed, let the handler return outbox.Permanent")
 	case kafka == pending:
 		return cmp.Or(f.backfill, f.publish)
 	case kafka == missing:
@@ -87,7 +91,7 @@ func (f *facts) discardedStep(e *event, later []*event) *problem.Remedy {
 }
 
 func (f *facts) unconsumedStep(e *event) *problem.Remedy {
-	step := problem.Do("start consumer %s on topic %s, or let it catch up", f.Consumer.Name, e.Topic)
+	step := problem.Do("start consumer %s on topic %s, or let it catch up; if it is running, check its log", f.Consumer.Name, e.Topic)
 	if !f.consumerKnown {
 		step = step.Warn("its tables have no trace of that name, so check --consumer and --consumer-dsn")
 	}

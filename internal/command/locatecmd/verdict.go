@@ -27,6 +27,8 @@ const (
 	applied    State = "applied"
 	skipped    State = "skipped"
 	unconsumed State = "unconsumed"
+	failing    State = "failing"
+	behind     State = "behind"
 	parked     State = "parked"
 	waiting    State = "waiting"
 	stale      State = "stale"
@@ -149,6 +151,10 @@ func (f *facts) consumerStatus(e *event) Status {
 		return unknownBecause("its id may have been swept")
 	case passed:
 		return Status{stale, fmt.Sprintf("stale: the aggregate is at version %d", r.Position)}
+	case e.blocker != nil && e.blocker.ID == e.ID:
+		return Status{failing, "failing since " + e.blocker.Since.UTC().Format(time.RFC3339)}
+	case e.blocker != nil:
+		return Status{behind, fmt.Sprintf("behind event %s, which is failing", e.blocker.ID)}
 	}
 	return Status{unconsumed, "not yet consumed"}
 }

@@ -69,6 +69,8 @@ func TestVerdict(t *testing.T) {
 		{"discarded", []event{dropped, dropped, gap}, nil, "discarded/unconsumed", "continue_at('billing', '03"},
 		{"discarded, then missing", []event{dropped, {}, gap}, nil, "discarded/unconsumed", "quarantine retry 7"},
 		{"discarded and passed", []event{{entry: dropped.entry, receipt: receipt{Position: 2}}}, nil, "discarded/skipped", ""},
+		{"failing", []event{{inKafka: true, blocker: &failingEvent{ID: uuid.UUID{1}, offset: 7}}}, nil, "published/failing", "offset 7"},
+		{"behind", []event{{inKafka: true, blocker: &failingEvent{ID: uuid.UUID{9}, offset: 7}}}, nil, "published/behind", "offset 7"},
 		{"first stuck", []event{done, failed, gap, {pending: true}}, nil, "published/applied", "retry_events('billing', '02"},
 		{"cause after waiter", []event{received(receipt{Parked: "held"}), failed}, nil, "published/waiting", "retry_events('billing', '02"},
 		{"older tables", []event{failed}, func(f *facts) { f.hasRepairs = false }, "published/parked", "update parked_events"},

@@ -53,6 +53,9 @@ select e.n, p.event_id is not null and p.resolved_at is null, coalesce(p.resolut
 // Consumer reads topics once, and looks up each event in the tables of a consumer. It keeps one answer of Kafka in memory.
 // In the report, Records are all that were read, and Events those of them that are events.
 func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
+	if err := pg.MayReadConsumer(ctx, opt.Conn, opt.Schema); err != nil {
+		return nil, err
+	}
 	report := &Report{From: opt.From, To: opt.To}
 	if err := opt.lookUp(ctx, nil, report); err != nil { // also where the topics are empty, the tables must be there
 		return nil, err
