@@ -67,7 +67,7 @@ func (c *Consumer) ContinueAt(ctx context.Context, id uuid.UUID) error {
 func notParkedError(scope string, cause error) error {
 	return withWay(&Error{
 		Text:     "no such parked event for consumer " + scope,
-		HintText: "list the parked events with Consumer.Parked",
+		HintText: "list the parked events with Consumer.Parked; a failing event may still be retried, and is parked only after RetryFor",
 		Kind:     ErrNotParked,
 		Err:      cause,
 	})

@@ -80,7 +80,7 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 	c.noBookmarks.Store(unusable)
 	switch {
 	case err == nil:
-		return c.upgradeToVersion11(ctx)
+		return c.upgradeFunctions(ctx)
 	case !unusable:
 		return err
 	case c.guardsWorkers():
@@ -92,17 +92,17 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 	return nil
 }
 
-// upgradeToVersion11 adds the indexes and the repair functions if the role may. The consumer also works without them.
-func (c *Consumer) upgradeToVersion11(ctx context.Context) error {
+// upgradeFunctions adds the functions and indexes of versions 11 and 12 if the role may. The consumer also works without them,
+// and warns only if the indexes of version 11 are missing.
+func (c *Consumer) upgradeFunctions(ctx context.Context) error {
 	const action = "check the consumer's tables"
-	mark := []any{c.sql.fill("{schema}consumer_failures")}
 	var upgraded bool
-	err := c.queryRow(ctx, action, tableThere, mark, &upgraded)
+	err := c.queryRow(ctx, action, markThere, []any{c.sql.fill("{schema}walpost_version_12"), ""}, &upgraded)
 	if err != nil || upgraded {
 		return err
 	}
 	migrateErr := c.migrate(ctx)
-	err = c.queryRow(ctx, action, tableThere, mark, &upgraded)
+	err = c.queryRow(ctx, action, tableThere, []any{c.sql.fill("{schema}consumer_failures")}, &upgraded)
 	if err == nil && !upgraded {
 		c.opt.Log.WarnContext(ctx, "the consumer's tables are from an older release, so many parked events slow it down",
 			"consumer", c.opt.Name, "err", migrateErr, "hint", upgradeHint)

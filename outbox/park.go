@@ -35,6 +35,16 @@ on conflict (consumer, event_id) do update set reason = excluded.reason, error =
 // park stores the message in parked_events, or returns errChanged if the reason no longer holds. It waits for
 // instances that are applying an event of the aggregate, so no event is parked to wait for one that was applied.
 func (c *Consumer) park(ctx context.Context, tx transaction, m *Message, reason Reason, cause error, attempts int) error {
+	if err := tx.exec(ctx, "select 1"+disableScansSQL); err != nil {
+		return err
+	}
+	if err := c.recheckAndPark(ctx, tx, m, reason, cause, attempts); err != nil {
+		return err // the rollback restores the setting
+	}
+	return tx.exec(ctx, "select 1"+restoreScansSQL)
+}
+
+func (c *Consumer) recheckAndPark(ctx context.Context, tx transaction, m *Message, reason Reason, cause error, attempts int) error {
 	reused := errors.Is(cause, errReused)
 	err := c.recheckID(ctx, tx, m, reused)
 	switch {
@@ -59,7 +69,7 @@ func (c *Consumer) recheckID(ctx context.Context, tx transaction, m *Message, re
 		return nil
 	}
 	var cl claim
-	err := tx.queryRow(ctx, c.sql.claimID, c.opt.Name, m.ID.String()).Scan(&cl.newID, &cl.advanced, &cl.newAggregate)
+	err := tx.queryRow(ctx, c.sql.fill(claimIDSQL), c.opt.Name, m.ID.String()).Scan(&cl.newID, &cl.advanced, &cl.newAggregate)
 	switch {
 	case err != nil:
 		return err

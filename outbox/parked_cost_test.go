@@ -2,7 +2,10 @@ package outbox
 
 import (
 	"context"
+	"fmt"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
@@ -72,6 +75,64 @@ func (b *bench) measureParkedCosts(v variant) map[string]int {
 	b.exec(`update parked_events set reason = 'crash' where seq - $1 in (select seq from parked_events where reason = 'failed')`, repeats)
 	costs["releasing"] = b.rowsRead(func(c *Consumer) { b.tick(v, c) }) / (2 * repeats)
 	return costs
+}
+
+// TestParkingAfterAnalyzeOfSmallTable lets a connection choose its plans while parked_events is nearly empty.
+func TestParkingAfterAnalyzeOfSmallTable(t *testing.T) {
+	inTier2(t)
+	engines(t, func(b *bench, v variant) {
+		const repeats = 8 // enough for PostgreSQL to consider generic plans
+		const few = insertParkedRows + `n, null, 'failed', now() from generate_series(1, 3) n;`
+		b.exec(`alter table parked_events set (autovacuum_enabled = off)`)
+		for name, fill := range map[string]string{
+			"no":       "",
+			"parked":   few,
+			"resolved": few + `update parked_events set resolved_at = now();`,
+			"deleted":  few + `delete from parked_events;`,
+		} {
+			b.exec(`truncate parked_events;` + fill)
+			b.exec(`analyze parked_events`)
+			park := func(c *Consumer) {
+				for n := range int64(repeats) {
+					for _, m := range []Message{message("plain", 0), message("versioned", n+1), message(fmt.Sprint("single", n), 0)} {
+						must(0, v.process(b, c, m, refuseEvent))
+					}
+				}
+			}
+			rows := b.rowsRead(func(c *Consumer) {
+				park(c)
+				must(0, c.exec(b.ctx, "fill", insertParkedRows+`'plain', null, 'held', now() from generate_series(1, 1000)`))
+				must(0, v.process(b, c, message("another", 0), refuseEvent))
+				park(c)
+			})
+			if rows >= 1000 {
+				b.Errorf("after an ANALYZE with %s events, parking reads %d rows", name, rows)
+			}
+		}
+	})
+}
+
+func TestApplicationKeepsItsPlannerSettings(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	c := b.consumer(ConsumerOptions{})
+	for _, want := range []string{"on", "off"} {
+		check := func(ctx context.Context, tx pgx.Tx, m Message) error {
+			if got := must(scanText(tx.QueryRow(ctx, `show enable_seqscan`))); got != want {
+				t.Errorf("at %s, enable_seqscan is %s, want %s", &m, got, want)
+			}
+			return nil
+		}
+		must(0, b.in(func(tx pgx.Tx) error {
+			must(tx.Exec(b.ctx, `set local enable_seqscan = `+want))
+			for _, version := range []int64{0, 1, 1, 3, 0} { // applied twice, stale, parked, held
+				m := message(want, version)
+				must(c.ProcessTx(b.ctx, tx, m, check))
+				must(0, check(b.ctx, tx, m))
+			}
+			return nil
+		}))
+	}
 }
 
 // TestPostponedEventsContinue checks that each way of unblocking an aggregate reaches events that the timer has postponed.

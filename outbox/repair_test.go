@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -160,6 +161,30 @@ func TestConsumerOnVersion10(t *testing.T) {
 	}
 	must(0, c.Join(b.ctx, "billing"))
 	b.expect("stale", `select reason from consumer_failures`)
+}
+
+// TestSkipOfRetriedEventNamesRetryFor starts on version 11, which Join upgrades.
+func TestSkipOfRetriedEventNamesRetryFor(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	for _, step := range must(SchemaOptions{Parts: Consumption}.objects())[0].steps[:11] {
+		testkit.Exec(t, dsn, text(step))
+	}
+	b := &bench{TB: t, ctx: t.Context(), pool: newPool(t, dsn)}
+	c := b.consumer(ConsumerOptions{})
+	must(0, c.Join(b.ctx, "billing"))
+	m := message("a", 1)
+	outage := errors.New("the tax service is down")
+	fail := func(context.Context, pgx.Tx, Message) error { return outage }
+	if _, err := c.Process(b.ctx, m, fail); !errors.Is(err, outage) {
+		t.Fatal(err)
+	}
+	const skip = `select skip_event('billing', $1, 'obsolete')`
+	if err := b.try(skip, m.ID); sqlState(err) != "P0002" || !strings.Contains(err.Error(), "RetryFor") {
+		t.Errorf("while the event is retried: %v", err)
+	}
+	must(b.consumer(ConsumerOptions{RetryFor: time.Nanosecond}).Process(b.ctx, m, fail))
+	b.exec(skip, m.ID)
 }
 
 // TestRetryEventsInBulk releases 100,000 failed events while a consumer receives later events of their aggregates,

@@ -47,6 +47,22 @@ func TestLongQueueIsReleasedInParts(t *testing.T) {
 	b.expect("0", applied+`retry_parked('billing')`)
 }
 
+func TestLargeEventsAreReleasedInParts(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	// Version 2 alone exceeds the limit, and the last events have no version.
+	b.exec(`insert into parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
+			topic, kafka_partition, kafka_offset, reason, next_attempt_at, value)
+		select 'billing', gen_random_uuid(), 't', 'a', case when n < 5 then n end, '', n, 't', 0, n,
+		       case when n < 5 then 'gap' else 'held' end, now() + interval '1 hour', convert_to(repeat(repeat('x', 1024), 1024 * mib), 'UTF8')
+		  from (values (2, 17), (3, 8), (4, 8), (5, null), (6, 1)) sizes (n, mib)`)
+	const applied = `select coalesce(string_agg(schema_version::text, ' ') filter (where outcome = 'apply'), '') from `
+	b.expect("1 2", applied+`receive_record('billing', 't', 0, 0, 'a', '', '{id,aggregate_version}', '{1,1}', now(), any_id => true)`)
+	for _, want := range []string{"3 4", "5 6", ""} {
+		b.expect(want, applied+`retry_parked('billing')`)
+	}
+}
+
 func TestSweepUnderAnotherSearchPath(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)

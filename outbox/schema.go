@@ -157,6 +157,7 @@ func consumerObject(processed pgx.Identifier, fill *strings.Replacer) object {
 	addVersion("consumer_health.oldest_seconds", "consumer_9_read", "consumer_9_receive", "consumer_9_upkeep")
 	addVersion("consumer_starts.workers", "consumer_10")
 	addVersion("consumer_failures.example_id", "consumer_11_retry", "consumer_11_receive", "consumer_11_repair", "consumer_11_upkeep")
+	addVersion("walpost_version_12", "consumer_12")
 	return b
 }
 

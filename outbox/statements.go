@@ -13,6 +13,17 @@ type statements struct {
 	fill func(string) string
 }
 
+// A connection keeps its plans, so a sequential scan that was chosen while parked_events was nearly empty would later
+// read every parked event. The statements between these two clauses are therefore planned without sequential scans.
+// Each claim has the first clause, and the state query that follows it has the second, so handlers keep their own setting.
+const (
+	disableScansSQL = `
+ where case when set_config('walpost.enable_seqscan', current_setting('enable_seqscan'), true) is not null
+       then set_config('enable_seqscan', 'off', true) is not null end`
+	restoreScansSQL = `
+ where set_config('enable_seqscan', current_setting('walpost.enable_seqscan'), true) is not null`
+)
+
 // A claim is one statement that stores the event's id and advances its aggregate's position. It returns whether the id
 // was new, whether the position advanced, and whether the aggregate was unknown. For a duplicate it writes
 // nothing. A second transaction with the same event waits in the claim until the first one ends.
@@ -82,12 +93,12 @@ func newStatements(schema string, o *ConsumerOptions) statements {
 	firstAny := strconv.FormatBool(o.FirstVersion == FirstAny) // a constant lets the planner drop a subquery
 	fill := strings.NewReplacer("{schema}", schema, "{parked}", parkedColumns, "{version}", version, "{first_any}", firstAny).Replace
 	return statements{
-		claimBoth:      fill(insertIDSQL + advanceSQL),
-		claimVersion:   fill(skipIDSQL + advanceSQL),
-		claimID:        fill(claimIDSQL),
-		claimUnordered: fill(claimUnorderedSQL),
-		state:          fill(stateSQL),
-		versionedState: fill(versionedStateSQL),
+		claimBoth:      fill(insertIDSQL + advanceSQL + disableScansSQL),
+		claimVersion:   fill(skipIDSQL + advanceSQL + disableScansSQL),
+		claimID:        fill(claimIDSQL + disableScansSQL),
+		claimUnordered: fill(claimUnorderedSQL + disableScansSQL),
+		state:          fill(stateSQL + restoreScansSQL),
+		versionedState: fill(versionedStateSQL + restoreScansSQL),
 		peek:           fill(peekSQL),
 		park:           fill(insertParkedSQL),
 		fill:           fill,
