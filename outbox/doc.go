@@ -5,7 +5,7 @@
 // # Writing events
 //
 // Create the tables with [Migrate], which every instance may call at every start. [SQL] and [FS]
-// return the same statements for goose, golang-migrate or Atlas. The files of [FS] need their own version table.
+// return the statements for goose, golang-migrate or Atlas. The files of [FS] need their own version table.
 //
 // Change the aggregate first, and write its event last. The row lock then keeps the events in order:
 //

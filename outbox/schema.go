@@ -85,7 +85,10 @@ type object struct {
 	sufficient int
 }
 
-func (o SchemaOptions) objects() ([]object, error) {
+func (o SchemaOptions) objects() ([]object, error) { return o.objectsWith(optionalHeaders) }
+
+// objectsWith returns the objects of the chosen parts, with the given condition on the outbox's headers.
+func (o SchemaOptions) objectsWith(headers string) ([]object, error) {
 	if o.Parts == 0 {
 		o.Parts = Writing | Consumption
 	}
@@ -112,7 +115,7 @@ func (o SchemaOptions) objects() ([]object, error) {
 	}
 	name := table[len(table)-1]
 	function := append(slices.Clone(table[:len(table)-1]), derivedName(name, "_walpost"))
-	checks := rules(name, o.Payload)
+	checks := rules(name, o.Payload, headers)
 	constraints := constraintsSQL(checks)
 	if o.CheckByTrigger {
 		constraints = ""
@@ -229,8 +232,11 @@ func text(list []string) string {
 // table shared with other migrations, a tool silently skips those whose numbers it has recorded.
 // The numbers also depend on Parts, so never change the Parts of a version table.
 // See docs/examples/migrations/README.md, which also shows how to leave a shared table.
+//
+// Released files never change, so their outbox refuses JSON's null and [] as headers. docs/upgrading.md has
+// the statement that allows both.
 func FS(o SchemaOptions) (fs.FS, error) {
-	objects, err := o.objects()
+	objects, err := o.objectsWith(objectHeaders)
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ create table "public"."outbox_events" (
   check (length(tenant_id) <= 255 and length(traceparent) <= 512 and length(tracestate) <= 512),
   check (isfinite(created_at)),
   check (occurred_at between '1970-01-01 00:00:00+00' and created_at + interval '1 day'),
-  check (jsonb_typeof(headers) = 'object' and not jsonb_path_exists(headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(headers || '{}') <= 65536 and octet_length(headers::text) <= 1000000 and headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = headers and not jsonb_path_exists(headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')),
+  check (headers = 'null' or headers = '[]' or jsonb_typeof(headers) = 'object' and not jsonb_path_exists(headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(headers || '{}') <= 65536 and octet_length(headers::text) <= 1000000 and headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = headers and not jsonb_path_exists(headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')),
   check (octet_length(payload::text) <= 12582912),
   constraint walpost_utf8 check (getdatabaseencoding() in ('UTF8', 'SQL_ASCII') or convert_to(concat(aggregate_id, event_type, payload, tenant_id, traceparent, tracestate, headers), 'UTF8') is not null)
 );
@@ -104,7 +104,7 @@ create table "My-App"."Out.Box" (
   check (length(tenant_id) <= 255 and length(traceparent) <= 512 and length(tracestate) <= 512),
   check (isfinite(created_at)),
   check (occurred_at between '1970-01-01 00:00:00+00' and created_at + interval '1 day'),
-  check (jsonb_typeof(headers) = 'object' and not jsonb_path_exists(headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(headers || '{}') <= 65536 and octet_length(headers::text) <= 1000000 and headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = headers and not jsonb_path_exists(headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')),
+  check (headers = 'null' or headers = '[]' or jsonb_typeof(headers) = 'object' and not jsonb_path_exists(headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(headers || '{}') <= 65536 and octet_length(headers::text) <= 1000000 and headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = headers and not jsonb_path_exists(headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')),
   check (octet_length(payload::text) <= 12582912),
   constraint walpost_utf8 check (getdatabaseencoding() in ('UTF8', 'SQL_ASCII') or convert_to(concat(aggregate_id, event_type, payload, tenant_id, traceparent, tracestate, headers), 'UTF8') is not null)
 );

@@ -66,5 +66,5 @@ func (m *member) binaryColumn(text []byte) (data []byte, wrong string) {
 	case !json.Valid(text):
 		return nil, "not JSON"
 	}
-	return inOrder(bytes.TrimLeft(text, space))
+	return inOrder(bytes.Trim(text, space))
 }

@@ -25,6 +25,8 @@ func TestBinaryIsLikeJSON(t *testing.T) {
 		`order|o-1||Created||||||{"n": 1}`: nil,
 		"order|o-1||Created||||||\xff|":    {"payload=", `payload_base64="/wA="`},
 		"order|o-1||Created||||||":         {"payload=", `payload_base64=""`},
+
+		`order|o-1||Created||||| null |{"n": 1}`: {"headers={}"},
 		`order|ö|7|Created|2|t|p|s| {"bb": "1", "a": "2"}|{"n": 1}`: {
 			`aggregate_id="ö"`, "aggregate_version=7", "schema_version=2", `tenant_id="t"`, `traceparent="p"`, `tracestate="s"`, `headers={"a": "2", "bb": "1"}`,
 		},

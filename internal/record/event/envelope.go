@@ -367,6 +367,9 @@ func appendBase64(data, text []byte) (_ []byte, ok bool) {
 // inOrder gives the members of headers the order that jsonb has: by length, then by bytes. Of two
 // with one name the last counts.
 func inOrder(value []byte) (data []byte, wrong string) {
+	if MeansNoHeaders(value) {
+		return emptyObject, ""
+	}
 	if value[0] != '{' {
 		return nil, "not a JSON object"
 	}

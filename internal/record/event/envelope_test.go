@@ -73,6 +73,7 @@ func TestEnvelope(t *testing.T) {
 		{"a number as key", []string{`aggregate_id=42`}, eventID, "42", `{"n": 1}`, plain},
 		{"escapes", []string{`aggregate_id="\u00e9\"\\\ud83d\ude9a"`}, eventID, `é"\🚚`, `{"n": 1}`, plain},
 		{"id in capitals", []string{`event_id="` + strings.ToUpper(eventID) + `"`}, eventID, "o-1", `{"n": 1}`, plain},
+		{"an empty list as headers", []string{`headers=[ ]`}, eventID, "o-1", `{"n": 1}`, plain},
 		{"members that are null", []string{`tenant_id=null`, `headers=null`, `aggregate_version=null`, `schema_version=null`}, eventID, "o-1", `{"n": 1}`, plain},
 		{"all", []string{
 			`aggregate_version="7"`, `schema_version=2`, `tenant_id="t"`, `traceparent="p"`, `tracestate="s"`, `occurred_at="2026-12-02 07:14:00.1234567+02:00"`,

@@ -23,7 +23,7 @@ var tooManyMembers = fmt.Sprintf("has more than %d members", mostMembers)
 // where the column is NULL: consumers trust the id, or the tenant, and most take the last
 // header of a name. So are walpost's own, which say that an event was replayed or changed.
 //
-// A column that the configuration names was not written for walpost. It may also be empty or JSON's null, and a
+// A column that the configuration names was not written for walpost. It may also be empty, and a
 // member may repeat a header that has the same value.
 func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	v, err := p.value(c, ev, p.members)
@@ -33,7 +33,7 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	const hint = `write a JSON object such as {"name": "value"}, without the names of other headers, or names that begin with walpost-`
 	mapped := p.table.Columns.Headers != ""
 	v = bytes.Trim(v, space)
-	if IsEmptyList(v) || mapped && (len(v) == 0 || string(v) == "null") {
+	if MeansNoHeaders(v) || mapped && len(v) == 0 {
 		return nil
 	}
 	if !json.Valid(v) || v[0] != '{' {
@@ -72,10 +72,10 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	return nil
 }
 
-// IsEmptyList reports whether trimmed JSON text is [], which is how PHP encodes an empty map of headers.
-func IsEmptyList(text []byte) bool {
+// MeansNoHeaders reports whether trimmed JSON text is null, as ORMs store a missing value, or [], as PHP encodes an empty map.
+func MeansNoHeaders(text []byte) bool {
 	rest, isList := bytes.CutPrefix(text, []byte("["))
-	return isList && string(bytes.TrimLeft(rest, space)) == "]"
+	return string(text) == "null" || isList && string(bytes.TrimLeft(rest, space)) == "]"
 }
 
 // stringText gives the text of a valid JSON string, with U+FFFD for bytes that are not UTF-8.

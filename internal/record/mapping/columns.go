@@ -127,5 +127,5 @@ func describe(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Colu
 
 func notObject(value string) bool {
 	value = strings.TrimSpace(value)
-	return value != "" && value != "null" && !event.IsEmptyList([]byte(value)) && (value[0] != '{' || !json.Valid([]byte(value)))
+	return value != "" && !event.MeansNoHeaders([]byte(value)) && (value[0] != '{' || !json.Valid([]byte(value)))
 }
