@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -128,11 +129,25 @@ func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, f
 		" for values from ("+pg.QuoteLiteral(from)+") to ("+pg.QuoteLiteral(to)+")"); err != nil {
 		return err
 	}
+	if err := revokeOpenRoles(ctx, tx, name); err != nil {
+		return err
+	}
 	var owner, identity string
 	if err := tx.QueryRow(ctx, parentSQL, int64(def.OID), name).Scan(&owner, &identity); err != nil {
 		return err
 	}
 	_, err := tx.Exec(ctx, "alter table "+name+" replica identity "+identity+", owner to "+pg.QuoteIdent(owner))
+	return err
+}
+
+// revokeOpenRoles undoes the default privileges that would let anonymous clients read and write a new partition directly.
+func revokeOpenRoles(ctx context.Context, tx pgx.Tx, name string) error {
+	rows, _ := tx.Query(ctx, pg.OpenRoleRevokes("$1::text::regclass"), name) // CollectRows returns the error
+	revokes, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil || len(revokes) == 0 {
+		return err
+	}
+	_, err = tx.Exec(ctx, strings.Join(revokes, "; "))
 	return err
 }
 

@@ -53,6 +53,28 @@ func TestPartitionsFirst(t *testing.T) {
 	p.exec(insertOld, "order", 1, "-3 days") // there is room for it
 }
 
+func TestNewPartitionsAreClosedToOpenRoles(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	p.exec(`alter default privileges in schema public grant all on tables to public, pg_monitor`)
+	p.partitioned(0)
+	s := p.sweeper(false)
+	s.Ahead = 1
+	made, err := s.MakePartitions(t.Context(), []*slot.Definition{p.tables()[0].Def})
+	if err != nil || len(made) != 1 {
+		t.Fatalf("made %v, %v", made, err)
+	}
+	var open string
+	var kept bool
+	must.OK(t, p.conn.QueryRow(t.Context(), `
+		select string_agg(relname, ' ') filter (where has_table_privilege('public', oid, 'select, insert')),
+		       bool_and(has_table_privilege('pg_monitor', oid, 'select'))
+		  from pg_class where relispartition`).Scan(&open, &kept))
+	if open != "day_0" || !kept {
+		t.Errorf("open to PUBLIC: %s; another role has kept its privileges: %t", open, kept)
+	}
+}
+
 // TestScanOfDefaultPartitionIsLimited uses an event trigger in place of the rows that would make the scan slow.
 func TestScanOfDefaultPartitionIsLimited(t *testing.T) {
 	t.Parallel()

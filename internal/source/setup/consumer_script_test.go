@@ -3,9 +3,14 @@ package setup
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/outbox"
 )
 
 func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
@@ -24,4 +29,48 @@ func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
 	const receive = "select receive_record('billing', 't', 0, 0, 'a', '', '{id}', '{1}', now(), any_id => true)"
 	testkit.Exec(t, dsn, "create schema inbox; set search_path = inbox", script, "set search_path = inbox, public", receive)
 	testkit.Exec(t, dsn, "alter table processed_events rename to old_processed_events", script, script, receive)
+}
+
+// TestConsumerTablesUnderDefaultPrivileges covers the printed script, and the manual's statement for other tables.
+func TestConsumerTablesUnderDefaultPrivileges(t *testing.T) {
+	t.Parallel()
+	script, err := ConsumerScript()
+	must.OK(t, err)
+	onServers(t, nil, func(t *testing.T, s setup) {
+		conn, err := pgx.ConnectConfig(t.Context(), s.config(t, "postgres", pgserver.Superuser))
+		must.OK(t, err)
+		defer func() { _ = conn.Close(t.Context()) }()
+		testkit.ExecOn(t, conn, `create role anon; create role authenticated; create role billing; create role owner;
+			grant create on database postgres to owner; set role owner;
+			alter default privileges grant all on tables to anon, authenticated, billing, public;
+			alter default privileges grant all on sequences to anon, billing;
+			create schema "In box"; set search_path = "In box"; create table orders ()`)
+		wantOpenAfter := func(sql, want string) {
+			t.Helper()
+			testkit.ExecOn(t, conn, sql)
+			var open string
+			var kept bool
+			must.OK(t, conn.QueryRow(t.Context(), `
+				select string_agg(distinct relname, ' ') filter (where has_table_privilege(client, oid, 'select, insert, update')),
+				       bool_and(has_table_privilege('billing', oid, 'select'))
+				  from pg_class, unnest('{anon,authenticated}'::name[]) client
+				 where relnamespace = quote_ident(current_schema())::regnamespace and relkind in ('r', 'p', 'v', 'S')`).Scan(&open, &kept))
+			if open != want || !kept {
+				t.Errorf("open: %q, want %q; the consumer has kept its privileges: %t", open, want, kept)
+			}
+		}
+		wantOpenAfter(script, "orders")
+		testkit.ExecOn(t, conn, "grant select on consumer_health to authenticated; drop view consumer_failures")
+		wantOpenAfter(script, "consumer_health orders")
+		revoke := manual.Read(t, "managed-services.md", "Supabase").Block("revoke")
+		wantOpenAfter(revoke, "orders")
+
+		testkit.ExecOn(t, conn, "create schema migrated; set search_path = migrated; create table orders ()")
+		_, err = outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
+		must.OK(t, err)
+		wantOpenAfter(revoke, "orders")
+		testkit.ExecOn(t, conn, `drop table outbox_events; create table outbox_events (n int) partition by range (n);
+			create table rest partition of outbox_events default`)
+		wantOpenAfter(revoke, "orders")
+	})
 }

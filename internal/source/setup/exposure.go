@@ -16,24 +16,29 @@ import (
 // Data API. init revokes that from a table that it creates. Other roles keep their default privileges, because the
 // application or the relay may depend on them, and init names them.
 
-// openRoles is a condition on a row of aclexplode: the grantee is PUBLIC or a role of Supabase's API clients.
-const openRoles = `(grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))`
-
-// granteeName is the grantee as GRANT and REVOKE take it.
-const granteeName = `case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end`
-
-// revokeOpenRoles returns the statement that closes a new table and its sequence to the open roles.
-func revokeOpenRoles(t slot.Table) string {
-	return executeEach("revoke", "select distinct format('revoke all on table %s from %s', oid::regclass, "+granteeName+")\n"+
-		"    from pg_class, aclexplode(relacl)\n"+
-		"   where grantee <> relowner and "+openRoles+"\n"+
-		"     and oid in ("+identitySequences+regclass(t)+" union select "+regclass(t)+")")
+// revokeOpenRoles returns the statement that closes the relations of a query for OIDs to the open roles.
+func revokeOpenRoles(oids string) string {
+	return executeEach("revoke", pg.OpenRoleRevokes(oids))
 }
+
+// consumerRelationsSQL lists the consumer's tables, sequence and views that exist.
+const consumerRelationsSQL = `select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
+       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
+                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures')`
+
+// A consumer's script begins with noteConsumerRelationsSQL, so that newConsumerRelationsSQL lists what the script has created.
+// The setting outlives the transaction, because a migration tool may run the statements without one.
+const (
+	noteConsumerRelationsSQL = `do $walpost$ begin perform set_config('walpost.existing', array(
+  ` + consumerRelationsSQL + `)::text, false); end $walpost$`
+	newConsumerRelationsSQL = consumerRelationsSQL + `
+       and oid <> all (current_setting('walpost.existing')::oid[])`
+)
 
 // defaultsSQL lists the roles to which the default privileges of a table's owner grant tables in that schema: whether
 // each is an open role, and whether it has a privilege on the table.
 const defaultsSQL = `
-select distinct ` + granteeName + `, ` + openRoles + `, exists (select from aclexplode(c.relacl) has where has.grantee = a.grantee)
+select distinct ` + pg.GranteeName + `, ` + pg.IsOpenRole + `, exists (select from aclexplode(c.relacl) has where has.grantee = a.grantee)
   from pg_class c join pg_default_acl d on d.defaclrole = c.relowner and d.defaclobjtype = 'r' and d.defaclnamespace in (0, c.relnamespace),
        aclexplode(d.defaclacl) a
  where c.oid = to_regclass($1) and grantee <> c.relowner and pg_get_userbyid(grantee) <> all ($2::text[])
@@ -42,9 +47,9 @@ select distinct ` + granteeName + `, ` + openRoles + `, exists (select from acle
 // exposedSQL lists the open roles that have a privilege on an outbox table, its partitions or walpost's own tables,
 // and these tables.
 const exposedSQL = `
-select coalesce(array_agg(distinct ` + granteeName + `), '{}'), coalesce(array_agg(distinct format('%I.%I', nspname, relname)), '{}')
+select coalesce(array_agg(distinct ` + pg.GranteeName + `), '{}'), coalesce(array_agg(distinct format('%I.%I', nspname, relname)), '{}')
   from pg_class c join pg_namespace n on n.oid = relnamespace, aclexplode(relacl)
- where relkind in ('r', 'p') and grantee <> relowner and ` + openRoles + ` and pg_get_userbyid(grantee) <> all ($2::text[])
+ where relkind in ('r', 'p') and grantee <> relowner and ` + pg.IsOpenRole + ` and pg_get_userbyid(grantee) <> all ($2::text[])
    and (nspname = 'walpost' or c.oid in (select to_regclass(t) from unnest($1::text[]) t union select relid from unnest($1::text[]) t, pg_partition_tree(to_regclass(t))))`
 
 // grantees are the roles that the operator has named, whose privileges need no mention.

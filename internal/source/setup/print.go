@@ -202,9 +202,10 @@ func ConsumerScript() (string, error) {
 	repeatable := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, " if not exists ") })
 	return Print([]Step{
 		{comment: heading, sql: []string{"begin", whyTimeout + lockTimeoutSQL}},
-		{sql: []string{refuseForeignProcessedEventsSQL}},
+		{sql: []string{refuseForeignProcessedEventsSQL, noteConsumerRelationsSQL}},
 		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
 		{comment: "The remaining statements also upgrade the objects of an older version.", sql: statements[repeatable:]},
+		{comment: "Default privileges must not open new tables and views to anonymous clients.", sql: []string{revokeOpenRoles(newConsumerRelationsSQL)}},
 		{sql: []string{"commit"}},
 	}), nil
 }
