@@ -32,7 +32,7 @@ func TestExamplesWriteMessages(t *testing.T) {
 			e := named(t, name).prepare(t)
 			e.env = append(slices.Clone(e.env), "OUTBOX=message")
 			a := newArenaWith(t, e, "--source", "message")
-			a.start("write", "20", "0").must(0)
+			a.startWriter(20, 0).must(0)
 			a.publish(18, "--source", "message")
 			versions := map[string]int{}
 			for _, r := range a.records() {
@@ -95,7 +95,7 @@ func TestErrorEndsAConsumer(t *testing.T) {
 	t.Parallel()
 	e := named(t, "Java JDBC")
 	a := newArena(t, e.prepare(t))
-	a.start("write", "20", "0").must(0)
+	a.startWriter(20, 0).must(0)
 	a.relay()
 	classes := t.TempDir()
 	must.OK(t, os.Mkdir(filepath.Join(classes, "example"), 0o755))

@@ -29,6 +29,7 @@ type arena struct {
 	t       *testing.T
 	example command
 	url     string // as the examples get it
+	writer  string // the role under which an example writes
 	dsn     string
 	brokers []string
 	name    string // of slot, publication, consumer and group
@@ -71,11 +72,13 @@ func newArenaOn(t *testing.T, e command, brokers []string, flags ...string) *are
 	a.kafka = client
 	a.awaitCoordinator()
 
-	a.walpost(append([]string{"init"}, flags...)...).must(0)
+	a.writer = createRole(t, dsn)
+	a.walpost(append([]string{"init", "--grant-writer", a.writer}, flags...)...).must(0)
 	if _, err := outbox.Migrate(t.Context(), a.db, outbox.MigrateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	a.exec(`create table account (id text primary key, balance bigint not null default 0, version bigint not null default 0)`)
+	a.exec(`grant select, update on account to ` + a.writer)
 	a.exec(`create table account_view (id text primary key, balance bigint not null, events bigint not null)`)
 	if slices.ContainsFunc(e.env, func(v string) bool { return strings.HasPrefix(v, "BREAK=") }) {
 		// The server would refuse some of the mistakes before the oracle sees them.
@@ -85,6 +88,14 @@ func newArenaOn(t *testing.T, e command, brokers []string, flags ...string) *are
 	a.exec(`create trigger work before insert or update on account_view for each row execute function work()`)
 	a.exec(`insert into account (id) select 'acct-' || i from generate_series(0, $1 - 1) i`, accounts)
 	return a
+}
+
+// createRole creates a role without privileges, whose password is its name.
+func createRole(t *testing.T, dsn string) string {
+	t.Helper()
+	role := testkit.Unique("shop_app")
+	testkit.Exec(t, dsn, fmt.Sprintf("create role %[1]s login password '%[1]s'", role))
+	return role
 }
 
 // atWork makes an effect take a moment, so that a consumer can be caught in the middle.
@@ -130,6 +141,17 @@ func (a *arena) start(args ...string) *process {
 		"CONSUMER=" + a.name,
 	}, a.example.env...)
 	return startProcess(a.t, all, append(append([]string{}, a.example.run...), args...)...)
+}
+
+// startWriter starts the example's writer under the production role.
+func (a *arena) startWriter(count, first int) *process {
+	a.t.Helper()
+	u, err := url.Parse(a.url)
+	must.OK(a.t, err)
+	u.User = url.UserPassword(a.writer, a.writer)
+	restricted := *a
+	restricted.url = u.String()
+	return restricted.start("write", strconv.Itoa(count), strconv.Itoa(first))
 }
 
 func (a *arena) exec(sql string, args ...any) {

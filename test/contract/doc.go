@@ -19,7 +19,8 @@
 // updates the account acct-(i mod 7) with balance+1 and version+1 and then inserts
 // one event with that version into outbox_events: aggregate type account, event
 // type Deposited, payload {"amount":1,"n":i}, an id of UUID version 7. Where
-// i mod 10 is 9 the transaction is rolled back after the insert. Exit code 0.
+// i mod 10 is 9 the transaction is rolled back after the insert. Exit code 0. Its role owns nothing,
+// and has on the outbox only what "walpost init --grant-writer" grants.
 //
 // RUN consume: reads TOPIC from the group's committed offset, or from its start, until
 // SIGTERM, and then ends with exit code 0. Each record is one transaction: what

@@ -69,8 +69,8 @@ func oracle(t *testing.T, e command, writeOnly bool) error {
 
 // writers runs two at once and kills one when it has written some.
 func (a *arena) writers() error {
-	whole := a.start("write", strconv.Itoa(wholeCount), strconv.Itoa(wholeStart))
-	killed := a.start("write", strconv.Itoa(killedCount), strconv.Itoa(killedStart))
+	whole := a.startWriter(wholeCount, wholeStart)
+	killed := a.startWriter(killedCount, killedStart)
 	testkit.AwaitWithin(a.t, patience, "events of the second writer", func() bool {
 		return !killed.Running() ||
 			a.number(`select count(*) from outbox_events where (payload->>'n')::bigint >= $1`, killedStart) >= killedAfter

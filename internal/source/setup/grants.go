@@ -133,12 +133,34 @@ func (p *planner) planGrants() error {
 		p.add(step)
 	}
 	for _, role := range p.Writers {
-		p.add(grantStep("writer", role, writerGrants(p.Desired, role)))
+		step := grantStep("writer", role, writerGrants(p.Desired, role))
+		if p.Source != Messages && len(p.Tables) > 0 {
+			step.Note = "an ORM model needs a further grant on each outbox, which lets the role read all events and set their time " +
+				"(see docs/contract.md#orm-models): " + p.ormGrant(p.Tables[0], role)
+			step.comment += "\nNote: " + step.Note
+		}
+		p.add(step)
 	}
 	if p.script && !p.polls() {
 		p.add(Step{phase: granting, sql: []string{pg.OwnPath}})
 	}
 	return nil
+}
+
+// ormGrant returns the grant for a writer that reads its new row back and names the columns with defaults.
+// It leaves out the columns that polling relies on. A table that cannot be inspected is assumed to be walpost's.
+func (p *planner) ormGrant(t slot.Table, role string) string {
+	var columns []string
+	for _, c := range cmp.Or(p.tables[t].def, defaultDefinition(t, p.payload())).Columns {
+		if c.Name == "created_at" && p.Source != Marks || c.Name == "seq" && !p.polls() {
+			columns = append(columns, c.Name)
+		}
+	}
+	privileges := "select"
+	if len(columns) > 0 {
+		privileges += ", insert (" + strings.Join(columns, ", ") + ")"
+	}
+	return "grant " + privileges + " on " + quoted(t) + " to " + pg.QuoteIdent(role)
 }
 
 func grantStep(name, role string, sql []string) Step {
