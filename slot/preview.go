@@ -33,6 +33,9 @@ type PreviewOptions struct {
 	// Confirm advances the copy as it is read, so that it retains no WAL. It is ignored without RequireCopy.
 	// A session that confirms becomes a synchronous standby if synchronous_standby_names matches Application.
 	Confirm bool
+	// NewSlot reads a new temporary slot in place of a copy of Slot. Its creation waits for open transactions.
+	// Set RequireCopy with it. The first message is then a keepalive, which reports that the slot exists.
+	NewSlot bool
 }
 
 // Previewed says how far a Preview came.
@@ -81,7 +84,15 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 		return p, describe("check slot "+quote(opt.Slot), err)
 	}
 	p.End = id.XLogPos
-	name, err := copySlot(ctx, repl, opt.Slot, opt.RequireCopy)
+	var name string
+	if opt.NewSlot {
+		name, err = createTemporary(ctx, repl)
+		if err == nil {
+			_, err = each(&Message{Keepalive: true})
+		}
+	} else {
+		name, err = copySlot(ctx, repl, opt.Slot, opt.RequireCopy)
+	}
 	if err != nil {
 		return p, err
 	}
@@ -121,6 +132,24 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 		return p, nil
 	}
 	return p, previewFailed(&opt, err)
+}
+
+// createTemporary creates a slot that is dropped with the connection.
+func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
+	name := fmt.Sprintf("walpost_preview_%d", repl.PID())
+	// A session that waits for a transaction does not notice that its client has exited, so the wait needs a limit.
+	statement := "set lock_timeout = '10s'; select pg_create_logical_replication_slot('" + name + "', 'pgoutput', true)"
+	_, err := repl.Exec(ctx, statement).ReadAll()
+	if pg.IsLocked(err) {
+		return "", withWay(&Error{
+			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
+			HintText: "try again when it has ended; pg_stat_activity shows it with a backend_xid",
+		})
+	}
+	if err != nil {
+		return "", describe("create a temporary slot", err)
+	}
+	return name, nil
 }
 
 // copySlot makes the copy, or gives the slot itself.

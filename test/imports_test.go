@@ -75,6 +75,7 @@ var mayImport = map[string][]string{
 		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/debezium/router", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange",
 		"internal/record/rows", "sink", "slot",
+		"internal/command/initcmd", "internal/config/template", "internal/record/mapping", "internal/source/setup",
 	},
 	"internal/command/initcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/pg", "internal/record/event",

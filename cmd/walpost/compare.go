@@ -21,9 +21,22 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
+func newOwnCompareCommand(a *app) *cobra.Command {
+	return a.withComparison(&cobra.Command{
+		Use:   "compare [flags]",
+		Short: "Compare walpost's records with a hand-written relay's",
+		Long: `Build walpost's records for new outbox rows, compare them with those that your running
+relay publishes, and name the settings that remove the differences. It works before init
+and changes nothing. If the table does not fit the mapping, it proposes one. The exit code
+is 3 if records differ, or if nothing could be compared.`,
+		Example: `  walpost compare --table shop.events
+  walpost compare --events 10000 --wait 10m -o json`,
+		Args: noArgs,
+	}, false)
+}
+
 func newCompareCommand(a *app) *cobra.Command {
-	var opt comparecmd.Options
-	cmd := &cobra.Command{
+	return a.withComparison(&cobra.Command{
 		Use:   "compare [FILE] [flags]",
 		Short: "Compare walpost's records with a running Debezium's",
 		Long: `Build walpost's records for the events in a temporary copy of the connector's slot, and
@@ -38,8 +51,13 @@ records differ, or if nothing could be compared. FILE can also come from --debez
 			}
 			return oneFile(cmd, args)
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return a.compareWithDebezium(cmd, args, opt) },
-	}
+	}, true)
+}
+
+// withComparison gives a command the comparison's flags and action.
+func (a *app) withComparison(cmd *cobra.Command, needsConnector bool) *cobra.Command {
+	var opt comparecmd.Options
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.compareRecords(cmd, args, opt, needsConnector) }
 	cmd.Flags().IntVar(&opt.Events, "events", 1000, "number of events to compare")
 	cmd.Flags().DurationVar(&opt.Wait, "wait", 2*time.Minute, "time limit for the comparison")
 	cmd.Flags().BoolVar(&opt.Payloads, "show-payloads", false, "show the part of a value that differs")
@@ -47,7 +65,7 @@ records differ, or if nothing could be compared. FILE can also come from --debez
 	return cmd
 }
 
-func (a *app) compareWithDebezium(cmd *cobra.Command, args []string, opt comparecmd.Options) error {
+func (a *app) compareRecords(cmd *cobra.Command, args []string, opt comparecmd.Options, needsConnector bool) error {
 	if opt.Events <= 0 || opt.Wait <= 0 {
 		return cli.UsageError("--events and --wait must be greater than zero", "use values such as --events 1000 --wait 2m")
 	}
@@ -56,8 +74,12 @@ func (a *app) compareWithDebezium(cmd *cobra.Command, args []string, opt compare
 			return err
 		}
 	}
-	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
-	if err == nil && a.Connector == nil {
+	need := config.NeedPostgres
+	if needsConnector {
+		need |= config.NeedSink
+	}
+	cfg, err := a.load(cmd, need)
+	if err == nil && needsConnector && a.Connector == nil {
 		err = oneFile(cmd, args)
 	}
 	if err != nil {
@@ -73,23 +95,26 @@ func (a *app) compareWithDebezium(cmd *cobra.Command, args []string, opt compare
 	if err := a.printComparison(result); err != nil {
 		return err
 	}
-	return comparisonError(result)
+	return a.comparisonError(result)
 }
 
 // comparisonError returns why a result does not prove that the records are equal, or nil.
-func comparisonError(r *comparecmd.Result) error {
+func (a *app) comparisonError(r *comparecmd.Result) error {
 	err := &problem.Error{Code: cli.Findings}
 	switch {
+	case r.Different() > 0 && a.Connector == nil:
+		err.Text = fmt.Sprintf("%s of %s records differ from those in the topics", thousands(r.Different()), thousands(r.Compared))
+		err.HintText = "merge the proposed settings into your configuration, and compare again; --show-payloads shows how values differ"
 	case r.Different() > 0:
 		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", thousands(r.Different()), thousands(r.Compared))
 		err.HintText = "check the named settings against the running connector and its worker; --show-payloads shows how values differ"
 	case r.Compared > 0:
 		return nil
-	case r.Pending > 0:
+	case r.Pending > 0 && a.Connector != nil:
 		err.Text = "nothing was compared: no record of Debezium's was found for " + health.Plural(r.Pending, "event")
 		err.HintText = "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait"
 	default:
-		err.Text = "nothing was compared: the slot had no event to publish"
+		err.Text = "nothing was compared: there was no event to publish"
 		err.HintText = "compare while the application writes events, or increase --wait"
 	}
 	return err
@@ -99,20 +124,29 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, r)
 	}
+	other, pending, setting := "Debezium", "no record was found, and Debezium has not confirmed them", "check"
+	if a.Connector == nil {
+		other, pending, setting = "old relay", "no record was found before the comparison ended", "setting"
+	}
 	t := cli.NewTable(cli.Verbatim(a.Stdout))
 	if r.Compared > 0 {
-		t.Row(equalRecords(r))
+		t.Row(a.equalRecords(r))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(r.Topics)) {
 		t.Row("  "+topic, fmt.Sprintf("%*s", len(thousands(r.Equal)), thousands(r.Topics[topic])))
 	}
 	if r.Pending > 0 {
-		t.Row(thousands(r.Pending) + " pending: no record was found, and Debezium has not confirmed them")
+		t.Row(thousands(r.Pending) + " pending: " + pending)
 	}
 	if r.Unpublished > 0 {
 		t.Row(thousands(r.Unpublished) + " published by neither")
 	}
+	var added []string
 	for _, d := range slices.Concat(r.Differences, r.Notes) {
+		if d.Kind == "added_header" {
+			added = append(added, cli.Printable([]byte(d.Header)))
+			continue
+		}
 		e := d.Example
 		place := cmp.Or(e.Topic, "no topic")
 		if e.Offset >= 0 {
@@ -124,16 +158,23 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 			t.Row("  note", d.Explanation)
 		}
 		t.Row("  example", "event "+cmp.Or(cli.Printable([]byte(e.EventID)), "without id")+" in "+place)
-		t.Row("  Debezium", e.Debezium)
+		t.Row("  "+other, e.Debezium)
 		t.Row("  walpost", e.Walpost)
 		if d.Setting != "" {
-			t.Row("  check", d.Setting)
+			t.Row("  "+setting, d.Setting)
 		}
+	}
+	if added != nil {
+		t.Row("")
+		t.Row("headers that only walpost sends: " + strings.Join(added, ", "))
 	}
 	return t.Flush()
 }
 
-func equalRecords(r *comparecmd.Result) string {
+func (a *app) equalRecords(r *comparecmd.Result) string {
+	if a.Connector == nil {
+		return fmt.Sprintf("%s of %s records equal those in the topics", thousands(r.Equal), thousands(r.Compared))
+	}
 	text := fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", thousands(r.Equal), thousands(r.Compared))
 	if r.Varied > 0 {
 		text += fmt.Sprintf("; %s more differ only in what varies between Debezium's own runs", thousands(r.Varied))
@@ -149,12 +190,12 @@ func differenceTitle(d *comparecmd.Difference) string {
 func (a *app) compareBriefly(cmd *cobra.Command, cfg *config.Config) {
 	r, err := comparecmd.Run(cmd.Context(), &a.App, cfg, comparecmd.Options{Events: 1000, Wait: 5 * time.Second, Brief: true})
 	if err == nil {
-		err = comparisonError(r)
+		err = a.comparisonError(r)
 	}
 	next := problem.Do("before the takeover, run %q", a.compareCommand(cmd, cfg))
 	switch {
 	case err == nil:
-		a.Note(equalRecords(r))
+		a.Note(a.equalRecords(r))
 	case r == nil:
 		a.Note(fmt.Sprintf("the records were not compared with Debezium's: %v; %s", err, next))
 	case r.Compared == 0:

@@ -28,7 +28,7 @@ var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Setup commands", []string{"init", "check", "require-event", "config", "debezium", "drill", "completion"}},
+	{"Setup commands", []string{"init", "check", "compare", "require-event", "config", "debezium", "drill", "completion"}},
 	{"Run commands", []string{"run", "drain", "maintenance", "guard", "cleanup", "hold"}},
 	{"Inspection commands", []string{"status", "probe", "peek", "locate", "verify", "version", "help"}},
 	{"Repair commands", []string{"recover", "quarantine", "replay", "kafka-only", "slot"}},

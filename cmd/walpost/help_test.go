@@ -115,7 +115,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 
 func TestHelpIsShort(t *testing.T) {
 	t.Parallel()
-	const limit = 62
+	const limit = 63
 	for _, c := range listedCommands() {
 		if lines := strings.Count(helpText(c, pipedHelpWidth, false), "\n"); lines > limit {
 			t.Errorf("%s: %d lines of help, want at most %d", c.CommandPath(), lines, limit)

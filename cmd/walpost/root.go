@@ -25,7 +25,7 @@ func commands(a *app) []*cobra.Command {
 		newProbeCommand(a),
 		newLocateCommand(a),
 		newRecoverCommand(a), newQuarantineCommand(a), newKafkaOnlyCommand(a), newSlotCommand(a), newDrainCommand(a), newMaintenanceCommand(a),
-		newPeekCommand(a), newReplayCommand(a), newVerifyCommand(a), newCleanupCommand(a), newHoldCommand(a), newGuardCommand(a),
+		newOwnCompareCommand(a), newPeekCommand(a), newReplayCommand(a), newVerifyCommand(a), newCleanupCommand(a), newHoldCommand(a), newGuardCommand(a),
 		newConfigCommand(a),
 		newDebeziumCommand(a),
 		newDrillCommand(a),

@@ -33,7 +33,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.listHolds":                           "hold list",
 	"cmd/walpost app.printSetup":                          "init",
 	"cmd/walpost app.printSQL":                            "init --print",
-	"internal/command/initcmd proposeMapping":             "init (proposed mapping)",
+	"internal/command/initcmd ProposeMapping":             "init (proposed mapping)",
 	"cmd/walpost app.printKafkaOnly":                      "kafka-only",
 	"cmd/walpost newProbeCommand":                         "probe",
 	"cmd/walpost app.printPeeked":                         "peek",

@@ -84,6 +84,7 @@ var (
 
 // Slots and cursors.
 var (
+	CompareOwn            = declare("compare", "")
 	Drain                 = declare("drain", "")
 	SlotAdvance           = declare("slot advance", "")
 	SlotDrop              = declare("slot drop", "")

@@ -69,6 +69,9 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	if err != nil || ctx.Err() != nil {
 		return nil, cmp.Or(err, ctx.Err())
 	}
+	if !t.selected && b.Connector == nil {
+		return nil, nil
+	}
 	var rec sink.Record
 	var publish bool
 	switch {
@@ -91,6 +94,9 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	}
 	if publish {
 		e.setRecord(&rec, b.payloads)
+		if b.Connector == nil {
+			e.row, e.fingerprint = row, fingerprint(rec.Value)
+		}
 		if e.unselected {
 			kind := "dropped"
 			if b.otherSlots {

@@ -35,6 +35,9 @@ type comparison struct {
 	topics  *topics
 	window  *window
 	events  int // read from the selected tables
+
+	own       *ownMatcher // nil if the other relay is Debezium
+	onNewSlot func() error
 }
 
 // Run compares until it has judged opt.Events events, opt.Wait has passed or ctx ends. None of these is an error.
@@ -48,31 +51,33 @@ func Run(ctx context.Context, a *command.App, cfg *config.Config, opt Options) (
 	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
+	if c.own != nil {
+		return c.own.finish(), nil
+	}
 	return c.window.finish(), nil
 }
 
 func (c *comparison) run(ctx context.Context) error {
-	source, err := c.checkSlot(ctx)
-	if err != nil {
-		return err
+	prepare := c.prepareOwn
+	if c.Connector != nil {
+		prepare = c.prepareDebezium
 	}
-	c.builder, err = newBuilder(ctx, c.Session, c.opt.Payloads)
-	if err != nil {
-		return err
-	}
-	c.topics, err = openTopics(ctx, c)
-	if err != nil {
+	if err := prepare(ctx); err != nil {
 		return err
 	}
 	defer c.topics.reader.CloseIdle()
+	source, err := c.previewOptions(ctx)
+	if err != nil {
+		return err
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, c.opt.Wait)
 	defer cancel()
-	changes := openStream(ctx, source)
+	changes := openStream(ctx, source, c.onNewSlot)
 	defer changes.close()
 	progress := cli.NewProgress(c.Stderr, nil)
 	defer progress.End()
-	for !changes.ended || len(c.window.events) > 0 {
+	for !changes.ended && c.events < c.opt.Events || len(c.window.events) > 0 {
 		err := c.fillWindow(ctx, changes)
 		if err == nil && len(c.window.events) > 0 {
 			err = c.judgeWindow(ctx)
@@ -95,22 +100,35 @@ const maybeSynchronousSQL = `
 select strpos(names, '*') > 0 or strpos(lower(names), $1) > 0
 from current_setting('synchronous_standby_names') names`
 
-// checkSlot refuses a slot that cannot be compared, and returns how to read its copy.
-func (c *comparison) checkSlot(ctx context.Context) (slot.PreviewOptions, error) {
-	source := slot.PreviewOptions{
-		Config: c.ConnConfig, Application: application, Slot: c.Config.Postgres.Slot, Publication: c.Config.Postgres.Publication,
-		LongMessage: int(c.Config.Relay.MaxEventBytes), RequireCopy: true, Follow: !c.opt.Brief,
-	}
-	info, err := slot.Inspect(ctx, c.Conn, source.Slot)
+// prepareDebezium prepares the comparison with a connector, and refuses a slot that cannot be copied.
+func (c *comparison) prepareDebezium(ctx context.Context) error {
+	name := c.Config.Postgres.Slot
+	info, err := slot.Inspect(ctx, c.Conn, name)
 	switch {
 	case err != nil:
-		return source, err
+		return err
 	case !info.Exists:
-		return source, cli.UsageError(fmt.Sprintf("slot %q does not exist", source.Slot),
+		return cli.UsageError(fmt.Sprintf("slot %q does not exist", name),
 			"set slot.name to the slot of the running connector, which pg_replication_slots lists")
 	case info.Plugin != "pgoutput":
-		return source, cli.UsageError(fmt.Sprintf("slot %q uses plugin %q, and walpost reads only pgoutput", source.Slot, info.Plugin),
+		return cli.UsageError(fmt.Sprintf("slot %q uses plugin %q, and walpost reads only pgoutput", name, info.Plugin),
 			"use a shadow run instead: see docs/reference/shadow-run.md")
+	}
+	if err := slot.CheckSlot(info, c.ConnConfig.Database); err != nil {
+		return err
+	}
+	if c.builder, err = newBuilder(ctx, c.Session, c.opt.Payloads); err != nil {
+		return err
+	}
+	c.topics, err = openTopics(ctx, c)
+	return err
+}
+
+// previewOptions returns how to read the temporary slot without becoming a synchronous standby.
+func (c *comparison) previewOptions(ctx context.Context) (slot.PreviewOptions, error) {
+	source := slot.PreviewOptions{
+		Config: c.ConnConfig, Application: application, Slot: c.Config.Postgres.Slot, Publication: c.Config.Postgres.Publication,
+		LongMessage: int(c.Config.Relay.MaxEventBytes), RequireCopy: true, Follow: !c.opt.Brief, NewSlot: c.own != nil,
 	}
 	var synchronous bool
 	if err := c.Conn.QueryRow(ctx, maybeSynchronousSQL, application).Scan(&synchronous); err != nil {
@@ -123,14 +141,17 @@ func (c *comparison) checkSlot(ctx context.Context) (slot.PreviewOptions, error)
 		c.Note("synchronous_standby_names matches this connection, so it confirms nothing and retains WAL until the comparison ends")
 	}
 	source.Confirm = !synchronous
-	return source, slot.CheckSlot(info, c.ConnConfig.Database)
+	return source, nil
 }
 
-// fillWindow adds events for one roundInterval, and closes the stream after the last one that is wanted.
+// fillWindow adds events for one roundInterval, and closes a connector's stream after the last one that is wanted.
 func (c *comparison) fillWindow(ctx context.Context, changes *stream) error {
 	round, cancel := context.WithTimeout(ctx, roundInterval)
 	defer cancel()
-	for !changes.ended && c.window.bytes < windowBytes {
+	if c.own != nil {
+		c.own.readUntil = c.window.now // unless a row arrives
+	}
+	for !changes.ended && (c.own != nil || c.window.bytes < windowBytes) {
 		row, err := changes.next(round)
 		if row == nil {
 			return err
@@ -140,6 +161,10 @@ func (c *comparison) fillWindow(ctx context.Context, changes *stream) error {
 			return err
 		}
 		if e == nil {
+			continue
+		}
+		if c.own != nil {
+			c.addOwn(e)
 			continue
 		}
 		c.window.add(e)
@@ -155,19 +180,38 @@ func (c *comparison) fillWindow(ctx context.Context, changes *stream) error {
 	return nil
 }
 
-// judgeWindow reads Debezium's records and settles the events that they decide.
+// addOwn adds an event if there is room. The stream never pauses, because the records of events that are not compared
+// must be recognized too.
+func (c *comparison) addOwn(e *expected) {
+	c.own.remember(e)
+	if c.events == c.opt.Events || c.window.bytes >= windowBytes {
+		return
+	}
+	c.events++
+	if e.isRejected() {
+		c.window.count(e, nowhere(e), newDifference("rejected", "not compared", e.withheld.Example.Walpost))
+	} else {
+		c.window.add(e)
+	}
+}
+
+// judgeWindow reads the other relay's records and settles the events that they decide.
 func (c *comparison) judgeWindow(ctx context.Context) error {
 	// The slot comes first: what Debezium has confirmed by now is in Kafka when the topics are read.
 	info, err := slot.Inspect(ctx, c.Conn, c.Config.Postgres.Slot)
 	if err != nil {
 		return err
 	}
-	if info.ConfirmedFlushLSN != nil {
+	if info.ConfirmedFlushLSN != nil && c.own == nil {
 		c.window.confirmed = uint64(*info.ConfirmedFlushLSN)
 	}
 	c.window.now = info.ServerTime
 	if err := c.topics.read(ctx); err != nil {
-		return command.KafkaStep(c.topics.reader.Client, "read Debezium's records", err)
+		return command.KafkaStep(c.topics.reader.Client, "read the topics", err)
+	}
+	if c.own != nil {
+		c.own.settle()
+		return nil
 	}
 	// Debezium registers a schema just before it publishes, so a rejected row may have a record by now.
 	readAgain := false

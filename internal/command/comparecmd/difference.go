@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 )
 
-// Difference is one way in which walpost's records differ from Debezium's.
+// Difference is one way in which walpost's records differ from the other relay's.
 type Difference struct {
 	Kind    string  `json:"kind"`
 	Header  string  `json:"header,omitempty"` // the name, for the kind "header"
@@ -22,13 +22,15 @@ type Difference struct {
 	Example Example `json:"example"`
 	// Explanation is set in a note, which does not fail the comparison.
 	Explanation string `json:"explanation,omitempty"`
+
+	fixes []string // the settings that would remove it from every event so far, the most likely one first
 }
 
 // Example shows both sides of one event.
 type Example struct {
 	EventID string `json:"event_id"`
 	Place
-	Debezium string `json:"debezium"`
+	Debezium string `json:"debezium"` // or the hand-written relay
 	Walpost  string `json:"walpost"`
 }
 
@@ -60,6 +62,8 @@ var explanations = map[string]string{
 	"nested_members": "Debezium drops some nested members of an array's elements by chance, and walpost keeps them",
 	"envelope_name":  "Debezium names an envelope's schema after the first event since its start, and so does walpost",
 	"unselected":     "another connector may publish this table; if this connector does, add the table to the file",
+	"added_header":   "only walpost sends this header",
+	"json_spelling":  "the values are the same JSON, with other spacing, spelling or member order",
 }
 
 // areNotes reports whether none of the differences fails the comparison.
@@ -104,6 +108,26 @@ func (e *expected) differences(r *dedup.Record, value digest) []*Difference {
 		add("timestamp", r.Time.UTC().Format(time.RFC3339Nano), "the time of publishing")
 	}
 	return append(found, headerDifferences(r.Headers, ours.Headers)...)
+}
+
+// ownDifferences compares an event's record with a hand-written relay's, whose bytes walpost need not reproduce.
+func ownDifferences(e *expected, r *ownRecord, paired evidence) (found []*Difference) {
+	for _, d := range e.differences(r.Record, digestOf(r.Value)) {
+		note := ""
+		switch {
+		case d.Kind == "header_order", d.Kind == "header" && paired == byOrder: // retries can swap a key's records
+			continue
+		case d.Kind == "header" && !slices.ContainsFunc(r.Headers, func(h codec.Header) bool { return h.Name == d.Header }):
+			note = "added_header"
+		case d.Kind == "value" && r.values[0] == e.fingerprint:
+			note = "json_spelling"
+		}
+		if note != "" {
+			d.Kind, d.Setting, d.Explanation = note, "", explanations[note]
+		}
+		found = append(found, d)
+	}
+	return found
 }
 
 // valueDifferences returns the kinds of difference between the event's value and the record's.

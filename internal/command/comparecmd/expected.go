@@ -17,26 +17,33 @@ type expected struct {
 	commit    uint64
 	committed time.Time
 
-	topic     string
-	partition int32
-	record    codec.Record // has the value only if it is shown or can vary
-	value     digest
-	dated     bool // a column supplies the timestamp
-	payloads  bool
-	variation variation
+	topic       string
+	partition   int32
+	record      codec.Record // has the value only if it is shown or can vary
+	value       digest
+	dated       bool // a column supplies the timestamp
+	payloads    bool
+	variation   variation
+	fingerprint uint64 // of the value, for a hand-written relay
 
 	withheld   *Difference     // set if walpost would not publish the event; it counts if Debezium does
-	row        *decoder.Change // a rejected row, which is tried again because a schema may get registered
+	row        *decoder.Change // kept to propose settings, or to build a rejected row again when its schema is registered
 	unselected bool            // the file does not select its table
 
 	sought bool // a round has ended without a verdict
 	pair   *pair
 }
 
-// pair is Debezium's record of an event.
+// pair is the other relay's record of an event.
 type pair struct {
 	Place
 	differences []*Difference
+
+	// The other fields are for a hand-written relay.
+	evidence evidence
+	found    time.Time // by PostgreSQL's clock
+	contents []uint64
+	misfits  []codec.Partitioner
 }
 
 // digest stands for a value, so that large payloads do not fill the window.
@@ -62,6 +69,7 @@ func (e *expected) setRecord(r *sink.Record, payloads bool) {
 	}
 	e.record = borrowed.Clone()
 	e.value = digestOf(r.Value)
+	e.record.Time = r.Time.Truncate(time.Millisecond)
 	e.partition = r.Partition
 	e.dated = r.Dated
 	e.payloads = payloads

@@ -11,23 +11,31 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// stream delivers the inserts and updates of a copy of the slot.
+// stream delivers the inserts and updates of a temporary slot.
 type stream struct {
-	rows   chan *decoder.Change // closed by the reading goroutine, after it has set err
-	err    error
-	cancel context.CancelFunc
-	ended  bool
+	rows     chan *decoder.Change // closed by the reading goroutine, after it has set err
+	err      error
+	cancel   context.CancelFunc
+	ended    bool
+	otherWay *problem.Remedy // what to do if the slot cannot be read
 }
 
-func openStream(ctx context.Context, opt slot.PreviewOptions) *stream {
+// openStream starts to read. With opt.NewSlot, it calls onNewSlot before the first row.
+func openStream(ctx context.Context, opt slot.PreviewOptions, onNewSlot func() error) *stream {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &stream{rows: make(chan *decoder.Change), cancel: cancel}
+	s := &stream{rows: make(chan *decoder.Change), cancel: cancel, otherWay: problem.Plain(shadowHint)}
+	if opt.NewSlot {
+		s.otherWay = withoutReplication
+	}
 	messages := decoder.New()
 	go func() {
 		defer close(s.rows)
 		_, s.err = slot.Preview(ctx, opt, func(m *slot.Message) (bool, error) {
+			if m.Keepalive {
+				return true, onNewSlot()
+			}
 			c, err := rows.Decode(messages, m)
-			if err == nil && (c.Kind == decoder.KindInsert || c.Kind == decoder.KindUpdate) {
+			if err == nil && (c.Kind == decoder.KindInsert || c.Kind == decoder.KindUpdate && !opt.NewSlot) {
 				s.rows <- cloneRow(c)
 			}
 			return ctx.Err() == nil, err
@@ -46,7 +54,7 @@ func (s *stream) next(ctx context.Context) (*decoder.Change, error) {
 		if open || s.err == nil {
 			return row, nil
 		}
-		return nil, &problem.Error{Err: s.err, Fix: problem.RemedyOf(s.err).Or(shadowHint)}
+		return nil, &problem.Error{Err: s.err, Fix: problem.RemedyOf(s.err).OrElse(s.otherWay)}
 	}
 }
 

@@ -47,7 +47,7 @@ func openTopics(ctx context.Context, c *comparison) (*topics, error) {
 	defer cancel()
 	if _, err := reader.Metadata(ctx, []string{}); err != nil {
 		reader.CloseIdle()
-		return nil, command.KafkaStep(reader.Client, "read Debezium's records", err)
+		return nil, command.KafkaStep(reader.Client, "read the topics", err)
 	}
 	return &topics{comparison: c, reader: reader, known: map[string]bool{}, starts: map[dedup.Partition]int64{}, began: time.Now()}, nil
 }
@@ -71,7 +71,7 @@ func (t *topics) read(ctx context.Context) error {
 	}
 	offsets := maps.Clone(t.starts)
 	maps.Copy(offsets, t.window.offsets)
-	return t.scan(ctx, newMatcher(t.window), dedup.ScanOptions{Topics: func(name string) bool { return wanted[name] }, Offsets: offsets}, false)
+	return t.scan(ctx, t.newPass(), dedup.ScanOptions{Topics: func(name string) bool { return wanted[name] }, Offsets: offsets}, false)
 }
 
 // findStart determines where to read the topic whose first event is e.
@@ -101,7 +101,11 @@ func (t *topics) findStart(ctx context.Context, e *expected) error {
 
 // since returns the part of the topics that can hold e and later events.
 func (t *topics) since(e *expected, selected func(string) bool) dedup.Since {
-	return dedup.Since{Topics: selected, Time: e.committed.Add(-clockSkew), Records: t.Outbox.Predecessor.Delivered().Records}
+	since := dedup.Since{Topics: selected, Time: e.committed.Add(-clockSkew)}
+	if t.own == nil {
+		since.Records = t.Outbox.Predecessor.Delivered().Records
+	}
+	return since
 }
 
 // searchElsewhere looks for overdue events in all topics, at growing intervals and before they count as absent.
@@ -110,6 +114,9 @@ func (t *topics) searchElsewhere(ctx context.Context) {
 	w := t.window
 	due := time.Now().After(t.nextSearch)
 	i := slices.IndexFunc(w.events, func(e *expected) bool {
+		if t.own != nil && t.own.best[e.topic] > inOtherTopic {
+			return false
+		}
 		last := e.commit < w.confirmed || e.isRejected() && e.commit <= w.lastPaired
 		return e.sought && e.pair == nil && e.id != "" && !e.unselected && w.isOverdue(e) && (due || last)
 	})
@@ -121,18 +128,27 @@ func (t *topics) searchElsewhere(ctx context.Context) {
 	defer cancel()
 	starts, _ := t.reader.OffsetsSince(ctx, t.since(w.events[i], func(string) bool { return true }))
 	ends, _ := t.reader.ListOffsets(ctx, slices.Collect(maps.Keys(starts)), client.Latest)
-	m := newMatcher(w)
+	offer := t.newPass()
 	searched := map[string]bool{}
 	for p, end := range ends {
 		if end.At > starts[p] && !searched[p.Topic] && ctx.Err() == nil {
 			searched[p.Topic] = true
-			_ = t.scan(ctx, m, dedup.ScanOptions{Topics: func(name string) bool { return name == p.Topic }, Offsets: starts}, true)
+			_ = t.scan(ctx, offer, dedup.ScanOptions{Topics: func(name string) bool { return name == p.Topic }, Offsets: starts}, t.own == nil)
 		}
 	}
 }
 
-// scan offers records to m. With needIDs, it ends at the first record that has no event id.
-func (t *topics) scan(ctx context.Context, m *matcher, opt dedup.ScanOptions, needIDs bool) error {
+// newPass returns the function that pairs records with the window's events.
+func (t *topics) newPass() func(id string, r *dedup.Record) {
+	if t.own == nil {
+		return newMatcher(t.window).offer
+	}
+	t.own.index()
+	return t.own.offer
+}
+
+// scan passes records to offer. With needIDs, it ends at the first record that has no event id.
+func (t *topics) scan(ctx context.Context, offer func(string, *dedup.Record), opt dedup.ScanOptions, needIDs bool) error {
 	var mu sync.Mutex
 	opt.Partitioner = codec.Partitioner(t.Config.Kafka.Partitioner)
 	_, err := t.reader.Scan(ctx, opt, func(records []dedup.Record) error {
@@ -143,7 +159,7 @@ func (t *topics) scan(ctx context.Context, m *matcher, opt dedup.ScanOptions, ne
 			if id == "" && needIDs {
 				return errNoEvents
 			}
-			m.offer(id, &records[i])
+			offer(id, &records[i])
 		}
 		return ctx.Err()
 	})

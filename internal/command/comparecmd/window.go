@@ -117,7 +117,7 @@ func (w *window) countPair(e *expected) {
 func (w *window) count(e *expected, at Place, differences ...*Difference) {
 	r := &w.result
 	r.Compared++
-	if len(differences) == 0 {
+	if len(differences) == 0 || areNotes(differences) && e.variation == (variation{}) {
 		r.Equal++
 		r.Topics[e.topic]++
 	} else if areNotes(differences) {
@@ -141,5 +141,7 @@ func (w *window) list(e *expected, at Place, d *Difference) {
 		d.Example.Place = at
 		*list = append(*list, d)
 	}
-	(*list)[i].Count++
+	listed := (*list)[i]
+	listed.Count++
+	listed.fixes = slices.DeleteFunc(listed.fixes, func(fix string) bool { return !slices.Contains(d.fixes, fix) })
 }

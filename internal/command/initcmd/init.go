@@ -72,7 +72,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	result, err := setup.Install(ctx, conn, opt)
 	if result == nil {
 		ended(err)
-		return nil, a.NameServer(proposeMapping(ctx, a, cfg, opt.Tables, err), pg.Address(conn), nil)
+		return nil, a.NameServer(ProposeMapping(ctx, a, cfg, opt.Tables, err, walpost.Init), pg.Address(conn), nil)
 	}
 	ended(nil)
 	recordStart(ctx, a, cfg, others, result)
@@ -216,8 +216,8 @@ func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) 
 	}
 }
 
-// proposeMapping prints a configuration to stdout if init has failed for want of a mapping. It returns the error to report.
-func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tables []slot.Table, failure error) error {
+// ProposeMapping prints a configuration to stdout if a command has failed for want of a mapping. It returns the error to report.
+func ProposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tables []slot.Table, failure error, again walpost.Command) error {
 	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.Connector != nil {
 		return failure
 	}
@@ -250,6 +250,6 @@ func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tab
 	}
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: failure.Error(),
-		Fix: problem.Do("check the mapping that is proposed on standard output, %s, and run %q again", save, walpost.Init),
+		Fix: problem.Do("check the mapping that is proposed on standard output, %s, and run %q again", save, again),
 	}
 }

@@ -21,6 +21,8 @@ type Record struct {
 	Topic     string
 	Partition int32
 	Home      bool // the key maps to this partition, with the topic's current number of partitions
+
+	Partitions int // that number
 }
 
 // At returns the record's partition.
@@ -292,7 +294,7 @@ func (f *fetcher) fetch(ctx context.Context, c *client.Client, from, end int64) 
 		f.records, f.transactional = f.records[:0], false
 		next, err = c.Fetch(call, &f.cursor, from, func(r *codec.Record) error {
 			if r.Offset < end || r.Marker != codec.NoMarker {
-				f.records = append(f.records, Record{Record: *r, Topic: p.Topic, Partition: p.Number, Home: f.partitioner.Partition(r.Key, f.partitions) == p.Number})
+				f.records = append(f.records, Record{Record: *r, Topic: p.Topic, Partition: p.Number, Home: f.partitioner.Partition(r.Key, f.partitions) == p.Number, Partitions: f.partitions})
 				f.transactional = f.transactional || r.Transactional
 			}
 			return nil

@@ -137,6 +137,9 @@ func textOf(c *decoder.Change, column int) []byte {
 
 func isTimestamp(oid uint32) bool { return oid == oidTimestamptz || oid == oidTimestamp }
 
+// FormatTime returns a column's text as a header with that format has it, or "" if the text is not a time.
+func FormatTime(text []byte, format string) string { return string(appendTime(nil, text, format)) }
+
 // appendTime reformats a timestamp or a count of milliseconds. It appends nothing if RFC 3339 cannot express the value.
 func appendTime(buf, text []byte, format string) []byte {
 	at, ok := parseTimestamp(text)

@@ -72,7 +72,7 @@ func (p *planner) planPublication() (err error) {
 		err = p.checkExtensible(missing[0])
 		step.sql = []string{"alter publication " + pg.QuoteIdent(p.Publication) + " add table " + tables.Quoted(missing)}
 	default:
-		step.sql = p.unless(p.findPublicationSQL(), p.createPublicationSQL())
+		step.sql = p.unless(p.findPublicationSQL(), p.CreatePublicationSQL())
 	}
 	if !exists {
 		step.State = Created
@@ -87,9 +87,9 @@ func (d Desired) findPublicationSQL() string {
 	return "select from pg_publication where pubname = " + pg.QuoteLiteral(d.Publication)
 }
 
-// createPublicationSQL publishes only inserts into the outbox: more would make updates and deletes fail on tables
+// CreatePublicationSQL publishes only inserts into the outbox: more would make updates and deletes fail on tables
 // without a replica identity. Logical messages need a publication without tables.
-func (d Desired) createPublicationSQL() string {
+func (d Desired) CreatePublicationSQL() string {
 	statement := "create publication " + pg.QuoteIdent(d.Publication)
 	if len(d.Tables) > 0 {
 		statement += " for table " + tables.Quoted(d.Tables)

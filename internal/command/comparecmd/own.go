@@ -1,0 +1,151 @@
+package comparecmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/initcmd"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source/setup"
+	"github.com/walpost/walpost/slot"
+)
+
+// Limits of the query for one table's waiting rows.
+const (
+	maxBacklog  = 100_000
+	backlogTime = 2 * time.Second
+)
+
+var withoutReplication = problem.Do("without logical replication, set up polling and compare the output of %q by hand: see docs/polling.md", walpost.RunStdout)
+
+// prepareOwn prepares the comparison with a hand-written relay, which reads a new slot.
+func (c *comparison) prepareOwn(ctx context.Context) error {
+	defs, err := c.checkOutbox(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := c.Load(config.NeedPostgres | config.NeedSink); err != nil { // a proposed mapping needs no brokers
+		return err
+	}
+	translator, err := c.Outbox.Translator(ctx, c.Conn)
+	if err != nil {
+		return err
+	}
+	c.builder = &builder{Session: c.Session, translator: translator, tables: map[*decoder.Relation]*table{}, payloads: c.opt.Payloads}
+	own := newOwnMatcher(c.window, c.Config)
+	c.own = own
+	if c.topics, err = openTopics(ctx, c); err != nil {
+		return err
+	}
+	ends := dedup.Since{Topics: c.Outbox.Topics, Time: time.Now().AddDate(100, 0, 0)}
+	starts, err := c.topics.reader.OffsetsSince(ctx, ends)
+	if err != nil {
+		return command.KafkaStep(c.topics.reader.Client, "read the topics", err)
+	}
+	maps.Copy(c.window.offsets, starts)
+	c.onNewSlot = func() (err error) { // until it returns, the rounds have no event and use no connection
+		own.backlog, err = c.readBacklog(ctx, defs)
+		if err != nil {
+			c.Note("records are not paired by their order, because the waiting rows could not be read: " + err.Error())
+		}
+		own.afterBacklog, err = c.topics.reader.OffsetsSince(ctx, ends)
+		return err
+	}
+	return nil
+}
+
+// checkOutbox returns the outbox tables if they fit the mapping and a new slot would deliver their inserts.
+func (c *comparison) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ error) {
+	if c.Config.Messages() {
+		return nil, cli.UsageError("compare reads an outbox table, and source message has none", problem.Do("%q prints the records", walpost.RunStdout))
+	}
+	selected, err := c.Outbox.Select(ctx, c.Conn)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range selected.Candidates {
+		def, err := slot.FindTable(ctx, c.Conn, name)
+		if err != nil {
+			return nil, err
+		}
+		if def == nil {
+			return nil, cli.UsageError("table "+name.String()+" does not exist", "name the outbox table with --table")
+		}
+		if err := def.Check(c.Outbox.CheckTable); err != nil {
+			return nil, initcmd.ProposeMapping(ctx, c.App, c.Config, selected.Candidates, err, walpost.CompareOwn)
+		}
+		defs = append(defs, def)
+	}
+	if _, err := slot.CheckServer(ctx, c.Conn); err != nil {
+		return nil, &problem.Error{Err: err, Fix: problem.RemedyOf(err).OrElse(withoutReplication)}
+	}
+	desired := setup.Desired{Publication: c.Config.Postgres.Publication, Tables: selected.Candidates}
+	if found, err := slot.FindPublication(ctx, c.Conn, desired.Publication); err == nil && found == nil {
+		return nil, cli.UsageError(fmt.Sprintf("publication %q does not exist; have the table's owner create it, which retains no WAL", desired.Publication),
+			problem.SQL(desired.CreatePublicationSQL()))
+	}
+	_, err = slot.CheckPublication(ctx, c.Conn, desired.Publication, desired.Tables)
+	return defs, err
+}
+
+// readBacklog returns the keys of the rows that the old relay may still have to publish.
+func (c *comparison) readBacklog(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+	backlog := map[string]bool{"": true} // records without a key have no order
+	for _, def := range defs {
+		var keys []string
+		if err := pg.WithTimeout(ctx, c.Conn, backlogTime, func() (err error) {
+			keys, err = c.waitingKeys(ctx, def)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		if len(keys) == maxBacklog {
+			return nil, errors.New("there are too many")
+		}
+		for _, key := range keys {
+			backlog[key] = true
+			if digits, isBytea := strings.CutPrefix(key, `\x`); isBytea {
+				raw, _ := hex.DecodeString(digits) // a needless key is harmless
+				backlog[string(raw)] = true
+			}
+		}
+	}
+	return backlog, nil
+}
+
+// waitingKeys selects a table's rows by the condition that init would propose, or else by its snapshot_condition.
+// Without either, every row counts as waiting, as it does for a relay that deletes.
+func (c *comparison) waitingKeys(ctx context.Context, def *slot.Definition) ([]string, error) {
+	name := pg.QuoteQualified(def.Schema, def.Name)
+	var key string
+	if plan := rows.PlanOf(c.Config, def); plan != nil {
+		_, _, key = plan.LookupColumns()
+	}
+	if err := pg.MayRead(ctx, c.Conn, name); err != nil || key == "" {
+		return nil, err
+	}
+	configured, err := mapping.SnapshotCondition(ctx, c.Conn, c.Config, def)
+	if err != nil {
+		return nil, err
+	}
+	proposed, _ := mapping.GuessWaiting(ctx, c.Conn, def, "")
+	found, _ := c.Conn.Query(ctx, fmt.Sprintf("select concat(%s) from %s where %s limit %d", pg.QuoteIdent(key), name, cmp.Or(proposed, configured, "true"), maxBacklog))
+	return pgx.CollectRows(found, pgx.RowTo[string])
+}
