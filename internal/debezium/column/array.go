@@ -62,7 +62,7 @@ func (b *builder) buildArray(c *codec, t *TypeInfo) (*codec, error) {
 		return nil, err
 	}
 	elem := *c.elem.schema
-	elem.Optional = elem.Optional || !requiredElements(t.Elem)
+	elem.Optional = elem.Optional || !requiredElements(t.Elem) || b.stringArrays && t.Elem.Kind == 'e'
 	c.elem.noNull = c.elem.noNull || !elem.Optional
 	c.elem.schema = &elem
 	c.schema = &kafkaconnect.Schema{Type: kafkaconnect.Array, Elem: &elem}

@@ -9,17 +9,20 @@ import (
 // Modes are the connector's options that decide about values, by their names
 // there; an empty one is the default.
 type Modes struct {
-	Binary         string // binary.handling.mode
-	Decimal        string // decimal.handling.mode
-	Time           string // time.precision.mode
-	HStore         string // hstore.handling.mode
-	Interval       string // interval.handling.mode
-	MoneyDigits    int    // money.fraction.digits; default 2 is set by the reader of the configuration
-	IncludeUnknown bool   // include.unknown.datatypes
-	Failure        string // event.converting.failure.handling.mode: warn, fail, skip
-	Comments       bool   // include.schema.comments
-	JavaVersion    int    // of Debezium's JVM, as in kafkaconnect.Options
-	ShortTime      bool   // timestamptz without zeros at the end of the fraction, as up to Debezium 2.1.2
+	Binary          string // binary.handling.mode
+	Decimal         string // decimal.handling.mode
+	Time            string // time.precision.mode
+	HStore          string // hstore.handling.mode
+	Interval        string // interval.handling.mode
+	MoneyDigits     int    // money.fraction.digits; default 2 is set by the reader of the configuration
+	IncludeUnknown  bool   // include.unknown.datatypes
+	Failure         string // event.converting.failure.handling.mode: warn, fail, skip
+	Comments        bool   // include.schema.comments
+	JavaVersion     int    // of Debezium's JVM, as in kafkaconnect.Options
+	ShortTime       bool   // timestamptz without zeros at the end of the fraction, as up to Debezium 2.1.2
+	WholeLiterals   bool   // a default may have apostrophes and line breaks, as from 3.7
+	ExactTimeArrays bool   // times in arrays are converted like single ones, as from 3.7.1
+	StringArrays    bool   // arrays of text have defaults, and arrays of enums optional elements, as from 3.8
 }
 
 // Info is what the catalog says about a column.

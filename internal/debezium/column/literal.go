@@ -3,9 +3,11 @@ package column
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -40,12 +42,15 @@ func defaultOf(c *codec, s *Scratch, t *TypeInfo, expr string) (kafkaconnect.Val
 		return enumDefault(t.Name, expr)
 	}
 	trimmed := strings.TrimSpace(expr)
+	if c.stringArrays && t.Elem != nil && (t.Elem.OID == oidText || t.Elem.OID == oidVarchar) {
+		return stringArrayDefault(c, s, trimmed)
+	}
 	isNull := strings.HasPrefix(trimmed, "NULL::")
 	switch t.OID {
 	case oidText, oidVarchar, oidBpchar, oidXML:
-		return textDefault(expr, "")
+		return c.textDefault(expr, "")
 	case oidJSON, oidJSONB:
-		return textDefault(expr, "{}")
+		return c.textDefault(expr, "{}")
 	case oidUUID:
 		return uuidDefault(trimmed)
 	case oidBool:
@@ -98,7 +103,24 @@ func extract(expr, placeholder string) (text string, null, ok bool) {
 	}
 }
 
-func textDefault(expr, placeholder string) (kafkaconnect.Value, error) {
+var (
+	wholeLiteral = lazyregexp.New(`'((?:[^']|'')*)'`)
+	plainArray   = lazyregexp.New(`^'(\{[^'"{}]*\})'::[a-z ()0-9]+\[\]$`)
+)
+
+// stringArrayDefault reads an array literal whose elements are neither quoted nor NULL.
+func stringArrayDefault(c *codec, s *Scratch, expr string) (kafkaconnect.Value, error) {
+	m := plainArray.FindStringSubmatch(expr)
+	if m == nil || slices.Contains(strings.Split(strings.Trim(m[1], "{}"), ","), "NULL") {
+		return kafkaconnect.Value{}, errNoDefault
+	}
+	return array(c, s, []byte(m[1]))
+}
+
+func (c *codec) textDefault(expr, placeholder string) (kafkaconnect.Value, error) {
+	if m := wholeLiteral.FindStringSubmatch(expr); c.wholeLiterals && m != nil && !call.MatchString(expr) {
+		return words(strings.ReplaceAll(m[1], "''", "'")), nil
+	}
 	text, null, ok := extract(expr, placeholder)
 	if !ok || null {
 		return kafkaconnect.Value{}, errNoDefault

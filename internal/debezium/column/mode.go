@@ -52,6 +52,8 @@ type modes struct {
 	intervalISO bool
 	unknown     bool
 	money       int
+
+	wholeLiterals, exactTimeArrays, stringArrays bool
 }
 
 // Check says whether Debezium knows the modes.
@@ -62,6 +64,7 @@ func (m Modes) Check() error {
 
 func (m Modes) parse() (modes, error) {
 	p := modes{unknown: m.IncludeUnknown, money: m.MoneyDigits, shortTime: m.ShortTime}
+	p.wholeLiterals, p.exactTimeArrays, p.stringArrays = m.WholeLiterals, m.ExactTimeArrays, m.StringArrays
 	var hstore, interval uint8
 	for _, mode := range []struct {
 		name, value string

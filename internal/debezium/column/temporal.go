@@ -60,7 +60,7 @@ func (b *builder) buildTime(c *codec, t *TypeInfo) bool {
 	default:
 		return false
 	}
-	if b.element {
+	if b.element && !b.exactTimeArrays {
 		c.driverTime(t)
 	}
 	return true

@@ -65,6 +65,8 @@ func (r *reading) finish() {
 	spec.Router.Server = r.server
 	spec.Router.TaskID, spec.Router.ConnectorName = "0", "postgresql"
 	spec.Router.Early, spec.Modes.ShortTime = !r.version.atLeast(2, 0), r.version.before(2, 1, 3)
+	spec.Modes.WholeLiterals, spec.Modes.StringArrays = r.version.atLeast(3, 7), r.version.atLeast(3, 8)
+	spec.Modes.ExactTimeArrays = !r.version.before(3, 7, 1)
 	spec.Router.OldDeletes = !r.version.atLeast(3, 2)
 	if len(spec.Router.Before) > 0 || spec.Router.Predicate != nil {
 		r.front()
