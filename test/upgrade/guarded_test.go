@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestStoredGuard checks that the last release's guard keeps working, and that this version can replace and remove it.
+// TestStoredGuard checks that an earlier release's guard keeps working, and that this version can replace and remove it.
 func TestStoredGuard(t *testing.T) {
 	t.Parallel()
 	guard := outbox.RequireEventOptions{
@@ -62,7 +62,7 @@ func wantGuardFinding(t *testing.T, env []string, severity string) {
 // migrateGuarded restores the database of testdata/guarded, and upgrades the library's tables.
 func migrateGuarded(t *testing.T) *pgx.Conn {
 	t.Helper()
-	conn := testkit.Connect(t, lastRelease.restoreFixture(t, "guarded"))
+	conn := testkit.Connect(t, release{commit: "9ad92851"}.restoreFixture(t, "guarded"))
 	_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
 	must.OK(t, err)
 	return conn

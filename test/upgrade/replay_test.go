@@ -19,7 +19,7 @@ import (
 )
 
 // replayedBy are the releases whose unfinished replays are in testdata, as COMMIT.replay-ORDER.json.
-var replayedBy = []release{{commit: "370c253e"}, {commit: "2f246b02"}, lastRelease}
+var replayedBy = []release{{commit: "370c253e"}, {commit: "2f246b02"}, {commit: "9ad92851"}, lastRelease}
 
 // replayOrder is one way in which a replay sorts rows. A stored place includes a digest of the order.
 type replayOrder struct {
