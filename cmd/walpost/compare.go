@@ -79,8 +79,10 @@ func (a *app) compareRecords(cmd *cobra.Command, args []string, opt comparecmd.O
 		need |= config.NeedSink
 	}
 	cfg, err := a.load(cmd, need)
-	if err == nil && needsConnector && a.Connector == nil {
-		err = oneFile(cmd, args)
+	if needsConnector && a.Connector == nil {
+		if _, err := a.load(cmd, 0); err == nil { // the missing file would supply the other settings
+			return oneFile(cmd, nil)
+		}
 	}
 	if err != nil {
 		return err

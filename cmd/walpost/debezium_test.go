@@ -260,6 +260,7 @@ func TestDebeziumUsage(t *testing.T) {
 		want string
 	}{
 		"no file":     {[]string{"debezium", "explain"}, "error: walpost debezium explain takes one file, got 0 arguments\nhint: name the connector's file; see \"walpost debezium explain --help\"\n"},
+		"compare":     {[]string{"debezium", "compare"}, "error: walpost debezium compare takes one file, got 0 arguments\nhint: name the connector's file; see \"walpost debezium compare --help\"\n"},
 		"two files":   {[]string{"debezium", "convert", "a", "b"}, "error: walpost debezium convert takes one file, got 2 arguments\nhint: name the connector's file; see \"walpost debezium convert --help\"\n"},
 		"not there":   {[]string{"debezium", "explain", "no-such-file"}, "error: open no-such-file: no such file or directory\nhint: check the file's path and permissions\n"},
 		"subcommand":  {[]string{"debezium", "explian"}, "error: unknown command \"walpost debezium explian\"\nhint: did you mean \"walpost debezium explain\"?\n"},

@@ -64,6 +64,7 @@ func TestCompareCommand(t *testing.T) {
 	run("envelope name", "envelope-json-schemas", testEnvelopeName)
 	run("array members", "expand-json-plain", testArrayMembers)
 	run("array schemas", "expand-json-schemas", testArraySchemas)
+	run("migration", "default-string", testDropNotNull)
 	run("slot", "default-string", testSlotCopy)
 	for _, name := range []string{
 		"avro-expand-evolution", "avro-key-and-value", "avro-headers", "avro-binary-delegate", "avro-envelope", "json-ext",
@@ -117,6 +118,22 @@ func testArrayMembers(l *liveConnector, _ *corpus) {
 
 func testArraySchemas(l *liveConnector, _ *corpus) {
 	l.expectVariation("member_order", `{"items": [{"sku": 1, "quantity": 1}, {"sku": 2, "%s": true, "quantity": 2}]}`)
+}
+
+// testDropNotNull alters the table after the command has built its first records.
+func testDropNotNull(l *liveConnector, _ *corpus) {
+	l.execute("alter table outboxevent alter payload set not null")
+	command := l.compare(51)
+	l.awaitCopies(1)
+	l.insert("Order", "{}")
+	end, err := l.db.end(l.t.Context())
+	must.OK(l.t, err)
+	l.await(`select exists (select from pg_stat_replication where application_name = 'walpost-compare' and write_lsn >= $1::text::pg_lsn)`, end)
+	l.execute(`alter table outboxevent alter payload drop not null;
+		insert into outboxevent values (gen_random_uuid(), 'Order', '1', 'Deleted', null)`)
+	if got := l.wait(command, 0); got.Equal != 51 {
+		l.t.Errorf("got %+v, want 51 equal records", got)
+	}
 }
 
 func testDrift(l *liveConnector, c *corpus) {

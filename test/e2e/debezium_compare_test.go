@@ -62,6 +62,7 @@ func TestCompareBesideOtherTables(t *testing.T) {
 	other.table = "public.other"
 	o.debeziumTable("other", "json")
 	o.exec(`create table locked (id serial); create publication ` + o.slot + ` for all tables`)
+	o.exec(`create publication ` + o.slot + `_other for table other`)
 	o.exec(`select pg_create_logical_replication_slot($1 || suffix, 'pgoutput') from unnest(array['', '_other']) suffix`, o.slot)
 	o.exec(`insert into locked default values`)
 	for _, each := range []*outbox{&other, o} {
@@ -70,11 +71,21 @@ func TestCompareBesideOtherTables(t *testing.T) {
 	}
 	testkit.ExecOn(t, testkit.Connect(t, o.dsn), `begin; lock table locked`)
 	connector, worker := o.connectorFiles(nil)
-	stdout, stderr, code := o.runPlain("debezium", "compare", "--debezium", connector, "--worker", worker,
-		"--debezium-context-headers=false", "--events", "20", "-o", "json")
-	var got comparecmd.Result
-	err := json.Unmarshal([]byte(stdout), &got)
-	if err != nil || code != 0 || got.Equal != 20 || len(got.Notes) != 1 || got.Notes[0].Kind != "unselected" {
-		t.Errorf("want 20 equal records and a note, got exit code %d: %s%s", code, stdout, stderr)
+	compare := func(wantCode int) (got comparecmd.Result) {
+		t.Helper()
+		stdout, stderr, code := o.runPlain("debezium", "compare", "--debezium", connector, "--worker", worker,
+			"--debezium-context-headers=false", "--events", "20", "-o", "json")
+		if err := json.Unmarshal([]byte(stdout), &got); err != nil || code != wantCode || got.Equal != 20 {
+			t.Fatalf("want 20 equal records and exit code %d, got %d: %s%s", wantCode, code, stdout, stderr)
+		}
+		return got
+	}
+	if got := compare(3); len(got.Differences) != 1 || got.Differences[0].Kind != "dropped" {
+		t.Errorf("while the other slot is idle: got %+v", got)
+	}
+	other.slot += "_other"
+	defer other.holdSlot()()
+	if got := compare(0); len(got.Notes) != 1 || got.Notes[0].Kind != "unselected" {
+		t.Errorf("while a connector reads the other slot: got %+v", got)
 	}
 }

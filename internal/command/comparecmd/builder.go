@@ -38,8 +38,10 @@ type table struct {
 	unfit    error // why there is no plan
 }
 
+// otherSlotsSQL reports whether a program other than walpost is reading a slot that is neither the connector's nor its copy.
 const otherSlotsSQL = `
-select exists (select from pg_replication_slots where database = current_database() and not temporary and slot_name <> $1)`
+select exists (select from pg_replication_slots join pg_stat_activity on pid = active_pid
+ where database = current_database() and not temporary and slot_name not in ($1, $2) and application_name not like 'walpost/%')`
 
 func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builder, error) {
 	opt := s.StartOptions(s.Config, s.ConnConfig, zap.NewNop())
@@ -56,7 +58,7 @@ func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builde
 			b.registry = b.registry || strings.HasSuffix(key, "registry.url")
 		}
 	}
-	if err := s.Conn.QueryRow(ctx, otherSlotsSQL, s.Config.Postgres.Slot).Scan(&b.otherSlots); err != nil {
+	if err := s.Conn.QueryRow(ctx, otherSlotsSQL, s.Config.Postgres.Slot, opt.Spec.SlotName).Scan(&b.otherSlots); err != nil {
 		return nil, pg.Describe(err)
 	}
 	b.translator, err = outbox.NewTranslator()
@@ -65,6 +67,10 @@ func newBuilder(ctx context.Context, s *command.Session, payloads bool) (*builde
 
 // build returns the event of a row, or nil if the row is none.
 func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, error) {
+	if row.Kind == decoder.KindRelation {
+		b.refreshTable(ctx, row.Relation)
+		return nil, ctx.Err()
+	}
 	t, err := b.findTable(ctx, row.Relation)
 	if err != nil || ctx.Err() != nil {
 		return nil, cmp.Or(err, ctx.Err())
@@ -125,6 +131,15 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 // converters differ.
 func (b *builder) eventID(headers []sink.Header) string {
 	return strings.Trim(route.EventID(b.translator, headers), `"`)
+}
+
+// refreshTable follows a change of defaults or NOT NULL, as the relay does when the server describes a table again.
+func (b *builder) refreshTable(ctx context.Context, rel *decoder.Relation) {
+	if t := b.tables[rel]; t != nil && t.selected {
+		if plan, ok := t.plan.(route.CatalogPlan); ok {
+			t.unfit = plan.Refresh(ctx)
+		}
+	}
 }
 
 // findTable also maps a table that the file does not select, because the running connector may select it.

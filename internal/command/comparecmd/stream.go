@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// stream delivers the inserts and updates of a temporary slot.
+// stream delivers the inserts of a temporary slot, and for a connector also its updates and descriptions of tables.
 type stream struct {
 	rows     chan *decoder.Change // closed by the reading goroutine, after it has set err
 	err      error
@@ -24,7 +24,9 @@ type stream struct {
 func openStream(ctx context.Context, opt slot.PreviewOptions, onNewSlot func() error) *stream {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &stream{rows: make(chan *decoder.Change), cancel: cancel, otherWay: problem.Plain(shadowHint)}
+	wanted := []decoder.Kind{decoder.KindInsert, decoder.KindUpdate, decoder.KindRelation}
 	if opt.NewSlot {
+		wanted = []decoder.Kind{decoder.KindInsert}
 		s.otherWay = withoutReplication
 	}
 	messages := decoder.New()
@@ -35,7 +37,7 @@ func openStream(ctx context.Context, opt slot.PreviewOptions, onNewSlot func() e
 				return true, onNewSlot()
 			}
 			c, err := rows.Decode(messages, m)
-			if err == nil && (c.Kind == decoder.KindInsert || c.Kind == decoder.KindUpdate && !opt.NewSlot) {
+			if err == nil && slices.Contains(wanted, c.Kind) {
 				s.rows <- cloneRow(c)
 			}
 			return ctx.Err() == nil, err

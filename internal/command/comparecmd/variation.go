@@ -13,15 +13,14 @@ import (
 
 // variation is what can differ between two runs of one Debezium connector. The zero value allows nothing.
 type variation struct {
-	order   bool // the order of members inside expanded arrays
-	members bool // which members the objects nested in an array's elements have
+	arrays bool // the order of members in expanded arrays, and which members their elements' nested objects have
 	// namePrefix is the length of the fixed start of an envelope's schema name, or 0 without an envelope.
 	namePrefix int
 }
 
 func variationOf(o *router.Options) (v variation) {
-	v.order = o.ExpandJSON && slices.Compare(o.Release[:], []int{2, 3, 4}) >= 0 // older versions merge no elements
-	v.members = v.order && slices.Compare(o.Release[:], []int{3, 8}) < 0
+	mergesByHash := slices.Compare(o.Release[:], []int{2, 3, 4}) >= 0 && slices.Compare(o.Release[:], []int{3, 8}) < 0
+	v.arrays = o.ExpandJSON && mergesByHash
 	if strings.Contains(strings.ToLower(o.Placement), ":envelope") {
 		v.namePrefix = len(o.TopicPrefix + ".")
 	}
@@ -63,9 +62,9 @@ func (w variationWalk) matches(theirs, ours *node, depth int) bool {
 		}
 		return slices.EqualFunc(theirs.children, ours.children, func(a, b *node) bool { return w.matches(a, b, depth) })
 	case slices.EqualFunc(theirs.children, ours.children, func(a, b *node) bool { return a.name == b.name }):
-	case w.order && depth >= 1 && len(theirs.children) == len(ours.children):
+	case w.arrays && depth >= 1 && len(theirs.children) == len(ours.children):
 		w.found["member_order"] = true
-	case w.members && depth == 2:
+	case w.arrays && depth == 2:
 		w.found["nested_members"] = true
 	default:
 		return false

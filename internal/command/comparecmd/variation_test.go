@@ -31,6 +31,7 @@ func TestOnlyVariationIsExcused(t *testing.T) {
 		{usual, ba, ab, "member_order"},
 		{envelope, ba, ab, ""},
 		{expanded(2, 2), ba, ab, ""},
+		{expanded(3, 8), ba, ab, ""},
 		{usual, " " + ba, ab, ""},
 		{usual, strings.Replace(ba, "3", "3.0", 1), ab, ""},
 		{usual, `{"b":1,"a":1}`, `{"a":1,"b":1}`, ""},

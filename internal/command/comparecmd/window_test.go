@@ -141,7 +141,7 @@ func TestVariationIsCountedApart(t *testing.T) {
 	t.Parallel()
 	for _, id := range []string{"", "1"} {
 		e, r := bothSides(id, `[{"a":1,"b":2},{"a":3,"b":4}]`, 1)
-		e.variation.order = true
+		e.variation.arrays = true
 		r.Value = []byte(`[{"b":2,"a":1},{"b":4,"a":3}]`)
 		_, older := bothSides(id, "older", 0)
 		w := newWindow()
