@@ -49,7 +49,8 @@ func (t *Translator) refreshExtras(ctx context.Context, rel *decoder.Relation) e
 func (t *Translator) rereadFacts(ctx context.Context, rel *decoder.Relation, known []column.Info) (facts []column.Info, changed bool, err error) {
 	current, err := t.look(ctx, rel)
 	for pg.IsLocked(err) {
-		t.opt.Log.Warn("waiting for a locked table to look up its columns", zap.String("relation", rel.Namespace+"."+rel.Name))
+		t.opt.Log.Warn("waiting for a locked table to look up its columns", zap.String("relation", rel.Namespace+"."+rel.Name),
+			zap.String("hint", "no events are published until the lock is released; pg_locks shows its holder"))
 		current, err = t.look(ctx, rel)
 	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {

@@ -20,7 +20,7 @@ func (e *Error) Error() string { return e.Converter + ": " + e.Problem }
 func (e *Error) Hint() string { return e.HintText }
 
 // HintMisfit is the hint for an expanded payload that does not fit its inferred schema.
-const HintMisfit = "Debezium also fails on this payload, but from 3.7.1 publishes it as text; set debezium.version to 3.7 to do the same, or change the payload"
+const HintMisfit = "Debezium also fails on this payload, but from 3.7.1 publishes it as text; start the relay with --debezium-version 3.7 to do the same, or change the payload"
 
 const (
 	hintBytes    = "this converter accepts only bytea; set the converter to " + ClassString + " or " + ClassJSON + ", or set delegate.converter.type"
