@@ -159,3 +159,36 @@ func TestHoldOnATenantsSchema(t *testing.T) {
 		}
 	}
 }
+
+// TestSnapshotOrderIsProposed checks both the proposed file, and the warning for a table that needs no mapping.
+func TestSnapshotOrderIsProposed(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	const tables = `
+		create table a (event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload text,
+		  occurred_at timestamptz, updated_at timestamptz default now(), "createdAt" timestamptz, sent_at timestamptz);
+		create table b (like a including all);
+		insert into a values (gen_random_uuid(), 'order', '1', 'Placed', '{}');`
+	for name, c := range map[string]struct{ sql, yaml, want string }{
+		"creation time":    {want: "createdAt"},
+		"event time":       {sql: `alter table a drop "createdAt"`, want: "occurred_at"},
+		"a table lacks it": {sql: `alter table b drop "createdAt"`},
+		"a sequence":       {sql: "alter table b add seq bigserial"},
+		"no old relay":     {sql: "alter table a drop sent_at; alter table b drop sent_at"},
+		"configured":       {yaml: "postgres.snapshot_order: occurred_at"},
+	} {
+		for form, rename := range map[string]string{"warning": "", "file": "alter table a rename payload to body;"} {
+			t.Run(name+"/"+form, func(t *testing.T) {
+				t.Parallel()
+				_, env := installationWith(t, tables+rename+c.sql, "postgres.tables: [a, b]\n"+c.yaml)
+				got := execute(t, env, "init")
+				if strings.Contains(got.stdout, "payload: body") != (form == "file") || form == "warning" && got.code != 0 {
+					t.Fatalf("got %+v", got)
+				}
+				if strings.Contains(got.stdout+got.stderr, "snapshot_order: "+c.want) != (c.want != "") {
+					t.Errorf("want the order %q: %+v", c.want, got)
+				}
+			})
+		}
+	}
+}

@@ -119,7 +119,7 @@ func TestNamesSurvive(t *testing.T) {
 			Schema: "Sales", Name: name, Columns: config.Columns{ID: name, AggregateID: name + "\nold", OptionalKey: true, Payload: name, Headers: name},
 			Headers: []config.Header{{Column: name, Name: name}, {Column: name, Name: "other", Required: true}}, Ignore: []string{name},
 		}
-		file := File([]*Proposal{{Table: table, Why: map[string]string{"id": "a guess", "type": "none"}}}, Topic{Template: "<header:other>", Why: "why"}, nil)
+		file := File([]*Proposal{{Table: table, Why: map[string]string{"id": "a guess", "type": "none"}}}, Topic{Template: "<header:other>", Why: "why"}, nil, "")
 		for _, cfg := range []*config.Config{
 			load(t, file, "HOME=/root"), load(t, file, "WALPOST_TABLE="+table.String()), load(t, "postgres: {tables: ["+table.YAML()+"]}"),
 		} {
@@ -150,7 +150,7 @@ func TestSeveralTablesWithoutTopicOrKey(t *testing.T) {
 		}
 		proposals = append(proposals, p)
 	}
-	file := File(proposals, Topics(proposals, "", false)[0], nil)
+	file := File(proposals, Topics(proposals, "", false)[0], nil, "")
 	if got := load(t, file).Topic; got != "outbox.event.<table>" {
 		t.Errorf("topic %q", got)
 	}

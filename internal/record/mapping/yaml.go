@@ -7,8 +7,8 @@ import (
 )
 
 // File returns a walpost.yaml with the proposed tables and a topic template. Comments explain the guesses.
-// allow is the configured topics.allow, which a template without a prefix requires.
-func File(tables []*Proposal, topic Topic, allow []string) string {
+// allow is the configured topics.allow, which a template without a prefix requires. order is a result of GuessOrder.
+func File(tables []*Proposal, topic Topic, allow []string, order string) string {
 	var b strings.Builder
 	line := func(indent int, text, comment string) {
 		b.WriteString(strings.Repeat(" ", indent) + text)
@@ -19,6 +19,9 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 	}
 	line(0, "# Proposed by walpost init from the names and types of the columns. Check the guesses.", "")
 	line(0, "postgres:", "")
+	if order != "" {
+		line(2, "snapshot_order: "+config.YAMLText(order), "guessed, so that retried rows are not sent last; "+OrderCaveat)
+	}
 	line(2, "tables:", "")
 	for _, p := range tables {
 		t := p.Table

@@ -14,12 +14,13 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
 )
 
 // olderRowsWarnings reports what the relay's first start would do with rows that an earlier relay has published or cancelled.
 func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) []*slot.Error {
-	if !olderRowsAreOpen(ctx, conn, cfg, def) {
+	if rows.PlanOf(cfg, def) == nil || !olderRowsAreOpen(ctx, conn, cfg, def) {
 		return nil
 	}
 	condition, err := mapping.SnapshotCondition(ctx, conn, cfg, def)
@@ -63,7 +64,7 @@ func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *slot.Definition
 	if sampleHas(ctx, conn, def, condition+" is not true") {
 		list = append(list, tableProblem(
 			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),
-			"check that the other rows are already published or cancelled, and stop the old relay before the first run. "+
+			"check that the other rows are already published or cancelled, and that the old relay stops before the slot is created. "+
 				"A row that is updated after the slot's creation is published regardless"))
 	}
 	if waiting, _ := mapping.GuessWaiting(ctx, conn, def, ""); waiting != "" && hasSettledRow(ctx, conn, def, condition, waiting) {

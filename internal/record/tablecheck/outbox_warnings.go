@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -23,6 +24,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 			"make it an ordinary column that the application or a BEFORE INSERT trigger fills")
 	}
 	warned := make(map[string]bool)
+	hasOldRelay := false
 	for _, table := range tables {
 		first := len(list)
 		t, _ := cfg.Postgres.Table(table.Schema, table.Name)
@@ -37,8 +39,16 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 					"correct the headers of the table in the configuration, or add the column")
 			}
 		}
-		list = append(list, MappingWarnings(ctx, conn, cfg, def)...)
+		older := olderRowsWarnings(ctx, conn, cfg, def)
+		hasOldRelay = hasOldRelay || len(older) > 0
+		list = slices.Concat(list, MappingWarnings(ctx, conn, cfg, def), older)
 		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)
+	}
+	if hasOldRelay {
+		if order := mapping.GuessOrder(ctx, conn, cfg, tables); order != "" {
+			warn("the outbox has no sequence column, so a snapshot can send the rows that the old relay has retried or claimed after newer ones",
+				"set postgres.snapshot_order: "+config.YAMLText(order)+"; "+mapping.OrderCaveat)
+		}
 	}
 	counts, _ := CountUpdates(ctx, conn, cfg, tables)
 	if updated := UpdateWarning(ctx, conn, counts); updated != nil {

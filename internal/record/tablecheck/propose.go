@@ -43,13 +43,17 @@ func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config, nam
 		}
 		proposals, proposed.Postgres.Tables = append(proposals, p), append(proposed.Postgres.Tables, p.Table)
 	}
+	var order string
+	if slices.ContainsFunc(proposed.Postgres.Tables, func(t config.Table) bool { return t.SnapshotCondition != "" }) {
+		order = mapping.GuessOrder(ctx, conn, cfg, names)
+	}
 	for _, topic := range mapping.Topics(proposals, cfg.Topic, keepTopic) {
 		proposed.Topic = topic.Template
 		if strings.Contains(topic.Template, "<") {
 			topic.Map = cfg.Topics.Map
 		}
 		if err = publishable(&proposed, defs); err == nil {
-			return mapping.File(proposals, fitToRows(ctx, conn, &proposed, topic, keepTopic), cfg.Topics.Allow), nil
+			return mapping.File(proposals, fitToRows(ctx, conn, &proposed, topic, keepTopic), cfg.Topics.Allow, order), nil
 		}
 	}
 	return "", err

@@ -105,7 +105,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		list = append(list, nullable)
 	}
 	list = slices.Concat(list, topicWarnings(cfg, def, plan), Notes(cfg, def))
-	list = slices.Concat(list, delayWarnings(ctx, conn, def), olderRowsWarnings(ctx, conn, cfg, def), cloudEventsWarnings(ctx, conn, cfg, def, plan))
+	list = slices.Concat(list, delayWarnings(ctx, conn, def), cloudEventsWarnings(ctx, conn, cfg, def, plan))
 	entry, _ := cfg.Postgres.Table(def.Schema, def.Name)
 	for _, h := range entry.Headers {
 		if meant := meantHeader(h.Name); meant != "" {
