@@ -105,6 +105,9 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
 	if len(result.Deleting) == 0 {
 		a.noteSettle(cmd, f)
 	}
+	if result.HistoryEnd != nil {
+		result.HistoryHint = historyHint(cmd, *result.HistoryEnd)
+	}
 	if err := a.printVerified(result); err != nil || result.Proven() {
 		return err
 	}
@@ -112,6 +115,18 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
 		return cli.SilentExit(cli.Usage)
 	}
 	return cli.SilentExit(cli.Findings)
+}
+
+// historyHint repeats the operator's comparison from a later time.
+func historyHint(cmd *cobra.Command, from time.Time) *problem.Remedy {
+	kept := pflag.NewFlagSet("", pflag.ContinueOnError)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "from" {
+			kept.AddFlag(f)
+		}
+	})
+	again := walpost.VerifyFrom.With(from.Format(time.RFC3339Nano)).For(repeatFlags(cmd, kept))
+	return problem.Do("if another relay has published the rows that are older than the slot, leave them out: %s", again)
 }
 
 // mendFinding says what to do about one. refill and pending are RecoverFirst and PendingHint of the result.
@@ -365,6 +380,7 @@ type reportVerified struct {
 	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
 	Deleting    []string             `json:"application_deletes_from,omitempty"` // tables: with one, nothing is proven
 	LeftOut     []string             `json:"tables_left_out,omitempty"`          // likewise
+	HistoryEnd  *time.Time           `json:"history_ends_at,omitempty"`          // a --from that leaves out what another relay may have published
 	Text        string               `json:"text"`
 }
 
@@ -395,7 +411,7 @@ func (a *app) verifiedJSON(r *verify.Report, refill bool, pending *problem.Remed
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
-		LeftOut: r.LeftOut.Strings(),
+		LeftOut: r.LeftOut.Strings(), HistoryEnd: r.HistoryEnd,
 	}
 	if !r.From.IsZero() {
 		out.From = new(r.From.UTC())

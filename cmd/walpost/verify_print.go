@@ -47,7 +47,7 @@ func (a *app) printVerified(result *verifycmd.Result) error {
 	if err := a.printFixes(fixes, replay == ""); err != nil || replay == "" {
 		return err
 	}
-	return a.printReplay(r, replay)
+	return a.printReplay(result, replay)
 }
 
 // printFindings prints the table of findings, if there are any.
@@ -108,8 +108,8 @@ func (a *app) printFixes(fixes []fix, firstIsNext bool) error {
 	return err
 }
 
-// printReplay prints the command that republishes the missing or wrong events as the next step.
-func (a *app) printReplay(r *verify.Report, replay string) error {
+// printReplay prints the command that republishes the missing or wrong events as the next step, unless HistoryHint comes first.
+func (a *app) printReplay(r *verifycmd.Result, replay string) error {
 	wrong := r.Counts[verify.Changed] + r.Counts[verify.WrongKey] + r.Counts[verify.WrongTopic]
 	what := "the missing or wrong events, after the topics' existing records"
 	if n := wrong + r.Counts[verify.Missing]; n > verify.MostReplayed {
@@ -119,6 +119,9 @@ func (a *app) printReplay(r *verify.Report, replay string) error {
 	if wrong > 0 {
 		a.Note("after a restore or a failover, do not replay an event whose record has the header " + sink.ReplacedHeader + ": an operator has replaced it")
 		condition = "if a key or topic was changed by mistake, revert that and verify again; otherwise "
+	}
+	if r.HistoryHint != nil {
+		condition = a.WithFlags(r.HistoryHint) + "\nOtherwise: " + condition
 	}
 	_, err := fmt.Fprintf(cli.Verbatim(a.Stdout), "Next: %spublish %s:\n%s\n", condition, what, replay)
 	return err

@@ -96,6 +96,8 @@ type Result struct {
 	Source source.Source
 	// PendingHint names the command that publishes the pending events, if there are any.
 	PendingHint *problem.Remedy
+	// HistoryHint names the command that verifies from HistoryEnd on, or is nil.
+	HistoryHint *problem.Remedy
 }
 
 // Proven reports whether every event is known to be in Kafka.

@@ -188,6 +188,7 @@ func (r *comparison) addReplay(ctx context.Context, f Finding) error {
 		f.row.order = f.Time.UnixMicro()
 	}
 	r.report.add(f, r.Limit)
+	r.history.add(f.Kind, f.Time)
 	return err
 }
 
@@ -203,6 +204,7 @@ func (r *comparison) examine(ctx context.Context) error {
 		r.report.Counts[Unknown] += more
 	}
 	r.report.nameOldest(r.Limit)
+	r.report.HistoryEnd = r.history.end()
 	for i := range r.report.Findings {
 		f := &r.report.Findings[i]
 		if f.Offset >= 0 || f.Table != "" || f.Kind == Unbalanced || f.Kind == Unproven {

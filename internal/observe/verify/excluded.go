@@ -12,11 +12,12 @@ import (
 // firstRunSQL finds the entry in which the slot's first relay recorded its routing.
 const firstRunSQL = `select min(at) from walpost.operator_log where slot = $1 and command = 'walpost run'`
 
-// readSnapshotConditions loads the tables' conditions and, if there are any, the time of the relay's first start.
+// readSnapshotConditions loads the tables' conditions and the time of the relay's first start.
 func (r *comparison) readSnapshotConditions(ctx context.Context) error {
 	if r.SnapshotCondition == nil {
 		return nil
 	}
+	r.readHistory(ctx)
 	r.conditions = make(map[uint32]string)
 	for _, def := range r.Tables {
 		condition, err := r.SnapshotCondition(ctx, def)

@@ -533,6 +533,7 @@ func (r *comparison) withoutID(s *dedup.Record, topic uint16) {
 		r.report.Other["records without an id"]++
 		return
 	}
+	r.history.add(Unknown, s.Time)
 	if r.foreigners++; len(r.foreign) < r.Limit {
 		r.foreign = append(r.foreign, Finding{Kind: Unknown, Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Key: shortened(s.Key), Time: s.Time})
 	}

@@ -142,6 +142,8 @@ type Report struct {
 	Replay []string
 	// Overwrite says that some of these events are to be the last of their keys in compacted topics.
 	Overwrite bool
+	// HistoryEnd is the From that leaves out the rows which another relay may have published, or nil if none is a finding.
+	HistoryEnd *time.Time
 	// Other counts the records that were not compared and are no finding, by what they are.
 	Other map[string]int64
 

@@ -107,6 +107,7 @@ type comparison struct {
 
 	conditions map[uint32]string // the results of SnapshotCondition, by OID
 	firstRun   *time.Time        // when the slot's first relay started, if that is known
+	history    history
 
 	ofRows     int       // so many of the first names are topics of rows
 	foreign    []Finding // the first records without an id that are findings
