@@ -18,6 +18,7 @@
 //	relay_test.go        starting and stopping the relay
 //	application_test.go  the writers
 //	consumer_test.go     the consumer
+//	old_relay_test.go    an application's own outbox and hand-written relay
 //	incidents_test.go    faults and variations that several pages need
 //	outcome_test.go      status, and the final check
 package recipes
