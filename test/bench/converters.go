@@ -62,7 +62,12 @@ func (r *rig) drainFormat(ctx context.Context, j job, d *Drain, f format) error 
 	if j.consumer == f.debezium {
 		return r.drainDebezium(ctx, j, d, more)
 	}
-	return r.drainKafka(ctx, j, d, func(name string) (*walpost, error) { return r.startConnector(ctx, j, name, more) })
+	return r.drainKafka(ctx, j, d, func(name string) (*walpost, error) {
+		if j.consumer == f.otherName() {
+			return r.otherBuild().startConnector(ctx, j, name, more)
+		}
+		return r.startConnector(ctx, j, name, more)
+	})
 }
 
 // startConnector runs the product with a connector's configuration.

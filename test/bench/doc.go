@@ -43,7 +43,8 @@
 // -other BINARY compares this build with another one. Both drain each backlog into
 // the same Kafka in every round, and the ratios of their rates and CPU times are
 // printed with a standard error. Use it to judge a change: two separate runs of the
-// bench can differ by more than a tenth on a shared machine.
+// bench can differ by more than a tenth on a shared machine. With -files, both run each
+// connector file instead, on one table and on 100 partitions, and this build may use 1.05 of the other's CPU time.
 //
 // -json writes everything, with the machine and the commit; results worth keeping are in
 // test/bench/results. -chart draws them. -quick -baseline FILE runs small backlogs

@@ -37,7 +37,7 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		CPU: nan(), WalSender: nan(), Peak: memory{nan(), nan()}, Mallocs: nan(), Requests: nan(),
 	}
 	for _, f := range formats {
-		if j.consumer == f.walpost || j.consumer == f.debezium {
+		if j.consumer == f.walpost || j.consumer == f.debezium || j.consumer == f.otherName() {
 			err := r.drainFormat(ctx, j, &d, f)
 			return d, err
 		}

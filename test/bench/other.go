@@ -59,23 +59,28 @@ type Factor struct {
 // compareBuilds compares the two builds in each phase that has at least two rounds of both.
 func compareBuilds(drains []Drain) (list []Paired) {
 	for _, phase := range phases {
-		own := make(map[int]*Drain)
-		for i := range drains {
-			if d := &drains[i]; d.Phase == phase && d.Consumer == byKafka {
-				own[d.Round] = d
-			}
-		}
-		var rates, cpus []float64
-		for i := range drains {
-			if d := &drains[i]; d.Phase == phase && d.Consumer == byOther {
-				rates, cpus = append(rates, own[d.Round].wholeRate()/d.wholeRate()), append(cpus, own[d.Round].CPU/d.CPU)
-			}
-		}
-		if len(rates) > 1 {
-			list = append(list, Paired{Phase: phase, Rounds: len(rates), Rate: factorOf(rates), CPU: factorOf(cpus)})
+		if paired := pairDrains(drains, phase, byKafka, byOther); paired.Rounds > 1 {
+			list = append(list, paired)
 		}
 	}
 	return list
+}
+
+// pairDrains compares the drains of two consumers in one phase, round by round.
+func pairDrains(drains []Drain, phase, this, other string) Paired {
+	own := make(map[int]*Drain)
+	for i := range drains {
+		if d := &drains[i]; d.Phase == phase && d.Consumer == this {
+			own[d.Round] = d
+		}
+	}
+	var rates, cpus []float64
+	for i := range drains {
+		if d := &drains[i]; d.Phase == phase && d.Consumer == other {
+			rates, cpus = append(rates, own[d.Round].wholeRate()/d.wholeRate()), append(cpus, own[d.Round].CPU/d.CPU)
+		}
+	}
+	return Paired{Phase: phase, Rounds: len(rates), Rate: factorOf(rates), CPU: factorOf(cpus)}
 }
 
 func factorOf(ratios []float64) Factor {
