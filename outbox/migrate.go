@@ -126,7 +126,7 @@ func migrate(ctx context.Context, db database, objects []object, dry bool) (Migr
 		}
 		report.Steps = append(report.Steps, step)
 	}
-	if dry {
+	if dry || !report.Changed() { // a refused upgrade must not leave the schema walpost behind
 		return report, nil
 	}
 	if err := tx.commit(ctx); err != nil {

@@ -163,6 +163,22 @@ func TestConsumerOnVersion10(t *testing.T) {
 	b.expect("stale", `select reason from consumer_failures`)
 }
 
+// TestRefusedUpgradeLeavesNoSchema checks that a consumer does not come to own the schema that "walpost init" needs.
+func TestRefusedUpgradeLeavesNoSchema(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	for _, step := range must(SchemaOptions{Parts: Consumption}.objects())[0].steps[:11] {
+		testkit.Exec(t, dsn, text(step))
+	}
+	conn := testkit.Connect(t, dsn)
+	must(conn.Exec(t.Context(), fmt.Sprintf(`create role %[1]s; grant all on database %[2]s to %[1]s;
+		grant all on all tables in schema public to %[1]s; set role %[1]s`, testkit.Unique("billing"), conn.Config().Database)))
+	must(0, must(NewConsumer(conn, ConsumerOptions{Name: "billing"})).Join(t.Context(), "billing"))
+	if got := must(scanText(conn.QueryRow(t.Context(), `select count(*)::text from pg_namespace where nspname = 'walpost'`))); got != "0" {
+		t.Error("the consumer has created the schema walpost")
+	}
+}
+
 // TestSkipOfRetriedEventNamesRetryFor starts on version 11, which Join upgrades.
 func TestSkipOfRetriedEventNamesRetryFor(t *testing.T) {
 	t.Parallel()
