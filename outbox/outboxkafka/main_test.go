@@ -102,7 +102,7 @@ func (r *rig) publish(records ...kafka.Message) {
 		r.again("publish", func() error {
 			var list []kafka.Record // made for each attempt: sending consumes keys and values
 			for _, m := range messages {
-				list = append(list, kafka.Record{Key: kafka.NewBytes(m.Key), Value: kafka.NewBytes(m.Value), Headers: m.Headers})
+				list = append(list, kafka.Record{Time: m.Time, Key: kafka.NewBytes(m.Key), Value: kafka.NewBytes(m.Value), Headers: m.Headers})
 			}
 			response, err := r.client.Produce(r.Context(), &kafka.ProduceRequest{
 				Topic: r.topic, Partition: p, RequiredAcks: kafka.RequireAll, Compression: r.compression, Records: kafka.NewRecordReader(list...),

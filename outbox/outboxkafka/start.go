@@ -3,6 +3,7 @@ package outboxkafka
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/walpost/walpost/outbox"
 )
@@ -59,7 +60,7 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 }
 
 // rewindWithoutBookmark returns to the consumer's registration if the database has never seen the partition, as after the
-// restore of an older backup. A fresh database rewinds nothing, because its registration is newer than the committed records.
+// restore of an older backup. A fresh database rewinds nothing if its registration is newer than the committed records.
 func (f *fetcher) rewindWithoutBookmark(ctx context.Context) error {
 	since, err := f.runner.consumer.UnreadSince(ctx, f.topic, int32(f.partition))
 	if err != nil {
@@ -70,7 +71,13 @@ func (f *fetcher) rewindWithoutBookmark(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		f.next = min(f.next, offset)
+		postdated, err := f.queryOffsetAt(ctx, time.Now(), f.next)
+		if err != nil {
+			return err
+		}
+		if offset < postdated { // a timestamp in the future does not show when its record was written
+			f.next = min(f.next, offset)
+		}
 	}
 	f.log.WarnContext(ctx, "the database has no copy of the group's offset", "offset", f.groupOffset.next, "start", f.next,
 		"hint", "if the database was restored or replaced, and lacks the effects of records before this start, stop the group and reset its offsets")

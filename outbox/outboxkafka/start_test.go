@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/internal/testkit"
@@ -90,6 +91,21 @@ func TestResetWithTheMarkIsUndone(t *testing.T) {
 	r.setOffsetsWith(m.opt.commitMark(), 5)
 	r.consumeTo(6, Options{})
 	r.check(6)
+}
+
+func TestPostdatedRecordDoesNotRewindAFreshDatabase(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	records := r.some(1, 3)
+	records[0].Time = time.Now().Add(30 * time.Minute)
+	for _, record := range records {
+		r.publish(record)
+	}
+	r.consumeTo(3, Options{})
+	r.exec("select reset_consumer(consumer) from consumer_groups")
+	r.publish(r.some(4, 4)...)
+	r.consumeTo(4, Options{})
+	r.check(4)
 }
 
 // TestStartWithoutBookmark forgets the processed events of three partitions, so that any rewind has effects.
