@@ -135,7 +135,7 @@ func (p *planner) planGrants() error {
 	for _, role := range p.Writers {
 		step := grantStep("writer", role, writerGrants(p.Desired, role))
 		if p.Source != Messages && len(p.Tables) > 0 {
-			step.Note = "an ORM model needs a further grant on each outbox, which lets the role read all events and set their time " +
+			step.Note = "an ORM model needs a further grant on each outbox, which lets the role read all events and set any column that it names " +
 				"(see docs/contract.md#orm-models): " + p.ormGrant(p.Tables[0], role)
 			step.comment += "\nNote: " + step.Note
 		}
