@@ -118,7 +118,10 @@ func (g *generated) reshape(d dice, add func(string, ...string) string, fields [
 		if one.sql == "integer" || one.sql == "bigint" || one.sql == "smallint" || one.sql == "boolean" || one.sql == "real" || one.sql == "double precision" {
 			return add("Cast$Value", "spec", one.name+":"+pick(d, "string", "int8", "int32", "int64", "float32", "float64", "boolean")), without(one.name)
 		}
-		return add("Cast$Value", "spec", "payload:string"), fields
+		if sql := g.columns[payloadColumn].kind.sql; !g.expanded && sql != "point" && sql != "text[]" { // structs and arrays cannot be cast
+			return add("Cast$Value", "spec", "payload:string"), fields
+		}
+		fallthrough
 	case 7:
 		return add("Flatten$Value", "delimiter", "_"), nil
 	default:

@@ -155,6 +155,7 @@ func compare(c *corpus, r *run, failed bool) []difference {
 			case i >= len(w) && r.lane:
 				r.behind++
 			case i >= len(w) && (c.crashed() || strings.HasPrefix(name, heartbeats)): // how many come depends on the time
+			case i >= len(w) && r.held && strings.Contains(c.outcome.Message, "change event producer"): // Debezium drops its queue
 			case i >= len(w):
 				diffs = append(diffs, difference{fmt.Sprintf("%s: record %d is too many", name, i), nil, &g[i]})
 			default:

@@ -25,6 +25,16 @@ func TestCorpora(t *testing.T) {
 	testkit.DependOn(t, "../..")
 	all, err := loadAll("testdata", nil)
 	must.OK(t, err)
+	versions, err := os.ReadDir("versions")
+	must.OK(t, err)
+	for _, version := range versions {
+		others, err := loadAll(filepath.Join("versions", version.Name()), nil)
+		must.OK(t, err)
+		for _, c := range others {
+			c.name = version.Name() + "/" + c.name
+		}
+		all = append(all, others...)
+	}
 	ctx := testkit.Context(t)
 	binary, err := testkit.BuildIn(ctx, t.TempDir(), "cmd/walpost")
 	must.OK(t, err)

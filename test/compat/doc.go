@@ -11,6 +11,9 @@
 //
 // With -debezium VERSION another one runs than that of the corpora. With -golden, walpost behaves as that one.
 //
+// Random configurations have irregular rows, snapshots and migrations, and every second one expands its
+// payloads. With -keep DIR, Debezium's results are saved, so that -golden DIR reruns walpost alone.
+//
 // # A corpus
 //
 // A corpus is a table, rows, a connector's configuration, and what Debezium put
@@ -18,7 +21,8 @@
 // starts), rows.sql (once its slot is active), connector.json, outcome.json (the
 // task's state at the end, with its error) and records.jsonl; or one file of the
 // same parts in testdata, where keys and values are text as far as they are text.
-// Topics have 12 partitions.
+// Topics have 12 partitions. At a line "-- catch up" in rows.sql, the run waits for the relay.
+// The folder versions has the results of other versions, where they differ from those in testdata.
 //
 // # What is compared
 //
@@ -32,6 +36,7 @@
 //     records of a topic are compared in the order of their event ids
 //   - positions and times of the run in a logical message's value
 //   - the time in a heartbeat, and how many come: as many as the run has had time for
+//   - before Debezium 3.8, what varies between its runs in an expanded array (variation.go)
 //
 // Where Debezium's task fails, walpost has to refuse the configuration or to hold
 // at the row, and to say why; what it has published until then has to be what

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -34,8 +35,11 @@ type row struct {
 	existing bool // written before the connector starts
 }
 
-// payloadColumn is the index of the payload among the columns.
-const payloadColumn = 4
+// The indexes of two columns that every generated table has.
+const (
+	keyColumn     = 2
+	payloadColumn = 4
+)
 
 const (
 	stringConverter = "org.apache.kafka.connect.storage.StringConverter"
@@ -125,7 +129,7 @@ func (g *generated) registered(d dice, role string) {
 	g.set(d, option+"as-confluent", "", "true", "false")
 	g.set(d, option+"use-id", "", "", "contentId", "globalId")
 	g.set(d, option+"artifact.group-id", "", "", "shop")
-	if g.config[role+".converter"] == avroConverter {
+	if role == "value" && g.config[role+".converter"] == avroConverter && d.one(2) { // these strategies need a struct
 		g.set(d, option+"artifact-resolver-strategy", "", "", "io.apicurio.registry.serde.avro.strategy.TopicRecordIdStrategy", "io.apicurio.registry.serde.avro.strategy.RecordIdStrategy")
 	}
 }
@@ -135,10 +139,26 @@ func (g *generated) structured(role string) bool {
 	return g.config[role+".converter"] != stringConverter
 }
 
+// uses reports whether the key or the value has a converter.
+func (g *generated) uses(converter string) bool {
+	return g.config["key.converter"] == converter || g.config["value.converter"] == converter
+}
+
+// notInAvro matches a character that Avro does not allow in a name.
+var notInAvro = regexp.MustCompile(`\W`)
+
+// usable returns a name with which the converters work, so that the run does not end at its first row.
+func (g *generated) usable(name string) string {
+	if g.uses(avroConverter) {
+		return notInAvro.ReplaceAllString(name, "_")
+	}
+	return name
+}
+
 func (g *generated) field(d dice, option, usual string) string {
 	name := usual
 	if d.one(3) {
-		name = pick(d, usual+"_x", strings.ToUpper(usual), "the "+usual, usual+"ü")
+		name = g.usable(pick(d, usual+"_x", strings.ToUpper(usual), "the "+usual, usual+"ü"))
 		g.config[routerPrefix+option] = name
 	}
 	return name
@@ -155,7 +175,7 @@ func (g *generated) outbox(d dice) {
 	g.columns = append(g.columns, column{name: g.field(d, "table.field.event.id", "id"), kind: id, rest: "primary key"})
 
 	route := kind{sql: pick(d, "text", "varchar(255)", "note")}
-	types := []string{"Order", "User", "a.b-c_D", "X-1"}
+	types := []string{pick(d, "Order", "User"), pick(d, "Order", "a.b-c_D", "X-1")}
 	g.columns = append(g.columns, column{
 		name: g.field(d, "route.by.field", "aggregatetype"), kind: route, rest: "not null",
 		fix: func(d dice) string { return quote(pick(d, types...)) },
@@ -172,6 +192,9 @@ func (g *generated) outbox(d dice) {
 	}
 
 	key := find(pick(d, "text", "text", "varchar(40)", "uuid", "integer", "bigint", "char(5)", "numeric(10,2)", "timestamp", "mood"))
+	if key.sql == "timestamp" && !g.structured("key") && g.config["time.precision.mode"] == "connect" {
+		key = find("text") // walpost refuses to print a time in the zone of Debezium's JVM
+	}
 	keys := make([]string, 6)
 	for i := range keys {
 		keys[i] = key.value(d)
@@ -194,6 +217,9 @@ func (g *generated) outbox(d dice) {
 		rest = `default '{"d": 1}'`
 	}
 	g.columns = append(g.columns, column{name: g.field(d, "table.field.event.payload", "payload"), kind: payload, rest: rest})
+	if g.uses(extConverter) { // it fails at a null key or value
+		g.columns[keyColumn].rest, g.columns[payloadColumn].rest = "not null", "not null"
+	}
 	if g.expanded {
 		g.expansion(d)
 	}
@@ -223,12 +249,13 @@ func (g *generated) extras(d dice) {
 	if g.config["header.converter"] == stringConverter {
 		// What depends on the JVM is refused: the address of a byte array, and the text
 		// of a time in the zone that the JVM is in.
-		list = slices.DeleteFunc(list, func(k kind) bool { return strings.HasPrefix(k.sql, "bit") || k.sql == "point" })
+		list = slices.DeleteFunc(list, func(k kind) bool { return strings.HasPrefix(k.sql, "bit") || k.sql == "point" || k.sql == "numeric" })
 		if g.config["time.precision.mode"] == "connect" {
 			delete(g.config, "time.precision.mode")
 		}
 	}
 	for _, name := range names[:d.IntN(9)] {
+		name = g.usable(name)
 		c := column{name: name, kind: pick(d, list...), rest: pick(d, "", "", "not null")}
 		if c.rest == "" && d.one(4) {
 			c.rest = "default " + c.kind.value(d)
@@ -239,11 +266,11 @@ func (g *generated) extras(d dice) {
 			placement = "envelope"
 		}
 		if placement != "" {
-			g.places = append(g.places, name+":"+placement+pick(d, "", "", ":alias "+name))
+			g.places = append(g.places, name+":"+placement+pick(d, "", "", ":"+g.usable("alias "+name)))
 		}
 	}
 	if d.one(4) {
-		keyless := !strings.Contains(g.columns[2].rest, "not null")
+		keyless := !strings.Contains(g.columns[keyColumn].rest, "not null")
 		g.columns = append(g.columns, column{name: "part", kind: kind{sql: "integer"}, fix: func(d dice) string {
 			if d.one(2) && !keyless { // with neither, the partition is the producer's choice
 				return "null"

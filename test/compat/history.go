@@ -11,7 +11,7 @@ func (g *generated) alter(d dice) string {
 	for i := range g.columns {
 		c := &g.columns[i]
 		// The id, the route and the key keep their constraints, and so do the columns with fixed values.
-		if i <= 2 || c.kind.value == nil || d.one(3) {
+		if i <= keyColumn || c.kind.value == nil || d.one(3) || i == payloadColumn && g.uses(extConverter) {
 			continue
 		}
 		action := "alter " + ident(c.name)

@@ -152,7 +152,7 @@ func (p *peer) run(ctx context.Context, l *lane, in *corpus, expect expectation)
 // follow writes the rows, and waits for the connector after each stage.
 func (p *peer) follow(ctx context.Context, l *lane, d *database, name string, stages []string, expect expectation) error {
 	awaitUnlessFailed := func(what string, cond func() (bool, error)) error {
-		return testkit.AwaitFor(ctx, patience, 300*time.Millisecond, what, func() (bool, error) {
+		return testkit.AwaitFor(ctx, patience, 500*time.Millisecond, what, func() (bool, error) {
 			if done, err := cond(); done || err != nil {
 				return done, err
 			}

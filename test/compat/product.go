@@ -116,8 +116,11 @@ func (p *product) follow(ctx context.Context, l *lane, d *database, w *walpost, 
 		}
 		return r.refused
 	}
-	err := testkit.AwaitFor(ctx, patience, 100*time.Millisecond, "walpost to read its slot", func() (bool, error) {
+	err := testkit.AwaitFor(ctx, patience, 200*time.Millisecond, "walpost to read its slot", func() (bool, error) {
 		if ended() {
+			return true, nil
+		}
+		if _, held := w.holds(ctx); held { // at a row of the snapshot
 			return true, nil
 		}
 		return d.streaming(ctx)
@@ -137,7 +140,7 @@ func (p *product) follow(ctx context.Context, l *lane, d *database, w *walpost, 
 		if err != nil {
 			return nil, err
 		}
-		err = testkit.AwaitFor(ctx, patience, 100*time.Millisecond, "walpost to confirm everything", func() (bool, error) {
+		err = testkit.AwaitFor(ctx, patience, 200*time.Millisecond, "walpost to confirm everything", func() (bool, error) {
 			if ended() {
 				return true, nil
 			}
@@ -151,22 +154,18 @@ func (p *product) follow(ctx context.Context, l *lane, d *database, w *walpost, 
 		if err != nil {
 			return nil, errors.Join(err, errors.New(proc.Tail(w.file("walpost.log"), 15)))
 		}
-		count, err := l.count(ctx)
+		if r.held {
+			r.records, err = l.quiet(ctx, settled)
+		} else {
+			r.records, err = l.records(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}
-		r.counts = append(r.counts, count)
+		r.counts = append(r.counts, len(r.records))
 		if r.stopped() {
 			break
 		}
-	}
-	if r.refused || !r.held {
-		r.records, err = l.records(ctx)
-	} else {
-		r.records, err = l.quiet(ctx, settled)
-	}
-	if err != nil {
-		return nil, err
 	}
 	if !r.refused && !r.held {
 		if err := w.stop(ctx); err != nil {

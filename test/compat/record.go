@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/walpost/walpost/internal/testkit/topic"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // record is one on Kafka. A nil key or value is Kafka's null.
@@ -68,11 +68,11 @@ func (r *record) id() string {
 	return string(value)
 }
 
-func fromKafka(list []topic.Record) []record {
+func fromKafka(list []*kgo.Record) []record {
 	records := make([]record, len(list))
 	for i, r := range list {
 		records[i] = record{
-			Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Time.UnixMilli(), Key: r.Key, Value: r.Value,
+			Topic: r.Topic, Partition: int(r.Partition), Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value,
 			Headers: []header{},
 		}
 		for _, h := range r.Headers {

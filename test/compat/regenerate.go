@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+
+	"github.com/walpost/walpost/internal/testkit/debezium"
 )
 
 // placeholder stands for a run's id in a file, so that recording again changes
@@ -17,7 +20,16 @@ func (o *options) runRegenerate(ctx context.Context, dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	s, err := startServers(ctx, o.pg, min(o.lanes, len(all)), o.log)
+	// Debezium 1.x has other keys, and so corpora of its own.
+	all = slices.DeleteFunc(all, func(c *corpus) bool { return isBefore(c.outcome.Debezium, 2) && !isBefore(o.debezium, 2) })
+	lanes := min(o.lanes, len(all))
+	if lanes == 0 {
+		return errors.New("these corpora need -debezium " + debezium.LastOfOne)
+	}
+	if isBefore(o.debezium, 2, 4) { // it has no custom.metric.tags
+		lanes = 1
+	}
+	s, err := startServers(ctx, o.pg, lanes, o.log)
 	if err != nil {
 		return err
 	}

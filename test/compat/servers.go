@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,13 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
-
-// partitions that a topic gets when it is first written.
-const partitions = "12"
 
 // servers are one PostgreSQL, and a Kafka for each lane: configurations name their
 // topics, so a Kafka serves one run at a time, and is empty before each.
@@ -27,8 +21,6 @@ type servers struct {
 	lanes []*lane
 	log   func(format string, args ...any)
 }
-
-type lane struct{ kafka *kafkaserver.Cluster }
 
 func startServers(ctx context.Context, major, lanes int, log func(string, ...any)) (_ *servers, err error) {
 	s := &servers{log: log}
@@ -43,22 +35,14 @@ func startServers(ctx context.Context, major, lanes int, log func(string, ...any
 	if err != nil {
 		return nil, err
 	}
-	started := make([]*lane, lanes)
-	var group errgroup.Group
-	for i := range started {
-		group.Go(func() error {
-			kafka, err := kafkaserver.Start(ctx, kafkaserver.Options{
-				AutoCreateTopics: true, Log: log, Settings: map[string]string{"num.partitions": partitions},
-			})
-			if err == nil {
-				started[i] = &lane{kafka}
-			}
-			return err
-		})
+	for range lanes {
+		l, err := startLane(ctx, log)
+		if err != nil {
+			return nil, err
+		}
+		s.lanes = append(s.lanes, l)
 	}
-	err = group.Wait()
-	s.lanes = slices.DeleteFunc(started, func(l *lane) bool { return l == nil })
-	return s, err
+	return s, nil
 }
 
 // inLanes calls do for each index below n, with one call at a time in each lane. The first error ends it.
@@ -81,79 +65,13 @@ func (s *servers) inLanes(ctx context.Context, n int, do func(ctx context.Contex
 func (s *servers) close() error {
 	var errs []error
 	for _, l := range s.lanes {
+		l.client.Close()
 		errs = append(errs, l.kafka.Close())
 	}
 	if s.pg != nil {
 		errs = append(errs, s.pg.Close())
 	}
 	return errors.Join(errs...)
-}
-
-func (l *lane) brokers() []string { return l.kafka.Addr() }
-
-// records are all that are there. A starved broker may not answer in time.
-func (l *lane) records(ctx context.Context) ([]record, error) {
-	return patiently(ctx, l.read)
-}
-
-// count returns the number of records without reading them.
-func (l *lane) count(ctx context.Context) (int, error) {
-	return patiently(ctx, func(ctx context.Context) (int, error) {
-		names, err := topic.List(ctx, l.brokers())
-		total := 0
-		for _, name := range names {
-			n, err := topic.Count(ctx, l.brokers(), name)
-			if err != nil {
-				return 0, err
-			}
-			total += int(n)
-		}
-		return total, err
-	})
-}
-
-// patiently tries a few times.
-func patiently[T any](ctx context.Context, do func(context.Context) (T, error)) (T, error) {
-	for try := 0; ; try++ {
-		once, cancel := context.WithTimeout(ctx, 10*time.Second)
-		result, err := do(once)
-		cancel()
-		if err == nil || try == 5 || ctx.Err() != nil {
-			return result, err
-		}
-	}
-}
-
-func (l *lane) read(ctx context.Context) ([]record, error) {
-	names, err := topic.List(ctx, l.brokers())
-	if err != nil {
-		return nil, err
-	}
-	var all []topic.Record
-	for _, name := range names {
-		found, err := topic.Read(ctx, l.brokers(), name)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, found...)
-	}
-	return fromKafka(all), nil
-}
-
-func (l *lane) clear(ctx context.Context) error {
-	_, err := patiently(ctx, func(ctx context.Context) (any, error) {
-		names, err := topic.List(ctx, l.brokers())
-		for _, name := range names {
-			err = errors.Join(err, topic.Delete(ctx, l.brokers(), name))
-		}
-		// The broker deletes them a moment later. A configuration that is refused at once would find their records.
-		for try := 0; err == nil && len(names) > 0 && try < 100; try++ {
-			time.Sleep(20 * time.Millisecond)
-			names, err = topic.List(ctx, l.brokers())
-		}
-		return nil, err
-	})
-	return err
 }
 
 // database is one for a single run.

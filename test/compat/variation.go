@@ -31,7 +31,7 @@ func covers(want, got json.RawMessage, level int) bool {
 	gotNames, have := membersOf(got)
 	switch {
 	case wanted == nil || have == nil:
-		return level == 0 && (have != nil && fitVaries(want) || wanted != nil && fitVaries(got))
+		return level == 0 && fitVaries(want, got)
 	case level == 0 && !slices.Equal(wantNames, gotNames), level == 1 && len(wanted) != len(have):
 		return false
 	case level > 0:
@@ -40,10 +40,31 @@ func covers(want, got json.RawMessage, level int) bool {
 	return !slices.ContainsFunc(wantNames, func(name string) bool { return !covers(wanted[name], have[name], level) })
 }
 
-// fitVaries reports whether a value is the text of a payload that some runs may expand and others not.
-func fitVaries(value json.RawMessage) bool {
+// fitVaries reports whether one side is the text of a payload that only some runs expand, the other side
+// is expanded, and got has all the data of want.
+func fitVaries(want, got json.RawMessage) bool {
 	var text string
-	return json.Unmarshal(value, &text) == nil && hasDifferingNestedValues([]byte(text))
+	switch {
+	case json.Unmarshal(want, &text) == nil:
+		want = []byte(text)
+	case json.Unmarshal(got, &text) == nil:
+		got = []byte(text)
+	}
+	var wanted, have map[string]any
+	return hasDifferingNestedValues([]byte(text)) && json.Unmarshal(want, &wanted) == nil && json.Unmarshal(got, &have) == nil && hasData(wanted, have)
+}
+
+// hasData reports whether got has every string, number and boolean of want, in the same place.
+func hasData(want, got any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		have, _ := got.(map[string]any)
+		return !slices.ContainsFunc(sortedKeys(want), func(name string) bool { return !hasData(want[name], have[name]) })
+	case []any:
+		have, _ := got.([]any)
+		return slices.EqualFunc(want, have, hasData)
+	}
+	return want == nil || want == got
 }
 
 // hasDifferingNestedValues reports whether two objects of one array have different objects or arrays in a member.

@@ -16,12 +16,12 @@
 //
 // # Supporting a new Debezium version
 //
-// Record the corpora with the new version and compare them. Only clocks, positions and
-// the version should differ; reproduce any other difference in version.go. If the
+// Record the corpora with the new version, and store the results that differ. TestCorpora
+// fails until walpost reproduces them. If the
 // connector does not start, update Kafka Connect in internal/testkit/debezium/pom.xml.
 //
 //	go run ./test/compat -debezium 3.8.0.Final -regenerate test/compat/testdata -out /tmp/new
-//	diff -r test/compat/testdata /tmp/new
+//	go run ./test/compat -import /tmp/new -unlike test/compat/testdata -out test/compat/versions/3.8.0
 //
 // List the plugin's keys, and add each new one to testdata/keys.tsv with a tab and the
 // version. TestEveryKey fails until every key has a rule.
