@@ -142,7 +142,9 @@ func fits(s, own *kafkaconnect.Schema, v kafkaconnect.Value) bool {
 		return true
 	}
 	switch s.Type {
-	case kafkaconnect.Array, kafkaconnect.Map, kafkaconnect.Struct:
+	case kafkaconnect.Array, kafkaconnect.Map: // unlike a struct, these values do not carry their own schema
+		return identity(s.Key) == identity(own.Key) && identity(s.Elem) == identity(own.Elem)
+	case kafkaconnect.Struct:
 		return identity(s) == identity(own)
 	}
 	return s.Type == own.Type && logical(s) == logical(own)
