@@ -65,7 +65,7 @@ func generate(seed int64, number, rows int, version string) *generated {
 			"transforms": "outbox", routerPrefix + "type": "io.debezium.transforms.outbox.EventRouter",
 		},
 	}
-	name := pick(d, "outboxevent", "outboxevent", "outbox_events", "Outbox", "outbox events", "out-box", "ausgänge")
+	name := pick(d, "outboxevent", "outboxevent", "outbox_events", "Outbox", "outbox events", "out-box", g.usable("ausgänge"))
 	g.table = "public." + ident(name)
 	g.config["table.include.list"] = "public." + name
 	g.modes(d)
@@ -147,10 +147,13 @@ func (g *generated) uses(converter string) bool {
 // notInAvro matches a character that Avro does not allow in a name.
 var notInAvro = regexp.MustCompile(`\W`)
 
-// usable returns a name with which the converters work, so that the run does not end at its first row.
+// usable returns a name with which Debezium works, so that the run does not end at its first row.
 func (g *generated) usable(name string) string {
 	if g.uses(avroConverter) {
 		return notInAvro.ReplaceAllString(name, "_")
+	}
+	if isBefore(g.version, 3) { // 2.5.4 garbles names that are not ASCII
+		return strings.NewReplacer("ä", "a", "ï", "i", "ü", "u").Replace(name)
 	}
 	return name
 }

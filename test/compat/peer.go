@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -29,6 +30,8 @@ type peer struct {
 	version string // of Debezium; empty: that of the corpora
 	process *debezium.Process
 	keeper  *database
+
+	requests sync.Mutex // Connect 3.6 can deadlock if one connector is created while another is deleted
 }
 
 // Debezium does not report when it has sent everything. A run waits up to lateRecords for the expected
@@ -235,6 +238,8 @@ func (e *restError) Error() string { return fmt.Sprintf("Connect answers %d: %s"
 
 // rest asks Connect about connectors.
 func (p *peer) rest(ctx context.Context, method, path string, body, into any) error {
+	p.requests.Lock()
+	defer p.requests.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	content, err := json.Marshal(body)
