@@ -126,7 +126,7 @@ func historyHint(cmd *cobra.Command, from time.Time) *problem.Remedy {
 		}
 	})
 	again := walpost.VerifyFrom.With(from.Format(time.RFC3339Nano)).For(repeatFlags(cmd, kept))
-	return problem.Do("if another relay has published the rows that are older than the slot, leave them out: %s", again)
+	return problem.Do("some of these rows are older than walpost's first start; only if another relay has published them, leave them out: %s", again)
 }
 
 // mendFinding says what to do about one. refill and pending are RecoverFirst and PendingHint of the result.
