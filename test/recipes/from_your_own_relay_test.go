@@ -68,6 +68,7 @@ func TestOwnRelayKeepingTheMarks(t *testing.T) {
 	s.stopRelay()
 	old.start()
 	s.sh(relayRole, page.Inline("walpost quarantine list"))
+	s.psql(ownerRole, page.Inline("drop publication"))
 	s.psql(ownerRole, page.Inline("drop schema"))
 	s.wantEventsInOrder(nil)
 	switchOver()
@@ -171,6 +172,9 @@ func (s *shop) wantRetentionToKeepFailedRow(config string) {
 	s.sh(ownerRole, page.Inline("walpost init"))
 	s.restartRelayWith("WALPOST_RETENTION_INTERVAL", "1s")
 	s.awaitTrue(ownerRole, `select array(select aggregate_id from outbox_events where created_at < now() - interval '72 hours') = '{given up}'`)
+	failed := query[string](s, ownerRole, `select event_id::text from outbox_events where status = 'FAILED'`)
+	s.sh(relayRole, manual.Fill(s.t, page.Inline("walpost replay"), "ID", failed))
+	s.awaitRecordOf(s.topic, failed)
 }
 
 // wantEventsInOrder waits for new writes, and checks the topic while the writers pause. It must have exactly the committed
