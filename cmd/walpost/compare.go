@@ -28,7 +28,8 @@ func newOwnCompareCommand(a *app) *cobra.Command {
 		Long: `Build walpost's records for new outbox rows, compare them with those that your running
 relay publishes, and name the settings that remove the differences. It works before init
 and changes nothing. If the table does not fit the mapping, it proposes one. The exit code
-is 3 if records differ, or if nothing could be compared.`,
+is 3 if records differ, or if nothing could be compared. For a connector's file, see
+"walpost debezium compare".`,
 		Example: `  walpost compare --table shop.events
   walpost compare --events 10000 --wait 10m -o json`,
 		Args: noArgs,
@@ -97,6 +98,10 @@ func (a *app) compareRecords(cmd *cobra.Command, args []string, opt comparecmd.O
 	if err := a.printComparison(result); err != nil {
 		return err
 	}
+	if a.Connector == nil && result.Pending > 0 {
+		a.Warn(health.Plural(result.Pending, "event")+" had no record, and could not be compared",
+			problem.Plain("unless these rows are new or waiting for a retry, check whether the old relay skips them or sends them elsewhere"))
+	}
 	return a.comparisonError(result)
 }
 
@@ -116,8 +121,8 @@ func (a *app) comparisonError(r *comparecmd.Result) error {
 		err.Text = "nothing was compared: no record of Debezium's was found for " + health.Plural(r.Pending, "event")
 		err.HintText = "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait"
 	default:
-		err.Text = "nothing was compared: there was no event to publish"
-		err.HintText = "compare while the application writes events, or increase --wait"
+		err.Text = "nothing was compared: the slot had no event to publish"
+		err.HintText = "compare while the application writes events and no long transaction is open, or increase --wait"
 	}
 	return err
 }

@@ -115,7 +115,7 @@ func ownDifferences(e *expected, r *ownRecord, paired evidence) (found []*Differ
 	for _, d := range e.differences(r.Record, digestOf(r.Value)) {
 		note := ""
 		switch {
-		case d.Kind == "header_order", d.Kind == "header" && paired == byOrder: // retries can swap a key's records
+		case d.Kind == "header_order", d.Kind == "header" && paired <= inOtherTopic: // the record may be a similar event's
 			continue
 		case d.Kind == "header" && !slices.ContainsFunc(r.Headers, func(h codec.Header) bool { return h.Name == d.Header }):
 			note = "added_header"

@@ -23,6 +23,7 @@ const (
 	byValue
 	byID
 	byKeyAndValue
+	byIDInOtherTopic // with the same value
 	byIDAndValue
 	byEquality
 )
@@ -45,7 +46,7 @@ type ownMatcher struct {
 	byKey    map[string][]*expected
 	byValue  map[uint64][]*expected
 	owners   map[Place]*expected // nil for the record of a settled event
-	contents map[uint64]bool     // the key and value of every event read, compared or not
+	contents map[uint64]bool     // the key and value of every event read, compared or not, with and without its topic
 
 	best         map[string]evidence // of each topic's pairs
 	paired       map[string]bool     // the topics with a settled pair
@@ -77,11 +78,17 @@ type ownRecord struct {
 
 func contentOf(key []byte, value uint64) uint64 { return maphash.Bytes(seed, key)*31 + value }
 
+// contentIn hashes the event's key and value with a topic.
+func (e *expected) contentIn(topic string) uint64 {
+	return contentOf([]byte(topic), 31*contentOf(e.record.Key, e.fingerprint))
+}
+
 // remember notes an event of the stream, so that its record is not taken for another event's.
 func (m *ownMatcher) remember(e *expected) {
 	m.lastCommit, m.readUntil = e.committed, e.committed
 	if len(m.contents) < maxContents {
 		m.contents[contentOf(e.record.Key, e.fingerprint)] = true
+		m.contents[e.contentIn(e.topic)] = true
 	}
 }
 
@@ -166,7 +173,10 @@ func (m *ownMatcher) weigh(e *expected, r *ownRecord) evidence {
 	switch {
 	case e.evidence() == byEquality:
 	case r.Topic != e.topic:
-		if value && (key || unique) {
+		if value && (unique || id && key) {
+			return byIDInOtherTopic
+		}
+		if value && key && r.Time.After(e.committed.Add(-grace)) {
 			return inOtherTopic
 		}
 	case key && value && areNotes(ownDifferences(e, r, byEquality)):
@@ -191,12 +201,12 @@ func (m *ownMatcher) isCredible(e *expected) bool {
 	switch found := e.evidence(); {
 	case found == unrelated:
 		return false
-	case found >= byIDAndValue:
+	case found >= byIDInOtherTopic:
 		return true
-	case found == inOtherTopic: // otherwise it is a copy, or a dead letter
-		return m.best[e.topic] <= inOtherTopic
 	case m.withIDs[e.topic] > maxChanceIDs && found != byID: // the event's own record would have its id
 		return false
+	case found == inOtherTopic: // otherwise that topic has an event with the same key and value
+		return !m.contents[e.contentIn(e.pair.Topic)]
 	case found == byKeyAndValue:
 		return true
 	case m.wasRead(e.pair.contents) || m.readUntil.Before(e.pair.found):
@@ -255,7 +265,8 @@ func (m *ownMatcher) countIf(settled func(*expected) bool) {
 func (m *ownMatcher) finish() *Result {
 	m.countIf(m.isCredible)
 	for _, e := range m.events {
-		if e.sought && !m.paired[e.topic] {
+		mayStillArrive := len(m.paired) > 0 && !m.isOverdue(e)
+		if e.sought && !m.paired[e.topic] && !mayStillArrive {
 			m.count(e, nowhere(e), newDifference("absent", "no record in this topic belongs to a new event", "a record"))
 		} else {
 			m.result.Pending++

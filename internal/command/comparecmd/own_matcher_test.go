@@ -13,9 +13,10 @@ import (
 )
 
 // compareOwn compares events with records. Each is written as "KEY VALUE [ID]", and only the key "old" has a backlog.
+// A record that begins with > is in another topic.
 func compareOwn(events, records string) *Result {
 	parse := func(text string) (r codec.Record) {
-		fields := strings.Fields(text)
+		fields := strings.Fields(strings.TrimLeft(text, " >"))
 		r = codec.Record{Key: []byte(fields[0]), Value: []byte(fields[1]), Time: commitTime}
 		if len(fields) > 2 {
 			r.Headers = []codec.Header{{Name: "id", Value: []byte(fields[2])}}
@@ -41,6 +42,9 @@ func compareOwn(events, records string) *Result {
 		for i, text := range strings.Split(records, ";") {
 			r := &dedup.Record{Record: parse(text), Topic: "orders", Home: true, Partitions: 1}
 			r.Offset = int64(i)
+			if strings.Contains(text, ">") {
+				r.Topic = "refunds"
+			}
 			m.offer("", r)
 		}
 		m.settle()
@@ -68,6 +72,10 @@ func TestPairingWithOwnRelay(t *testing.T) {
 		"another key":              {"k a; k b", "x a; x b", "key", 0, 0},
 		"equal payloads":           {"k a; l a", "old a; k a", "", 1, 1},
 		"equal payloads, with ids": {"old a 2; old a 3; old a 4; old a 5; old a 6", "old a 1; old a 3; old a 4; old a 5; old a 6", "", 4, 1},
+		"some in another topic":    {"k a 1; k b 2", "k a 1; > k b 2", "topic", 1, 0},
+		"the same without ids":     {"k a; k b", "k a; > k b", "topic", 1, 0},
+		"equal payloads elsewhere": {"k a 2; k a 3", "> k a 1; > k a 3; > k a 2", "topic", 0, 0},
+		"copy in another topic":    {"k a 1", "> k a 1; k a 1", "", 1, 0},
 		"another id column":        {"k a 1", "k a x", "header", 0, 0},
 	} {
 		if got := compareOwn(test.events, test.records); kindsOf(got) != test.want || got.Equal != test.equal || got.Pending != test.pending {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
 )
@@ -55,6 +56,9 @@ func (s *stream) next(ctx context.Context) (*decoder.Change, error) {
 		s.ended = !open
 		if open || s.err == nil {
 			return row, nil
+		}
+		if pg.IsLocked(s.err) { // a later attempt can succeed
+			return nil, s.err
 		}
 		return nil, &problem.Error{Err: s.err, Fix: problem.RemedyOf(s.err).OrElse(s.otherWay)}
 	}

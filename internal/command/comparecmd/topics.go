@@ -114,9 +114,6 @@ func (t *topics) searchElsewhere(ctx context.Context) {
 	w := t.window
 	due := time.Now().After(t.nextSearch)
 	i := slices.IndexFunc(w.events, func(e *expected) bool {
-		if t.own != nil && t.own.best[e.topic] > inOtherTopic {
-			return false
-		}
 		last := e.commit < w.confirmed || e.isRejected() && e.commit <= w.lastPaired
 		return e.sought && e.pair == nil && e.id != "" && !e.unselected && w.isOverdue(e) && (due || last)
 	})
