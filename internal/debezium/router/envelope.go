@@ -95,7 +95,7 @@ func (p *Plan) newEnvelope(payload *kafkaconnect.Schema) *kafkaconnect.Schema {
 func (p *Plan) wrap(c *decoder.Change, payload *kafkaconnect.Schema, v kafkaconnect.Value) (*kafkaconnect.Schema, kafkaconnect.Value, error) {
 	fail := func(column, text string) (*kafkaconnect.Schema, kafkaconnect.Value, error) {
 		return nil, kafkaconnect.Value{}, p.reject(c, column, text,
-			"Debezium also fails here; use the same envelope columns for all rows of a schema version and in all outbox tables")
+			"Debezium also fails here; if the table was altered, restart the relay; otherwise use the same envelope columns for all rows of a schema version and in all outbox tables")
 	}
 	if route := p.fields[p.route]; !route.value.Valid {
 		_, err := p.topic(c)
