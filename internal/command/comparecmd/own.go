@@ -33,7 +33,7 @@ const (
 	backlogTime = 2 * time.Second
 )
 
-var withoutReplication = problem.Do("without logical replication, set up polling and compare the output of %q by hand: see docs/polling.md", walpost.RunStdout)
+var withoutReplication = problem.Do("without logical replication, set up polling on a copy of the database, and compare the output of %q by hand: see docs/polling.md", walpost.RunStdout)
 
 // prepareOwn prepares the comparison with a hand-written relay, which reads a new slot.
 func (c *comparison) prepareOwn(ctx context.Context) error {
