@@ -41,13 +41,15 @@ func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error
 }
 
 // refreshPlan updates the plans after the server has described a relation.
-func (p *pump) refreshPlan(ctx context.Context, rel *decoder.Relation) error {
+func (p *pump) refreshPlan(ctx context.Context, c *decoder.Change) error {
+	rel := c.Relation
 	plan, known := p.plans[rel]
 	if !known { // the table was altered: no row comes in its older form
 		maps.DeleteFunc(p.plans, func(old *decoder.Relation, _ route.Plan) bool { return old.OID == rel.OID })
 	}
 	fromCatalog, ok := plan.(route.CatalogPlan)
-	if !ok {
+	factsAreNewer := c.Transaction != nil && c.Transaction.CommitLSN < p.backlogEnd
+	if !ok || factsAreNewer {
 		return nil
 	}
 	defer p.blocked.Store(p.blocked.Swap(true))

@@ -51,6 +51,7 @@ type pump struct {
 	newest         continuity.Transaction // the one that last belongs to, if it is one of the stream
 	proof          bool                   // newest has to come again before anything else
 	server         string                 // of the session, see slot.History
+	backlogEnd     pglogrepl.LSN          // the end of the WAL when the session began, before any of its plans
 	nextHeartbeat  time.Time
 	rejects        rejectLog
 	blocked        atomic.Bool // in Submit or holding: the stream is not read
@@ -158,6 +159,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	if left != nil && left.SystemID == stream.History().SystemID {
 		p.ownNames = p.ownNames || slot.MarkedOwnNames(left.Publication) // of rows that still wait
 	}
+	p.backlogEnd = stream.WALEnd()
 	p.blocked.Store(true)
 	err := p.term.begin(waiting, origin{history: stream.History(), walEnd: stream.WALEnd(), stored: left})
 	p.blocked.Store(false)
@@ -305,7 +307,7 @@ func (p *pump) change(waiting, delivery context.Context, c *decoder.Change) erro
 	switch c.Kind {
 	case decoder.KindRelation:
 		p.tableDescribed = true
-		return p.refreshPlan(waiting, c.Relation)
+		return p.refreshPlan(waiting, c)
 	case decoder.KindBegin:
 		if p.last.tx != 0 && c.Transaction.CommitLSN > p.last.commit {
 			return &incompleteTransactionError{missing: p.last.commit, got: c.Transaction.CommitLSN}
