@@ -24,7 +24,7 @@ func newQuarantine(t *term, kafka quarantine.Sink) *quarantine.Keeper {
 func (r *Relay) releaseQuarantine(delivery, intake context.Context) {
 	tick := time.NewTicker(quarantine.Interval)
 	defer tick.Stop()
-	var state quarantine.Releaser
+	var state quarantine.History
 	for {
 		select {
 		case <-intake.Done():

@@ -94,11 +94,11 @@ func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 		q := b.relay.nextTerm(nil).quarantine
 		in, err := q.Prepare(t.Context(), 0, 0, &sink.Quarantine{})
 		must.OK(t, err)
-		if s := q.Snapshot(); session > 0 && (s == nil || s.Events != 10) {
+		if s := b.relay.census.Snapshot(); session > 0 && (s == nil || s.Events != 10) {
 			t.Errorf("while session %d begins: %+v", session, s)
 		}
 		must.OK(t, q.Begin(t.Context(), in))
-		if s := q.Snapshot(); s == nil || s.Events != 10 {
+		if s := b.relay.census.Snapshot(); s == nil || s.Events != 10 {
 			t.Errorf("when session %d has begun: %+v", session, s)
 		}
 	}

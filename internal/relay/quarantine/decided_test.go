@@ -26,10 +26,10 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 	const id = "4c55df18-b104-476a-a8ef-fee08ab7a99a"
 	for polls, want := range map[bool]string{false: "replacement", true: "row"} {
 		q := newKeeper(t)
-		q.polls, q.opt.Store = polls, replacedEvent{id: id}
+		q.Index.polls, q.opt.Store = polls, replacedEvent{id: id}
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
 		q.decisions = NewDecisions(&checkpoint.InQuarantine{
-			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(q.eventName(r, false).Table, []byte(id)): 7},
+			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(eventName(q.Index.translator, r, false).Table, []byte(id)): 7},
 		})
 		publish, _, err := q.ApplyDecision(t.Context(), &decoder.Change{}, r, false)
 		if err != nil || !publish || string(r.Value) != want {

@@ -140,7 +140,8 @@ func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (De
 	switch named := d.otherFormOf(row.name); {
 	case found:
 	case row.digest == [16]byte{}:
-		if id, found = named, named > 0; d.discarded[row.name] > named {
+		id, found = named, named > 0
+		if d.discarded[row.name] > named {
 			return Decision{Dropped: true}, nil
 		}
 	case !row.MayBeNew:
@@ -179,18 +180,18 @@ func (d Decisions) LookupOrDrop(ctx context.Context, store DecisionStore, row Ro
 	return decision, err
 }
 
-// sameEvent says whether a row is the event of its table and id on which an operator has decided; was may be nil. Where the quarantine
-// has the row, its values tell: the application may have written the event again, corrected. Of a replaced event only
-// the id is left. A UUID tells, but a sequence may give its number to another event.
-// The error says that the quarantine has too little of the row to tell.
-func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
-	if was == nil {
+// sameEvent reports whether a row is the event of a decided entry with its table and id. The entry may be nil. If it
+// holds a row, the values are compared, because the application may have written the event again, corrected. Of a
+// replaced event only the id is left: a UUID is proof, but a sequence may give its number to another event.
+// An error means that the entry holds too little of the row to tell.
+func sameEvent(entry *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
+	if entry == nil {
 		return false, nil
 	}
-	if !was.Row {
-		return uuid.Validate(was.EventID) == nil, nil
+	if !entry.Row {
+		return uuid.Validate(entry.EventID) == nil, nil
 	}
-	old, err := rowchange.ChangeOf(was.Value)
+	old, err := rowchange.ChangeOf(entry.Value)
 	if err != nil || old.Relation == nil || c.Relation == nil {
 		return false, nil
 	}
@@ -208,11 +209,11 @@ func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	if !leftOut {
 		return true, nil
 	}
-	if same, known := rowchange.LeftOutMatches(was.Value, c); known {
+	if same, known := rowchange.LeftOutMatches(entry.Value, c); known {
 		return same, nil
 	}
 	return false, &event.Reject{
-		EventID: was.EventID, Table: was.Table, LSN: c.LSN,
+		EventID: entry.EventID, Table: entry.Table, LSN: c.LSN,
 		Text: "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
 		Fix: problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
 			Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`),

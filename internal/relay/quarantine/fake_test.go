@@ -34,20 +34,34 @@ func (*fakeTerm) NoteStandbyRow(context.Context) error { return nil }
 func (*fakeTerm) Ignore(string)                        {}
 func (f *fakeTerm) StartOver()                         { f.startedOver = true }
 
-func termOf(q *Keeper) *fakeTerm { return q.term.(*fakeTerm) }
+// testKeeper is a Keeper with the parts that a test can change for all its owners.
+type testKeeper struct {
+	*Keeper
+	opt  *Options
+	term *fakeTerm
+	sink struct{ Sink }
+}
+
+// releaseOne publishes one entry of topic t.
+func (q *testKeeper) releaseOne(ctx context.Context) (outcome, error) {
+	return q.publisher.publish(ctx, newRelease([]checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1, Topic: "t"}}))
+}
 
 // newKeeper returns a Keeper without a store, for one outbox table.
-func newKeeper(t *testing.T) *Keeper {
+func newKeeper(t *testing.T) *testKeeper {
 	t.Helper()
 	mapper, err := event.NewMapper([]event.Table{{Schema: "public", Table: "outbox_events"}})
 	must.OK(t, err)
 	router, err := route.New(route.Options{})
 	must.OK(t, err)
 	tracker := checkpoint.NewTracker(0)
-	return New(Parts{
-		Options: &Options{}, Term: &fakeTerm{tracker: tracker}, Sink: nothingDelivered{}, Census: &Census{}, Tracker: tracker,
+	q := &testKeeper{opt: &Options{}, term: &fakeTerm{tracker: tracker}}
+	q.sink.Sink = nothingDelivered{}
+	q.Keeper = New(Parts{
+		Options: q.opt, Term: q.term, Sink: &q.sink, Census: &Census{}, Tracker: tracker,
 		Translator: route.NewRows(mapper, router), Log: zap.NewNop(), Now: time.Now,
 	})
+	return q
 }
 
 // tenRefused is a quarantine with ten events.

@@ -34,8 +34,9 @@ func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
 	t.Parallel()
 	var store asked
 	q, read := newKeeper(t), 0
-	termOf(q).wentBackAt = 1 // the database was restored, too, and may not know what was published
-	q.opt.Store, q.sink = &store, &hasValues{}
+	q.term.wentBackAt = 1 // the database was restored, too, and may not know what was published
+	q.opt.Store = &store
+	q.sink.Sink = &hasValues{}
 	q.opt.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) {
 		read++
 		return &sink.Record{Topic: "t"}, true, nil
@@ -50,11 +51,11 @@ func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
 			t.Fatalf("read %d times, waits as %+v; to be released again: %v", read, large, store.unreleased)
 		}
 	}
-	if _, _, err := q.made(t.Context(), &large); !errors.Is(err, errUnasked) || read > 0 || !slices.Equal(store.unreleased, []int64{7}) {
+	if _, _, err := q.publisher.buildRecord(t.Context(), &large); !errors.Is(err, errNotRequested) || read > 0 || !slices.Equal(store.unreleased, []int64{7}) {
 		t.Errorf("released with another event of its key: %v, read %d times", err, read)
 	}
 	large.RetryAt = time.Now()
-	if _, _, err := q.made(t.Context(), &large); err != nil || read != 1 {
+	if _, _, err := q.publisher.buildRecord(t.Context(), &large); err != nil || read != 1 {
 		t.Errorf("when an operator asks for it: %v, read %d times", err, read)
 	}
 }

@@ -64,3 +64,10 @@ func callStore(ctx context.Context, call func(context.Context) error) error {
 	defer cancel()
 	return call(ctx)
 }
+
+// queryStore is callStore for a method with one argument and a result.
+func queryStore[A, R any](ctx context.Context, query func(context.Context, A) (R, error), arg A) (R, error) {
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return query(ctx, arg)
+}

@@ -16,7 +16,7 @@ import (
 
 // withTail is a Kafka that has got these records after the checkpoint.
 type withTail struct {
-	nothingDelivered
+	has
 	records []sink.Unmatched
 }
 
@@ -42,22 +42,23 @@ func TestI2Overtaken(t *testing.T) {
 	}
 	open[10].At.Commit = 200                     // committed after the restore
 	open[7].At.Commit, open[11].At.Commit = 0, 0 // they came from the table
-	has := inKafka{2: true, 6: true, 9: true}
 	q := newKeeper(t)
-	q.sink = &withTail{records: []sink.Unmatched{
+	q.sink.Sink = &withTail{has: has{digests: []byte{2, 6, 9}}, records: []sink.Unmatched{
 		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
 		record("young", 103, then), record("refilled", 104, then),
 	}}
 	check := func(want ...checkpoint.Overtaken) {
 		t.Helper()
-		got, err := q.overtaken(t.Context(), open, nil, has)
+		entries := &checkpoint.InQuarantine{Open: open}
+		facts, err := q.gatherFacts(t.Context(), entries)
 		must.OK(t, err)
+		got := reconcile(entries, facts).overtaken
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("-want +got:\n%s", diff)
 		}
 	}
 	check(checkpoint.Overtaken{ID: 1})
-	termOf(q).wentBackAt, q.timed = 100, true
+	q.term.wentBackAt, q.timed = 100, true
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4, By: then}, checkpoint.Overtaken{ID: 8})
 	q.timed = false
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 8})
@@ -70,11 +71,11 @@ func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
 	q := newKeeper(t)
 	q.opt.Store = &store
 	was := checkpoint.Quarantined{ID: 7, Topic: "t", Reason: checkpoint.NewerInKafka}
-	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.unreleased, []int64{7}) {
+	if _, _, err := q.publisher.buildRecord(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.unreleased, []int64{7}) {
 		t.Errorf("events %v stay: %v", store.unreleased, err)
 	}
 	was.Reason = ""
-	if r, _, err := q.made(t.Context(), &was); r == nil || err != nil {
+	if r, _, err := q.publisher.buildRecord(t.Context(), &was); r == nil || err != nil {
 		t.Errorf("an operator has named it, and it is not published: %v", err)
 	}
 }

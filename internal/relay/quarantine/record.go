@@ -1,7 +1,10 @@
 package quarantine
 
 import (
+	"context"
 	"slices"
+
+	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -10,66 +13,78 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// recordOf is RecordOf, corrected for entries of older releases, whose time can look as if the application had
-// chosen it.
-func (q *Keeper) recordOf(was *checkpoint.Quarantined) *sink.Record {
-	r := RecordOf(was)
-	r.Dated = r.Dated && !q.opt.Undated
+// RecordOf returns the record that a release sends for an entry.
+func RecordOf(entry *checkpoint.Quarantined) *sink.Record {
+	r := &sink.Record{Topic: entry.Topic, Partition: entry.Partition, Key: entry.Key, Value: entry.Value, Time: entry.Time}
+	r.Dated = stored.TimeWasChosen(entry.Time, entry.Committed)
+	r.Headers = slices.Grow(r.Headers, len(entry.Headers))
+	for _, h := range entry.Headers {
+		r.Headers = append(r.Headers, sink.Header(h))
+	}
 	return r
 }
 
-// late copies the header that marks an event which had been discarded.
-func late(r *sink.Record, was *checkpoint.Quarantined) *sink.Record {
-	for _, h := range was.Headers {
+// recordOf is RecordOf, corrected for entries of older versions, whose time can look as if the application chose it.
+func (o *Options) recordOf(entry *checkpoint.Quarantined) *sink.Record {
+	r := RecordOf(entry)
+	r.Dated = r.Dated && !o.Undated
+	return r
+}
+
+// remake returns the record that a quarantined row yields at present. It keeps the header that marks an event which
+// had been discarded. needed is false if the row yields no event any more.
+func (o *Options) remake(ctx context.Context, entry *checkpoint.Quarantined) (r *sink.Record, needed bool, err error) {
+	r, needed, err = o.Remake(ctx, entry)
+	for _, h := range entry.Headers {
 		if r != nil && h.Name == checkpoint.LateHeader {
 			r.Headers = append(r.Headers, sink.Header(h))
 		}
 	}
-	return r
+	return r, needed, err
 }
 
-// digest identifies an event by its content. It ignores the position stored in a row that made no record, because
+// checkTopic returns an error if the configuration forbids a topic that the store names.
+func (o *Options) checkTopic(topic string) error {
+	if o.Refused == nil {
+		return nil
+	}
+	return o.Refused(topic)
+}
+
+func storedHeaders(headers []sink.Header) (list []checkpoint.Header) {
+	list = slices.Grow(list, len(headers))
+	for _, h := range headers {
+		list = append(list, checkpoint.Header(h))
+	}
+	return list
+}
+
+// digest identifies an event by its content. It ignores the position stored in a row that yielded no record, because
 // the same row has another position when it comes from the table.
-func digest(r *sink.Record, row bool) [16]byte {
-	if row {
-		of := *r
-		of.Value = rowchange.WithoutPosition(r.Value)
-		r = &of
+func digest(r *sink.Record, isRow bool) [16]byte {
+	if isRow {
+		stripped := *r
+		stripped.Value = rowchange.WithoutPosition(r.Value)
+		r = &stripped
 	}
 	return sink.Digest(r)
 }
 
-// eventName returns the table and the id of a record, or of a row that made none.
-func (q *Keeper) eventName(r *sink.Record, row bool) (name checkpoint.EventName) {
-	translator := q.translator
+// eventName returns the table and the id of a record, or of a row that yielded none.
+func eventName(translator route.Translator, r *sink.Record, isRow bool) (name checkpoint.EventName) {
 	if tables := translator.Tables(); int(r.Tag.Source) < len(tables) {
 		name.Table = tables[r.Tag.Source]
 	}
-	if row { // it has not made the record
+	if isRow { // the translator did not write these headers
 		translator = nil
 	}
 	name.ID = route.EventID(translator, r.Headers)
 	return name
 }
 
-// nameOf identifies a key across topics.
-func nameOf(topic string, key []byte) string { return topic + "\x00" + string(key) }
-
-// Allowed returns an error if the configuration forbids a topic that the store names.
-func (q *Keeper) Allowed(topic string) error {
-	if q.opt.Refused == nil {
-		return nil
-	}
-	return q.opt.Refused(topic)
+func positionOf(r *sink.Record) checkpoint.Position {
+	return checkpoint.Position{Commit: pglogrepl.LSN(r.Tag.Commit), Ordinal: r.Tag.Ordinal}
 }
 
-// RecordOf gives an event as it is sent from quarantine.
-func RecordOf(q *checkpoint.Quarantined) *sink.Record {
-	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
-	r.Dated = stored.TimeWasChosen(q.Time, q.Committed)
-	r.Headers = slices.Grow(r.Headers, len(q.Headers))
-	for _, h := range q.Headers {
-		r.Headers = append(r.Headers, sink.Header(h))
-	}
-	return r
-}
+// keyName identifies a key across topics.
+func keyName(topic string, key []byte) string { return topic + "\x00" + string(key) }

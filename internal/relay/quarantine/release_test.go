@@ -33,16 +33,17 @@ var replacedKey = checkpoint.Group{Topic: "t", Key: []byte("a")}
 func TestI2ReplacedWhileItsTopicIsMissing(t *testing.T) {
 	t.Parallel()
 	topic := []checkpoint.Group{{Topic: "t", All: true}}
-	for name, goesOn := range map[string]func(*Keeper) error{
-		"release": func(q *Keeper) error {
-			_, err := q.release(t.Context(), t.Context(), topic)
+	for name, goesOn := range map[string]func(*testKeeper) error{
+		"release": func(q *testKeeper) error {
+			_, err := q.drainGroups(t.Context(), t.Context(), topic)
 			return err
 		},
-		"start": func(q *Keeper) error { return q.freed(t.Context(), &checkpoint.InQuarantine{Groups: topic}) },
+		"start": func(q *testKeeper) error { return q.reloadGroups(t.Context(), topic) },
 	} {
 		var u usable
 		q := newKeeper(t)
-		q.sink, q.opt.Store = &u, &withKeyHeld{}
+		q.sink.Sink = &u
+		q.opt.Store = &withKeyHeld{}
 		must.OK(t, goesOn(q))
 		if len(u.freed) != 1 || len(u.held) != 1 || string(u.held[0].Key) != "a" {
 			t.Errorf("%s: %v go on, %v are held", name, u.freed, u.held)
@@ -69,7 +70,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 	for _, undated := range []bool{true, false} {
 		q := newKeeper(t)
 		*q.opt = Options{Store: changedTo{event: was}, Undated: undated}
-		made, _, err := q.made(t.Context(), was)
+		made, _, err := q.publisher.buildRecord(t.Context(), was)
 		if err != nil || made.Dated == undated {
 			t.Errorf("released with dated=%t where undated=%t: %v", made.Dated, undated, err)
 		}
@@ -109,10 +110,10 @@ func TestFoundUntilItIsNoted(t *testing.T) {
 	t.Parallel()
 	var f found
 	q := newKeeper(t)
-	q.sink = &f
+	q.sink.Sink = &f
 	for want, why := range []error{errors.New("PostgreSQL does not answer"), nil} {
 		q.opt.Store = failing{why: why}
-		_, err := q.send(t.Context(), []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
+		_, err := q.releaseOne(t.Context())
 		if !errors.Is(err, why) || f.resolved != want {
 			t.Errorf("%d events are resolved, want %d: %v", f.resolved, want, err)
 		}
@@ -122,7 +123,7 @@ func TestFoundUntilItIsNoted(t *testing.T) {
 // taking is a sink that publishes at once.
 type taking struct {
 	found
-	of    *Keeper
+	of    *testKeeper
 	noted bool
 }
 
@@ -148,18 +149,19 @@ func TestReleaseLostByAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newKeeper(t)
 		kafka := &taking{of: q}
-		q.sink, q.opt.Store = kafka, failing{why: checkpoint.ErrWentBack}
+		q.sink.Sink = kafka
+		q.opt.Store = failing{why: checkpoint.ErrWentBack}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := q.send(ctx, []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
+		_, err := q.releaseOne(ctx)
 		if !errors.Is(err, checkpoint.ErrWentBack) || kafka.noted {
 			t.Errorf("send() = %v, noted: %t", err, kafka.noted)
 		}
-		if _, ok := q.beginRelease(1); ok {
+		if q.publisher.begin(newRelease(nil, nil), []*sink.Record{{}}) {
 			t.Error("more is released")
 		}
-		must.OK(t, q.ReleaseDue(ctx, ctx, &Releaser{}))
-		if !termOf(q).startedOver {
+		must.OK(t, q.ReleaseDue(ctx, ctx, &History{}))
+		if !q.term.startedOver {
 			t.Error("the term goes on")
 		}
 	})

@@ -2,7 +2,6 @@ package quarantine
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -10,127 +9,56 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/sink"
 )
 
 const (
-	// Interval is how often ReleaseDue is to be called.
-	Interval = 500 * time.Millisecond
-	// emptyInterval is how often an empty quarantine is counted. Only this instance can add to it.
-	emptyInterval = 30 * time.Second
-	// backInterval is how often an empty quarantine is checked for discarded events that an operator took back.
-	backInterval = 2 * time.Second
-	// forgetInterval is how often events published long ago are deleted.
-	forgetInterval = time.Hour
+	// revivedInterval is how often an empty quarantine is checked for discarded events that an operator has revived.
+	revivedInterval = 2 * time.Second
 	// keysAtOnce is how many keys are released together. Each release costs several round trips to PostgreSQL,
 	// and an unavailable partition can leave very many keys behind.
 	keysAtOnce = 200
-	// roundTime bounds a round, so that an operator's request does not wait for many keys that are still refused.
-	roundTime = 5 * time.Second
 )
 
-// Releaser is what the releasing goroutine remembers across rounds and terms. The zero value is ready to use.
-type Releaser struct {
-	broken    bool      // the last release failed
-	forgotten time.Time // when old published events were last deleted
+// schedule finds the groups that the Releaser should try.
+type schedule struct {
+	env
+	sink         Sink
+	idleInterval time.Duration
+	census       *Census
+	unasked      *unaskedFilter
+	probes       *partitionProbes
+
+	checkedAt time.Time // when an empty quarantine was last checked for due entries
+	pauses    map[string]*topicPause
+	page      []string // see waitingTopics
+	pageIsNew bool
 }
 
-// ReleaseDue runs one round of releases. Only one goroutine may call it. Its only error is
-// checkpoint.ErrTakenOver.
-func (q *Keeper) ReleaseDue(delivery, intake context.Context, state *Releaser) error {
-	if q.wentBack {
-		if q.term.Proven() { // else the session has ended for this, and what it sent is awaited
-			q.term.StartOver()
-		}
-		return nil
-	}
-	if !q.on.Load() {
-		return nil
-	}
-	// After a start, the relay publishes an event once more if it cannot tell whether Kafka has
-	// it. That must come before newer events of its key.
-	older, err := q.awaitsOlder(delivery)
-	if err != nil {
-		q.log.Warn("cannot release events from quarantine", zap.Error(err))
-	}
-	if older || !q.term.Proven() || !q.term.Replayed() && !q.stuck() {
-		if err := q.look(delivery, false); err != nil { // what an operator discards makes room all the same
-			q.log.Debug("cannot read the quarantine", zap.Error(err))
-		}
-		return nil
-	}
-	due, err := q.due(delivery, state.broken)
-	if err == nil && q.now().Sub(state.forgotten) > forgetInterval {
-		state.forgotten = q.now()
-		err = callStore(delivery, q.opt.Store.Forget)
-	}
-	if err != nil {
-		q.log.Debug("cannot read the quarantine", zap.Error(err))
-		return nil
-	}
-	state.broken = false
-	var until time.Time
-	for _, groups := range batches(due) {
-		switch {
-		case groups[0].All:
-		case until.IsZero():
-			until = time.Now().Add(roundTime)
-		case time.Now().After(until):
-			continue
-		}
-		if err := q.releaseAll(delivery, intake, groups, until); err != nil && intake.Err() == nil {
-			if errors.Is(err, checkpoint.ErrTakenOver) {
-				return err
-			}
-			state.broken = true // the server may have done what it did not answer
-			q.log.Warn("cannot release events from quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
-		}
-	}
-	if len(due) > 0 {
-		q.mu.Lock()
-		q.nextRead, q.readAt = time.Time{}, time.Time{}
-		q.mu.Unlock()
-	}
-	return nil
-}
-
-// stuck reports whether the stream waits for room in a full quarantine, so that the replay cannot end. The
-// quarantined events are older than the waiting one, and releasing them makes room.
-func (q *Keeper) stuck() bool {
-	turns, blocked := q.term.PumpProgress()
-	is := q.full.Load() && blocked && turns == q.turns
-	q.turns = turns
-	return is
-}
-
-// due returns the groups whose retry is due or requested, and the topics that accept records again. broken says
-// that the last release was interrupted.
-func (q *Keeper) due(ctx context.Context, broken bool) (due []checkpoint.Group, err error) {
-	if err := q.look(ctx, broken); err != nil {
-		return nil, err
-	}
-	q.mu.Lock()
-	empty, topics, partly := q.summary.Events+q.events == 0, q.summary.Topics, q.summary.Partly
-	q.mu.Unlock()
-	if now := q.now(); empty {
-		if now.Sub(q.askedAt) < max(backInterval, q.idleInterval) {
+// dueGroups returns the groups whose retry is due or requested, and the topics that accept records again.
+func (s *schedule) dueGroups(ctx context.Context) (due []checkpoint.Group, err error) {
+	known := s.census.current()
+	if known.total().events == 0 {
+		if s.now().Sub(s.checkedAt) < max(revivedInterval, s.idleInterval) {
 			return nil, nil
 		}
-		q.askedAt = now
+		s.checkedAt = s.now()
 	}
-	q.partitionsBack(ctx, partly)
-	q.relabelWaiting(ctx)
+	s.probes.scheduleRetries(ctx, known.summary.Partly)
+	s.relabelLostTopics(ctx, &known.summary)
 	if err := callStore(ctx, func(ctx context.Context) (err error) {
-		due, err = q.opt.Store.Due(ctx)
+		due, err = s.opt.Store.Due(ctx)
 		return err
 	}); err != nil {
 		return nil, err
 	}
-	for _, topic := range q.watched(ctx, topics) {
-		if !slices.ContainsFunc(due, func(g checkpoint.Group) bool { return g.All && g.Topic == topic }) && q.topics[topic].over(q.now()) && q.sink.TopicUsable(topic) {
+	for _, topic := range s.waitingTopics(ctx, known.summary.Topics) {
+		isDue := slices.ContainsFunc(due, func(g checkpoint.Group) bool { return g.All && g.Topic == topic })
+		if !isDue && s.mayTry(topic) {
 			due = append(due, checkpoint.Group{Topic: topic, All: true})
 		}
 	}
-	due = q.withLeftOut(due)
+	due = s.appendUnasked(due)
 	// Events that wait for a topic are older than those blocked by one of its events.
 	slices.SortStableFunc(due, func(a, b checkpoint.Group) int {
 		switch {
@@ -144,31 +72,67 @@ func (q *Keeper) due(ctx context.Context, broken bool) (due []checkpoint.Group, 
 	return due, nil
 }
 
-// watched returns the waiting topics to check in this round. listed are those of the summary. Writers can invent
+// relabelLostTopics updates the reason of entries whose topic was missing, and waits for a backfill since its return.
+func (s *schedule) relabelLostTopics(ctx context.Context, summary *checkpoint.QuarantineSummary) {
+	done := make(map[string]bool)
+	for _, r := range summary.Reasons {
+		hasOtherReason := r.WholeTopic && r.Reason != sink.RecordsLost
+		if !hasOtherReason || done[r.Topic] || !s.sink.TopicWaits(r.Topic) {
+			continue
+		}
+		done[r.Topic] = true
+		if err := callStore(ctx, func(ctx context.Context) error {
+			return s.opt.Store.SetTopicReason(ctx, r.Topic, sink.RecordsLost, sink.RecordsLostDetail)
+		}); err != nil {
+			s.log.Debug("cannot update the reason of quarantined events", zap.String("topic", r.Topic), zap.Error(err))
+		}
+	}
+}
+
+// waitingTopics returns the topics to check in this round. listed are those of the summary. Applications can invent
 // more topics than fit in memory, so a long list is read page by page. Each page is returned twice, because the
 // first check only makes the sink look a topic up.
-func (q *Keeper) watched(ctx context.Context, listed []string) []string {
+func (s *schedule) waitingTopics(ctx context.Context, listed []string) []string {
 	if len(listed) < checkpoint.ListedTopics {
-		q.page = nil
+		s.page = nil
 		return listed
 	}
-	if q.again = !q.again; !q.again && len(q.page) > 0 {
-		return q.page
+	s.pageIsNew = !s.pageIsNew
+	if !s.pageIsNew && len(s.page) > 0 {
+		return s.page
 	}
 	after := ""
-	if len(q.page) == checkpoint.ListedTopics {
-		after = q.page[len(q.page)-1]
+	if len(s.page) == checkpoint.ListedTopics {
+		after = s.page[len(s.page)-1]
 	}
-	if err := callStore(ctx, func(ctx context.Context) error {
-		page, err := q.opt.Store.TopicsAfter(ctx, after)
-		if err == nil {
-			q.page = page
+	page, err := queryStore(ctx, s.opt.Store.TopicsAfter, after)
+	if err != nil {
+		s.log.Debug("cannot read the quarantine", zap.Error(err))
+		return s.page
+	}
+	s.page = page
+	return page
+}
+
+// appendUnasked adds the groups with dropped messages whose topic accepts records again. No entry can confirm that,
+// so each topic is tried with a growing backoff.
+func (s *schedule) appendUnasked(due []checkpoint.Group) []checkpoint.Group {
+	usable := make(map[string]bool)
+	for _, g := range s.unasked.blockedGroups() {
+		if slices.ContainsFunc(due, func(d checkpoint.Group) bool { return groupName(d) == groupName(g) }) {
+			continue
 		}
-		return err
-	}); err != nil {
-		q.log.Debug("cannot read the quarantine", zap.Error(err))
+		if _, known := usable[g.Topic]; !known {
+			usable[g.Topic] = s.mayTry(g.Topic)
+			if usable[g.Topic] {
+				s.noteAttempt(g.Topic, false)
+			}
+		}
+		if usable[g.Topic] {
+			due = append(due, g)
+		}
 	}
-	return q.page
+	return due
 }
 
 // topicPause is the backoff for a topic that exists and has refused a release.
@@ -177,34 +141,40 @@ type topicPause struct {
 	until   time.Time
 }
 
-func (p *topicPause) over(now time.Time) bool { return p == nil || !now.Before(p.until) }
-
-// tried notes whether a topic accepted events.
-func (q *Keeper) tried(topic string, takes bool) {
-	if takes {
-		delete(q.topics, topic)
-		return
-	}
-	p := q.topics[topic]
-	if p == nil {
-		p = &topicPause{backoff: retry.Backoff{Min: 5 * time.Second, Max: 5 * time.Minute}}
-		q.topics[topic] = p
-	}
-	p.until = q.now().Add(p.backoff.Next())
+// mayTry reports whether a topic is usable and not in backoff.
+func (s *schedule) mayTry(topic string) bool {
+	p := s.pauses[topic]
+	return (p == nil || !s.now().Before(p.until)) && s.sink.TopicUsable(topic)
 }
 
-// batches groups keys of one topic that are released together. The order among keys does not matter.
+// noteAttempt ends a topic's backoff if it accepted events, and extends it otherwise.
+func (s *schedule) noteAttempt(topic string, accepted bool) {
+	if accepted {
+		delete(s.pauses, topic)
+		return
+	}
+	p := s.pauses[topic]
+	if p == nil {
+		p = &topicPause{backoff: retry.Backoff{Min: 5 * time.Second, Max: 5 * time.Minute}}
+		s.pauses[topic] = p
+	}
+	p.until = s.now().Add(p.backoff.Next())
+}
+
+// batches combines the keys of one topic that are released together. The order among keys does not matter.
 func batches(due []checkpoint.Group) (lists [][]checkpoint.Group) {
-	keys := make(map[string]int) // of a topic: the list that has room
+	newest := make(map[string]int) // the index of each topic's last list of keys
 	for _, g := range due {
-		at, there := keys[g.Topic]
-		if g.All || g.Topic == "" || !there || len(lists[at]) == keysAtOnce {
-			if at = len(lists); !g.All {
-				keys[g.Topic] = at
-			}
-			lists = append(lists, nil)
+		at, exists := newest[g.Topic]
+		hasRoom := exists && len(lists[at]) < keysAtOnce
+		if hasRoom && !g.All && g.Topic != "" {
+			lists[at] = append(lists[at], g)
+			continue
 		}
-		lists[at] = append(lists[at], g)
+		if !g.All {
+			newest[g.Topic] = len(lists)
+		}
+		lists = append(lists, []checkpoint.Group{g})
 	}
 	return lists
 }

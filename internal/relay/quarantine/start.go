@@ -15,63 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
 // gatherTime is how long the slot's position may wait for events that are quarantined one by one.
 const gatherTime = 200 * time.Millisecond
 
-// Prepare reads the quarantine before the stream is read, and fills in what the sink needs. It returns nil if this
-// term has no quarantine.
-func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
-	if q.opt.Store == nil || q.sink == nil || q.term.CheckpointOff() {
-		q.exists.Store(false)
-		return nil, nil
-	}
-	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	if q.opt.Off {
-		left, err := q.opt.Store.Quarantine(ctx)
-		if err == nil && left.Events > 0 {
-			return nil, notEmptyError(left.Events)
-		}
-		if errors.Is(err, checkpoint.ErrNoStore) {
-			err = nil
-		}
-		return nil, err
-	}
-	in, err := q.opt.Store.InQuarantine(ctx, from)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		q.exists.Store(false)
-		// Later events would pass those in a table that lacks a grant, or a column of this release.
-		if failed := q.term.CheckHidden(ctx, err); failed != nil {
-			return nil, failed
-		}
-		q.log.Warn("running without a quarantine: an event that Kafka refuses blocks the events after it", zap.Error(err),
-			zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	q.handled, q.decisions, q.fromTable = in.Committed, NewDecisions(in), in.FromTable
-	q.mu.Lock()
-	q.passed = checkpoint.Position{Commit: walEnd} // older events may come again
-	q.mu.Unlock()
-	*forSink = sink.Quarantine{Keep: q.Keep, TopicAfter: q.opt.TopicAfter, InARow: q.opt.InARow}
-	if !q.polls { // polling reads on only when all that it has read is settled
-		forSink.Gather = gatherTime
-	}
-	forSink.Groups, forSink.WaitOnLoss = q.heldGroups(in), q.term.HoldsLostTopics()
-	if _, err = q.count(ctx); err == nil && len(in.Releasing) == 0 {
-		err = q.opt.Store.Orphans(ctx)
-	}
-	q.counted = err == nil // otherwise Begin tries again
-	forSink.Reasons = q.topicReasons()
-	return in, nil
-}
+// foundAtOnce bounds one statement: after a backfill, Kafka can have all events of a full quarantine.
+const foundAtOnce = 10_000
 
 // ErrNotEmpty reports events in a disabled quarantine. No relay would publish them, and later events of their
 // aggregates would pass them.
@@ -85,204 +36,203 @@ func notEmptyError(events int64) error {
 	}
 }
 
-// foundAtOnce bounds one statement: after a backfill, Kafka can have all events of a full quarantine.
-const foundAtOnce = 10_000
+// Starter opens the quarantine for a term. Prepare runs before the deduplication scan and Begin after it, both before
+// the stream is read.
+type Starter struct {
+	env
+	term   Term
+	sink   Sink
+	census censusReader
+	index  *Index
+	writer *Writer
 
-// Begin compares what Prepare returned with Kafka, and turns the quarantine on. It is called after the
-// deduplication scan. A killed relay may have published what it was releasing, and a restored database does not
-// know what was released since.
-func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
-	if in == nil {
+	polls, messages, timed bool // see Parts
+	counted                bool // Prepare has read the summary and checked for orphans
+}
+
+// Prepare reads the entries, and fills in what the sink needs. It returns nil if this term has no quarantine.
+func (s *Starter) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
+	if s.opt.Store == nil || s.sink == nil || s.term.CheckpointOff() {
+		s.census.exists.Store(false)
+		return nil, nil
+	}
+	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	if s.opt.Off {
+		return nil, s.requireEmpty(ctx)
+	}
+	entries, err := s.opt.Store.InQuarantine(ctx, from)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		s.census.exists.Store(false)
+		// Later events would overtake those in a table that lacks a grant, or a column of this version.
+		if hidden := s.term.CheckHidden(ctx, err); hidden != nil {
+			return nil, hidden
+		}
+		s.log.Warn("running without a quarantine: an event that Kafka refuses blocks the events after it", zap.Error(err),
+			zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.index.commitTimes = entries.Committed
+	s.index.loadDecisions(entries)
+	s.writer.arrivals.advance(arrivalOrder{lateBelow: checkpoint.Position{Commit: walEnd}}) // older events may come again
+	_, err = s.census.read(ctx)
+	if err == nil && len(entries.Releasing) == 0 {
+		err = s.opt.Store.Orphans(ctx)
+	}
+	s.counted = err == nil // otherwise Begin tries again
+	*forSink = s.sinkOptions(entries)
+	return entries, nil
+}
+
+// requireEmpty returns ErrNotEmpty if the store has events.
+func (s *Starter) requireEmpty(ctx context.Context) error {
+	summary, err := s.opt.Store.Quarantine(ctx)
+	if err == nil && summary.Events > 0 {
+		return notEmptyError(summary.Events)
+	}
+	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
 	}
-	// After an event that Kafka lacks, no later one of its key counts as published: a compacted topic may have
-	// lost only the older event, and the newest must come last. The same holds after a refused event, which is
-	// published as soon as Kafka accepts it. Events without a topic have no order.
-	missed, unordered := make(map[checkpoint.KeyName]checkpoint.Position), checkpoint.NameOf("", nil) // with the first one's position
-	has := make(inKafka)
-	published := func(o checkpoint.Unpublished, delivered, needed bool) bool {
-		if delivered || !needed {
-			has[o.ID] = delivered
-		}
-		if !needed {
-			return false
-		}
-		first, is := missed[o.Key]
-		if delivered && !is {
-			return true
-		}
-		if o.NoTable && !q.messages { // the configuration does not ask for it, and later ones do not wait for it
-			o.At = checkpoint.Position{}
-		}
-		if o.Key != unordered && first.Commit == 0 {
-			missed[o.Key] = o.At
-		}
-		return false
+	return err
+}
+
+func (s *Starter) sinkOptions(entries *checkpoint.InQuarantine) sink.Quarantine {
+	o := sink.Quarantine{
+		Keep: s.writer.Keep, TopicAfter: s.opt.TopicAfter, InARow: s.opt.InARow,
+		Groups: s.blockedGroups(entries), WaitOnLoss: s.term.HoldsLostTopics(), Reasons: map[string]string{},
 	}
-	var there, not, found []int64
-	var unread []checkpoint.Quarantined
-	for i := range in.Releasing {
-		was := &in.Releasing[i]
-		delivered, needed, err := q.delivered(ctx, was)
-		if err != nil {
-			return err
-		}
-		if published(was.Unpublished(), delivered, needed) {
-			there = append(there, was.ID)
-		} else if tooLarge(was) {
-			unread = append(unread, endedWith(was))
-		} else {
-			not = append(not, was.ID)
+	if !s.polls { // polling continues only when all that it has read is settled
+		o.Gather = gatherTime
+	}
+	for _, r := range s.census.current().summary.Reasons {
+		if r.WholeTopic {
+			o.Reasons[r.Topic] = r.Reason
 		}
 	}
-	replaced, err := q.replaceAgain(ctx, in)
+	return o
+}
+
+// blockedGroups returns the groups that the sink must block. The relay quarantines the newer events of a topic that
+// has lost records until their backfill. That backfill passes them, because its rows are older or the same. Keys with
+// refused events stay blocked.
+func (s *Starter) blockedGroups(entries *checkpoint.InQuarantine) (groups []sink.Group) {
+	passes := s.term.PassesWaitingTopics()
+	for _, g := range entries.Groups {
+		if !g.All || !passes {
+			groups = append(groups, sink.Group(g))
+		}
+	}
+	return groups
+}
+
+// Begin reconciles the entries from Prepare with Kafka, and turns the quarantine on. A killed relay may have published
+// what it was releasing, and a restored database does not know what was released since.
+func (s *Starter) Begin(ctx context.Context, entries *checkpoint.InQuarantine) error {
+	if entries == nil {
+		return nil
+	}
+	facts, err := s.gatherFacts(ctx, entries)
 	if err != nil {
 		return err
 	}
-	repaired, err := q.repairedDigests(ctx, in.Open)
+	return s.apply(ctx, reconcile(entries, facts), entries.Groups)
+}
+
+// apply carries out a plan. blocked are the groups that had open entries before it.
+func (s *Starter) apply(ctx context.Context, p plan, blocked []checkpoint.Group) error {
+	anyOvertaken, err := s.markOvertaken(ctx, p.overtaken) // first, while the entries that prove it are still open
 	if err != nil {
 		return err
 	}
-	wentBack := q.restored() || len(replaced) > 0 // else no release was forgotten
-	for _, o := range in.Open {
-		find := q.sink.DeliveredDigest
-		if o.At.Commit == 0 { // it came from the table, and the stream may bring it too
-			find = q.sink.HasDigest
-		}
-		delivered, needed := find(o.Digest), true
-		if sum, ok := repaired[o.ID]; ok && !delivered {
-			delivered = q.sink.HasDigest(sum)
-		}
-		if !delivered && (o.Remade || replaced[o.ID]) && wentBack {
-			var was *checkpoint.Quarantined
-			err := callStore(ctx, func(ctx context.Context) (err error) {
-				was, err = q.opt.Store.Waiting(ctx, o.ID)
-				return err
-			})
-			if err == nil && was != nil {
-				delivered, needed, err = q.delivered(ctx, was)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if published(o, delivered, needed) {
-			found = append(found, o.ID)
-		}
+	if len(p.resendAfter) > 0 {
+		s.sink.SendBehind(p.resendAfter.precede)
 	}
-	overtaken, err := q.askAboutOvertaken(ctx, in, has) // while the refused events that Kafka has are still open
-	if err != nil {
-		return err
+	if len(p.found) > 0 {
+		s.log.Info("quarantined events are already in Kafka: a backfill published them, a broker's response was lost, or the database was restored",
+			zap.Int("events", len(p.found)))
 	}
-	// After a restore, events from the stream must follow them too, even if they were published before. Without one,
-	// Kafka has newer events because an operator let them pass, or the configuration gives them another key.
-	if len(missed) > 0 && wentBack {
-		q.sink.SendBehind(func(r *sink.Record) bool {
-			first := missed[checkpoint.NameOf(r.Topic, r.Key)]
-			return first.Commit > 0 && first.Compare(checkpoint.Position{Commit: pglogrepl.LSN(r.Tag.Commit), Ordinal: r.Tag.Ordinal}) < 0
-		})
-	}
-	if len(found) > 0 {
-		q.log.Info("quarantined events are already in Kafka: a backfill published them, a broker's response was lost, or the database was restored", zap.Int("events", len(found)))
-	}
-	for ids := range slices.Chunk(found, foundAtOnce) {
-		if err := callStore(ctx, func(ctx context.Context) error { return q.opt.Store.Found(ctx, ids) }); err != nil {
+	for ids := range slices.Chunk(p.found, foundAtOnce) {
+		if err := callStore(ctx, func(ctx context.Context) error { return s.opt.Store.Found(ctx, ids) }); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	if len(unread) > 0 {
-		if err = q.opt.Store.Keep(ctx, unread); err != nil {
+	if len(p.oversized) > 0 {
+		if err := s.opt.Store.Keep(ctx, p.oversized); err != nil {
 			return err
 		}
 	}
-	if len(there)+len(not) > 0 {
-		if err = q.opt.Store.Published(ctx, there, "published"); err == nil {
-			err = q.opt.Store.Unreleased(ctx, not, 0)
-		}
+	s.writer.arrivals.setOpenAtStart(p.openAtStart)
+	if p.changesEntries() || anyOvertaken || !s.counted {
+		err = s.settle(ctx, p, blocked)
 	}
-	stale := len(replaced)+len(found)+len(unread)+len(there)+len(not) > 0 || overtaken || !q.counted
-	if err == nil && stale {
-		err = q.opt.Store.Orphans(ctx)
-	}
-	if err == nil && len(there)+len(found)+len(replaced) > 0 {
-		err = q.freed(ctx, in)
-	}
-	open := make(map[[16]byte]int64, len(in.Open))
-	for id, sum := range repaired {
-		open[sum] = id
-	}
-	for _, o := range in.Open {
-		open[o.Digest] = o.ID
-	}
-	for i := range in.Releasing {
-		if was := &in.Releasing[i]; !slices.Contains(there, was.ID) { // it waits again
-			open[was.Digest] = was.ID
-		}
-	}
-	q.mu.Lock()
-	q.thereAtStart = open
-	q.mu.Unlock()
-	if err == nil && stale { // before anything is kept
-		if _, err := q.count(ctx); err != nil {
-			q.log.Debug("cannot read the quarantine", zap.Error(err))
-		}
-	}
-	q.exists.Store(err == nil)
-	q.on.Store(err == nil)
+	s.census.exists.Store(err == nil)
+	s.writer.on.Store(err == nil)
 	return err
 }
 
-// delivered reports whether Kafka has an event in the form in which it would be released. needed is false for a
-// row that yields no event any more: Kafka lacks nothing then, and may have newer events of its key.
-func (q *Keeper) delivered(ctx context.Context, was *checkpoint.Quarantined) (there, needed bool, err error) {
-	if was.LacksValue() {
-		return q.sink.DeliveredDigest(was.Digest), true, nil
+// markOvertaken leaves entries to an operator's decision, and reports whether the store has changed any.
+func (s *Starter) markOvertaken(ctx context.Context, list []checkpoint.Overtaken) (bool, error) {
+	if len(list) == 0 {
+		return false, nil
 	}
-	r := q.recordOf(was)
-	if was.Row && q.opt.Remake != nil && !tooLarge(was) {
-		made, needed, err := q.opt.Remake(ctx, was)
-		switch {
-		case err == nil && !needed:
-			return false, false, nil
-		case err == nil:
-			r = late(made, was)
-		case isTransient(err):
-			return false, false, err
-		} // else no session could begin for this row: it counts as not delivered, and says at its release what is wrong
+	events, err := queryStore(ctx, s.opt.Store.NoteOvertaken, list)
+	if events > 0 {
+		s.log.Warn("quarantined events need an operator's decision", zap.Int64("events", events), zap.String("reason", checkpoint.NewerInKafka),
+			zap.Error(checkpoint.ErrNewerInKafka), zap.Stringer("hint", checkpoint.ErrNewerInKafka.Remedy()))
 	}
-	return q.sink.Delivered([]*sink.Record{r})[0], true, nil
+	return events > 0, err
 }
 
-// isTransient reports whether err is an outage of a schema registry or of PostgreSQL.
-func isTransient(err error) bool {
-	reject, ok := errors.AsType[*event.Reject](err)
-	return ok && reject.Passing || slot.IsPassing(err)
+// settle ends the interrupted release, and updates what depends on the entries: retries, blocked groups and the census.
+func (s *Starter) settle(ctx context.Context, p plan, blocked []checkpoint.Group) error {
+	if len(p.published)+len(p.unreleased) > 0 {
+		if err := s.opt.Store.Published(ctx, p.published, "published"); err != nil {
+			return err
+		}
+		if err := s.opt.Store.Unreleased(ctx, p.unreleased, 0); err != nil {
+			return err
+		}
+	}
+	if err := s.opt.Store.Orphans(ctx); err != nil {
+		return err
+	}
+	if p.changesGroups {
+		if err := s.reloadGroups(ctx, blocked); err != nil {
+			return err
+		}
+	}
+	if _, err := s.census.read(ctx); err != nil { // before the Writer adds anything
+		s.log.Debug("cannot read the quarantine", zap.Error(err))
+	}
+	return nil
 }
 
-// freed unblocks the groups whose last events the previous relay published. Otherwise new events would wait for
-// nothing. The stream is not read yet.
-func (q *Keeper) freed(ctx context.Context, before *checkpoint.InQuarantine) error {
-	now, err := q.opt.Store.InQuarantine(ctx, math.MaxUint64)
+// reloadGroups unblocks the groups whose last entries the previous relay published. Otherwise new events would wait
+// for nothing.
+func (s *Starter) reloadGroups(ctx context.Context, before []checkpoint.Group) error {
+	entries, err := s.opt.Store.InQuarantine(ctx, math.MaxUint64)
 	if err != nil {
 		return err
 	}
-	q.decisions, q.fromTable = NewDecisions(now), now.FromTable // a backfill must not publish the rows of replaced events that were found
-	type group struct {
+	s.index.loadDecisions(entries) // a backfill must not publish the rows of replaced events that were found
+	type groupID struct {
 		key checkpoint.KeyName
 		all bool
 	}
-	name := func(g checkpoint.Group) group { return group{checkpoint.NameOf(g.Topic, g.Key), g.All} }
-	left := make(map[group]bool, len(now.Groups))
-	for _, g := range q.heldGroups(now) {
-		left[name(checkpoint.Group(g))] = true
-		q.sink.Hold(g) // an operator may have made it meanwhile; see heldKeys
+	stillBlocked := make(map[groupID]bool, len(entries.Groups))
+	for _, g := range s.blockedGroups(entries) {
+		stillBlocked[groupID{checkpoint.NameOf(g.Topic, g.Key), g.All}] = true
+		s.sink.Hold(g) // an operator may have created the group meanwhile; see Releaser.unblock
 	}
-	for _, g := range before.Groups {
-		if !left[name(g)] {
-			q.sink.HoldBack(sink.Group(g))
-			q.sink.Free(sink.Group(g))
+	for _, g := range before {
+		if !stillBlocked[groupID{checkpoint.NameOf(g.Topic, g.Key), g.All}] {
+			s.sink.HoldBack(sink.Group(g))
+			s.sink.Free(sink.Group(g))
 		}
 	}
 	return nil

@@ -37,9 +37,10 @@ func TestI2FoundBehindAMissingEvent(t *testing.T) {
 	var store afterARestore
 	q := newKeeper(t)
 	kafka := &has{digests: []byte{2, 3, 5}}
-	q.opt.Store, q.sink = &store, kafka
+	q.opt.Store = &store
+	q.sink.Sink = kafka
 	for _, restored := range []pglogrepl.LSN{0, 1} {
-		termOf(q).wentBackAt = restored
+		q.term.wentBackAt = restored
 		must.OK(t, q.Begin(t.Context(), in))
 		if follows := kafka.behind != nil; follows != (restored > 0) {
 			t.Fatalf("restored %t: newer events of the stream follow: %t", restored > 0, follows)
@@ -83,13 +84,14 @@ func TestFoundAsItWasPublished(t *testing.T) {
 	for _, wentBack := range []bool{true, false} {
 		var store forgotten
 		q := newKeeper(t)
-		q.opt.Store, q.sink = &store, &hasValues{has{digests: []byte{2, 4, 6}}, []string{"an event", "replaced", "newer"}}
+		q.opt.Store = &store
+		q.sink.Sink = &hasValues{has{digests: []byte{2, 4, 6}}, []string{"an event", "replaced", "newer"}}
 		q.opt.Remake = func(_ context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
 			return &sink.Record{Value: []byte("an event")}, string(was.Value) != "not needed", nil
 		}
 		want := []int64(nil)
 		if wentBack {
-			termOf(q).wentBackAt, want = 1, []int64{1, 2, 3, 4, 6}
+			q.term.wentBackAt, want = 1, []int64{1, 2, 3, 4, 6}
 		}
 		must.OK(t, q.Begin(t.Context(), &checkpoint.InQuarantine{Open: open, Releasing: releasing}))
 		if !slices.Equal(store.found, want) || !slices.Equal(store.published, []int64{8}) || !slices.Equal(store.unreleased, []int64{7}) {
@@ -106,7 +108,8 @@ func TestRowThatCannotBeMadeStopsNoSession(t *testing.T) {
 	for _, why := range []*pg.Error{{Text: "permission denied", SQLState: "42501"}, {Text: "the server is starting", SQLState: "57P03"}} {
 		var store forgotten
 		q := newKeeper(t)
-		q.opt.Store, q.sink = &store, &hasValues{}
+		q.opt.Store = &store
+		q.sink.Sink = &hasValues{}
 		q.opt.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) { return nil, false, why }
 		err := q.Begin(t.Context(), in)
 		if passes := pg.IsPassing(why); (err != nil) != passes || slices.Equal(store.unreleased, []int64{1}) == passes {

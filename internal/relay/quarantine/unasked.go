@@ -9,86 +9,75 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// withoutUnasked drops logical messages that the configuration does not ask for, since any role that can connect
-// can write them. Those that wait for their topic or partition may fill a tenth of the quarantine.
-func (q *Keeper) withoutUnasked(list []sink.Quarantined) []sink.Quarantined {
-	if !slices.ContainsFunc(list, isUnasked) {
-		return list
+// maxBlockedKeys bounds the keys that an unaskedFilter remembers, because the writer of the messages chooses them.
+// Another key is remembered at its next dropped message, once there is room.
+const maxBlockedKeys = 100
+
+// unaskedFilter limits the logical messages that the configuration does not ask for, since any role that can connect
+// can write them.
+type unaskedFilter struct {
+	opt    *Options
+	term   Term
+	census *Census
+
+	// blocked has the groups that the sink blocks for a dropped message, and which may therefore have no entry.
+	blocked map[string]checkpoint.Group // by groupName; guarded by census.mu
+}
+
+func isUnasked(r sink.Quarantined) bool { return r.Tag.Source == sink.Unasked }
+
+// filter drops unasked messages. Those that only wait for their topic or partition may fill a tenth of the quarantine.
+func (f *unaskedFilter) filter(events []sink.Quarantined) []sink.Quarantined {
+	if !slices.ContainsFunc(events, isUnasked) {
+		return events
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	kept := unasked{q.summary.Messages + q.unasked.events, q.summary.MessageBytes + q.unasked.bytes}
-	return slices.DeleteFunc(slices.Clone(list), func(r sink.Quarantined) bool {
-		if !isUnasked(r) {
+	f.census.mu.Lock()
+	defer f.census.mu.Unlock()
+	kept := f.census.addedUnasked.plus(usage{f.census.summary.Messages, f.census.summary.MessageBytes})
+	return slices.DeleteFunc(slices.Clone(events), func(e sink.Quarantined) bool {
+		if !isUnasked(e) {
 			return false
 		}
-		if r.Scope != sink.Refused || r.Reason == sink.Unavailable {
-			if kept.events < max(1, q.opt.MaxEvents/10) && kept.bytes+int64(len(r.Value)) <= q.opt.MaxBytes/10 {
-				kept.add(r)
+		if e.Scope != sink.Refused || e.Reason == sink.Unavailable {
+			if kept.events < max(1, f.opt.MaxEvents/10) && kept.bytes+int64(len(e.Value)) <= f.opt.MaxBytes/10 {
+				kept.add(len(e.Value))
 				return false
 			}
-			q.noteLeftOut(r)
+			f.rememberGroup(e)
 		}
-		q.term.Ignore("unasked")
+		f.term.Ignore("unasked")
 		return true
 	})
 }
 
-// mostLeftOut bounds the noted keys, because the writer of the messages chooses them. Another key is noted with
-// its next dropped message, once there is room.
-const mostLeftOut = 100
-
-// noteLeftOut notes that the sink blocks a group which may have no event in quarantine. The caller holds q.mu.
-func (q *Keeper) noteLeftOut(r sink.Quarantined) {
-	g := checkpoint.Group{Topic: r.Topic, All: r.Scope == sink.Topic}
+// rememberGroup records the group of a dropped message. The caller holds census.mu.
+func (f *unaskedFilter) rememberGroup(e sink.Quarantined) {
+	g := checkpoint.Group{Topic: e.Topic, All: e.Scope == sink.Topic}
 	if !g.All {
-		g.Key = bytes.Clone(r.Key)
+		g.Key = bytes.Clone(e.Key)
 	}
-	if q.leftOut == nil {
-		q.leftOut = make(map[string]checkpoint.Group)
-	}
-	if g.All || len(q.leftOut) < mostLeftOut {
-		q.leftOut[groupName(g)] = g
+	if g.All || len(f.blocked) < maxBlockedKeys {
+		f.blocked[groupName(g)] = g
 	}
 }
 
-// withLeftOut adds the groups with dropped messages whose topic accepts records again. No quarantined event can
-// confirm that, so each topic is tried with a growing backoff.
-func (q *Keeper) withLeftOut(due []checkpoint.Group) []checkpoint.Group {
-	q.mu.Lock()
-	groups := slices.Collect(maps.Values(q.leftOut))
-	q.mu.Unlock()
-	usable := make(map[string]bool)
+func (f *unaskedFilter) blockedGroups() []checkpoint.Group {
+	f.census.mu.Lock()
+	defer f.census.mu.Unlock()
+	return slices.Collect(maps.Values(f.blocked))
+}
+
+func (f *unaskedFilter) forgetGroups(groups []checkpoint.Group) {
+	f.census.mu.Lock()
+	defer f.census.mu.Unlock()
 	for _, g := range groups {
-		if slices.ContainsFunc(due, func(d checkpoint.Group) bool { return groupName(d) == groupName(g) }) {
-			continue
-		}
-		if _, known := usable[g.Topic]; !known {
-			usable[g.Topic] = q.topics[g.Topic].over(q.now()) && q.sink.TopicUsable(g.Topic)
-			if usable[g.Topic] {
-				q.tried(g.Topic, false)
-			}
-		}
-		if usable[g.Topic] {
-			due = append(due, g)
-		}
+		delete(f.blocked, groupName(g))
 	}
-	return due
 }
 
 func groupName(g checkpoint.Group) string {
 	if g.All {
 		return g.Topic
 	}
-	return nameOf(g.Topic, g.Key)
+	return keyName(g.Topic, g.Key)
 }
-
-// unasked counts logical messages that the configuration does not ask for.
-type unasked struct{ events, bytes int64 }
-
-func (u *unasked) add(r sink.Quarantined) {
-	u.events++
-	u.bytes += int64(len(r.Value))
-}
-
-func isUnasked(r sink.Quarantined) bool { return r.Tag.Source == sink.Unasked }

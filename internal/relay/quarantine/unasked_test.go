@@ -25,15 +25,16 @@ func TestUnaskedMessagesComeBack(t *testing.T) {
 	for most, part := range map[int64]int{30: 3, 5: 1} {
 		var c counted
 		q := newKeeper(t)
-		q.sink, *q.opt = nothingDelivered{}, Options{Store: &c, MaxEvents: most, MaxBytes: 1000}
+		q.sink.Sink = nothingDelivered{}
+		*q.opt = Options{Store: &c, MaxEvents: most, MaxBytes: 1000}
 		for round := range 2 {
 			c.list, c.summary.Events = nil, 1 // which Kafka refuses
-			must.OK(t, q.look(t.Context(), false))
+			must.OK(t, q.Releaser.census.refresh(t.Context(), false))
 			must.OK(t, q.Keep(t.Context(), waitingMessages(9, sink.Topic, "")))
 			if len(c.list) != part {
 				t.Errorf("round %d: %d messages are kept, want %d of %d", round, len(c.list), part, most)
 			}
-			q.readAt, q.nextRead = time.Time{}, time.Time{}
+			q.Releaser.census.invalidate()
 		}
 	}
 }
@@ -52,16 +53,18 @@ func TestHeldWithoutEvents(t *testing.T) {
 	} {
 		var u usable
 		q := newKeeper(t)
-		q.sink, *q.opt = &u, Options{Store: &counted{summary: checkpoint.QuarantineSummary{Events: 1}}, MaxEvents: 30, MaxBytes: 1000}
+		q.sink.Sink = &u
+		*q.opt = Options{Store: &counted{summary: checkpoint.QuarantineSummary{Events: 1}}, MaxEvents: 30, MaxBytes: 1000}
 		for i := range c.list {
 			c.list[i].Value = make([]byte, 101) // more than there is room for
 		}
 		must.OK(t, q.Keep(t.Context(), c.list))
 		for range 2 {
-			due, err := q.due(t.Context(), false)
+			must.OK(t, q.Releaser.census.refresh(t.Context(), false))
+			due, err := q.schedule.dueGroups(t.Context())
 			must.OK(t, err)
 			for _, groups := range batches(due) {
-				if err := q.releaseAll(t.Context(), t.Context(), groups, time.Time{}); err != nil {
+				if err := q.releaseBatch(t.Context(), t.Context(), groups, time.Time{}); err != nil {
 					t.Error(err)
 				}
 			}

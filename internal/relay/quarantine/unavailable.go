@@ -6,7 +6,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -14,34 +13,44 @@ import (
 // leader, the cluster's metadata shows when it is back.
 const probeInterval = time.Minute
 
-// partitionsBack schedules retries for topics with unavailable partitions.
-func (q *Keeper) partitionsBack(ctx context.Context, topics []string) {
+// partitionProbes schedules the entries that wait for unavailable partitions. It belongs to the Releaser.
+type partitionProbes struct {
+	env
+	sink     Sink
+	probedAt map[string]time.Time // by topic
+	flowing  map[string]bool      // see noteFlowing
+}
+
+// scheduleRetries makes all entries of a topic due if a partition is back, and otherwise one at each probeInterval.
+func (p *partitionProbes) scheduleRetries(ctx context.Context, topics []string) {
 	for _, topic := range topics {
-		most, now := 0, q.now() // all
-		if q.probed[topic].IsZero() {
-			q.probed[topic] = now
+		now := p.now()
+		if p.probedAt[topic].IsZero() {
+			p.probedAt[topic] = now
 		}
-		flows := q.flowing[topic]
-		delete(q.flowing, topic)
-		if !q.sink.PartitionsBack(topic) && !flows {
-			if now.Sub(q.probed[topic]) <= probeInterval {
+		isBack := p.sink.PartitionsBack(topic) || p.flowing[topic]
+		delete(p.flowing, topic)
+		limit := 0 // all entries
+		if !isBack {
+			if now.Sub(p.probedAt[topic]) <= probeInterval {
 				continue
 			}
-			q.probed[topic], most = now, 1
+			p.probedAt[topic] = now
+			limit = 1
 		}
-		if err := callStore(ctx, func(call context.Context) error { return q.opt.Store.TryAgain(call, topic, most) }); err != nil {
-			q.log.Warn("cannot release events from quarantine", zap.String("topic", topic), zap.Error(err))
+		if err := callStore(ctx, func(ctx context.Context) error { return p.opt.Store.TryAgain(ctx, topic, limit) }); err != nil {
+			p.log.Warn("cannot release events from quarantine", zap.String("topic", topic), zap.Error(err))
 		}
 	}
 }
 
-// noteFlowing notes that a partition accepted an event that waited for it, so that the topic's other events are
+// noteFlowing records that a partition accepted an event that waited for it, so that the topic's other events are
 // tried. The sink reports a partition's return only once, and events still on their way into quarantine would
 // otherwise be tried one a minute.
-func (q *Keeper) noteFlowing(released []checkpoint.Quarantined) {
-	for i := range released {
-		if e := &released[i]; e.Reason == sink.Unavailable && !q.refusedKeys[nameOf(e.Topic, e.Key)] {
-			q.flowing[e.Topic] = true
+func (p *partitionProbes) noteFlowing(rel *release) {
+	for i := range rel.entries {
+		if e := &rel.entries[i]; e.Reason == sink.Unavailable && !rel.refusedKeys[keyName(e.Topic, e.Key)] {
+			p.flowing[e.Topic] = true
 		}
 	}
 }

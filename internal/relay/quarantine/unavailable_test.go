@@ -30,11 +30,13 @@ func TestAllFollowAnEventThatItsPartitionTakes(t *testing.T) {
 	t.Parallel()
 	for refused, want := range map[bool][]int{false: {0}, true: nil} {
 		q, store := newKeeper(t), &tries{}
-		q.opt.Store, q.sink = store, nothingBack{}
-		q.refusedKeys = map[string]bool{nameOf("t", []byte("a")): refused}
-		q.noteFlowing([]checkpoint.Quarantined{{Topic: "t", Key: []byte("a"), Reason: sink.Unavailable}})
+		q.opt.Store = store
+		q.sink.Sink = nothingBack{}
+		rel := newRelease(nil, []checkpoint.Quarantined{{Topic: "t", Key: []byte("a"), Reason: sink.Unavailable}})
+		rel.refusedKeys = map[string]bool{keyName("t", []byte("a")): refused}
+		q.schedule.probes.noteFlowing(rel)
 		for range 2 {
-			q.partitionsBack(t.Context(), []string{"t"})
+			q.schedule.probes.scheduleRetries(t.Context(), []string{"t"})
 		}
 		if !slices.Equal(store.most, want) {
 			t.Errorf("refused again: %t; tried %v, want %v", refused, store.most, want)

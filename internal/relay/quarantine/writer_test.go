@@ -21,8 +21,9 @@ func TestKeptWithItsTopic(t *testing.T) {
 	var k keeping
 	q := newKeeper(t)
 	*q.opt = Options{Store: &k, MaxEvents: 1, MaxBytes: 1}
-	q.refusedKeys, q.releaseBatch = make(map[string]bool), []checkpoint.Quarantined{{ID: 17, Attempts: 1}}
-	q.releaseTx.Store(7)
+	rel := newRelease(nil, []checkpoint.Quarantined{{ID: 17, Attempts: 1}})
+	rel.tx = 7
+	q.inFlight.Store(rel)
 	gone := sink.Quarantined{Record: &sink.Record{Topic: "t", Key: []byte("a"), Tag: sink.Tag{Tx: 7}}, Scope: sink.Behind, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}
 	must.OK(t, q.Keep(t.Context(), []sink.Quarantined{gone}))
 	if got := k.list[0]; got.ID != 17 || got.State != checkpoint.StateRefused || got.RetryAt.IsZero() {
@@ -59,7 +60,7 @@ func TestKeptUnderTheIDOfItsRow(t *testing.T) {
 	t.Parallel()
 	var k keeping
 	q := newKeeper(t)
-	q.translator = quoting{q.translator}
+	q.Writer.translator = quoting{q.Writer.translator}
 	*q.opt = Options{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 	record := func(id string) *sink.Record {
 		return &sink.Record{Topic: "t", Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Tag: sink.Tag{Tx: q.tracker.Begin(10, time.Now())}}
@@ -82,7 +83,7 @@ func TestTimeOfAKeptEvent(t *testing.T) {
 		*q.opt = Options{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 		of := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: q.tracker.Begin(10, committed)}}
 		table := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: q.tracker.Begin(20, committed)}}
-		q.table.Store(table.Tag.Tx)
+		q.SetTableTransaction(table.Tag.Tx)
 		must.OK(t, q.Keep(t.Context(), []sink.Quarantined{{Record: of}, {Record: table}}))
 		for i := range k.list {
 			if r := RecordOf(&k.list[i]); r.Dated != dated || dated && !r.Time.Equal(at) {

@@ -27,7 +27,7 @@ func TestI1HandledAfterARestore(t *testing.T) {
 		"a polled row":               {[]time.Time{kept}, decoder.Transaction{XID: 7, CommitTime: later}, true, true},
 		"nothing is at the position": {nil, decoder.Transaction{XID: 7, CommitTime: kept}, false, false},
 	} {
-		q := &Keeper{polls: tt.polls, handled: map[checkpoint.Position][]time.Time{{Commit: 0x100, Ordinal: 1}: tt.stored}}
+		q := &Index{polls: tt.polls, commitTimes: map[checkpoint.Position][]time.Time{{Commit: 0x100, Ordinal: 1}: tt.stored}}
 		tt.tx.CommitLSN = 0x100
 		if got := q.Handled(&tt.tx, 1); got != tt.want {
 			t.Errorf("%s: handled is %t", name, got)

@@ -1,0 +1,106 @@
+package quarantine
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/sink"
+)
+
+// Index recognizes the events that are or were in quarantine when the stream or a table brings them again. The Starter
+// fills it, and from then on only the pump's goroutine uses it.
+type Index struct {
+	env
+	sink       Sink
+	translator route.Translator
+	polls      bool
+	arrivals   *arrivals
+	tableRead  *atomic.Bool // see ExpectTableRows; it outlives the term
+
+	commitTimes      map[checkpoint.Position][]time.Time // of the entries at each position
+	decisions        Decisions
+	fromTable        map[[16]byte]bool          // digests of decided events that have no position
+	lostReplacements map[string][]sink.Replaced // by event id; see TakeReplaced
+	repairedTook     time.Duration              // see repairedBudget
+}
+
+func (x *Index) loadDecisions(entries *checkpoint.InQuarantine) {
+	x.decisions = NewDecisions(entries)
+	x.fromTable = entries.FromTable
+}
+
+// ReplayOver drops what only the replay needs.
+func (x *Index) ReplayOver() {
+	x.lostReplacements = nil
+	x.fromTable = nil
+	x.tableRead.Store(false)
+}
+
+// Handled reports whether the event at a position is or was in quarantine. Such an event comes again if the slot
+// is older. After a restore another event can have the same position, and its commit time tells it apart.
+func (x *Index) Handled(t *decoder.Transaction, ordinal uint32) bool {
+	if len(x.commitTimes) == 0 {
+		return false
+	}
+	timed := !x.polls && t.XID != 0 // polled rows and messages outside a transaction have the time of their session
+	for _, committed := range x.commitTimes[checkpoint.Position{Commit: t.CommitLSN, Ordinal: ordinal}] {
+		if !timed || committed.IsZero() || stored.SameCommitTime(committed, t.CommitTime) {
+			return true
+		}
+	}
+	return false
+}
+
+// DecidedFromTable reports whether an operator has decided on this event after a snapshot or backfill brought
+// it. The quarantine does not know such an event's position. isRow means that r is a row that yielded no record.
+func (x *Index) DecidedFromTable(r *sink.Record, isRow bool) bool {
+	return len(x.fromTable) > 0 && x.fromTable[digest(r, isRow)]
+}
+
+// ApplyDecision applies an operator's decision to a row's event. r becomes what was published in its place, and publish
+// is false if nothing was. An *event.Reject means that it is unclear whether the decision was about this row.
+func (x *Index) ApplyDecision(ctx context.Context, c *decoder.Change, r *sink.Record, isRow bool) (publish, replaced bool, err error) {
+	if x.decisions.Empty() {
+		return true, false, nil
+	}
+	name := eventName(x.translator, r, isRow)
+	var subject Row
+	if isRow {
+		subject = x.decisions.RejectedRow(name, c, digest(r, true))
+	} else {
+		subject = x.decisions.Row(name, c, r)
+	}
+	subject.MayBeNew = x.polls
+	decision, err := x.decisions.Lookup(ctx, timedStore{x.opt.Store}, subject)
+	if err != nil || decision.Dropped {
+		return false, false, err
+	}
+	if decision.Replacement != nil {
+		replacement := x.opt.recordOf(decision.Replacement)
+		replacement.Tag = r.Tag
+		if !replacement.Dated { // Kafka may delete a record with an old timestamp at once
+			replacement.Time = r.Time
+		}
+		*r = *replacement
+	}
+	return true, decision.Replacement != nil, nil
+}
+
+// Allowed returns an error if the configuration forbids the topic of a replacement.
+func (x *Index) Allowed(topic string) error { return x.opt.checkTopic(topic) }
+
+// timedStore bounds each query of a lookup. Most lookups need none.
+type timedStore struct{ store Store }
+
+func (s timedStore) Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error) {
+	return queryStore(ctx, s.store.Changed, id)
+}
+
+func (s timedStore) PayloadSum(ctx context.Context, id int64) ([]byte, error) {
+	return queryStore(ctx, s.store.PayloadSum, id)
+}

@@ -1,0 +1,51 @@
+package quarantine
+
+import (
+	"errors"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
+)
+
+// reasonOf returns the short, stable reason for a row that makes no record.
+func reasonOf(cause error) string {
+	if errors.Is(cause, checkpoint.ErrRowMissing) {
+		return checkpoint.RowMissing
+	}
+	if reject, ok := errors.AsType[*event.Reject](cause); ok && reject.TooLarge {
+		return sink.RowTooLarge
+	} else if ok && reject.Unfit {
+		return stored.TableUnfit
+	}
+	return health.NotMappable
+}
+
+// explained returns an error's text with its hint.
+func explained(err error) string {
+	if errors.Is(err, checkpoint.ErrRowMissing) {
+		return stored.Explain(checkpoint.ErrRowMissing)
+	}
+	return stored.Explain(problem.WithHint(err, health.RemedyOf(err)))
+}
+
+// retryIn is the delay before an automatic retry, for reasons that a change of the topic's settings can fix. Zero
+// means no retry.
+func retryIn(reason string, attempts int) time.Duration {
+	switch reason {
+	case sink.InvalidTimestamp, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.UnsupportedCompression, sink.NoSuchPartition:
+		return retry.Doubled(5*time.Minute, time.Hour, attempts-1)
+	}
+	return 0
+}
+
+// tooLarge reports whether a row is in quarantine for its size. Such a row is read only at an operator's request:
+// if it exhausts the relay's memory, an automatic retry would kill every next relay too.
+func tooLarge(entry *checkpoint.Quarantined) bool {
+	return entry.Row && entry.Reason == sink.RowTooLarge
+}
