@@ -78,6 +78,10 @@
 // all rounds, and both relays first publish 1,000 events a second to warm the JVMs; -warm-up 0 skips that.
 // Every event must have one effect, and walpost's p50 and p99 must not exceed Debezium's.
 //
+// -handover measures the longest time from a commit to the broker's append, at 200 events a second, when the active
+// relay gets SIGTERM or SIGKILL beside a standby, and when a running Connect worker restarts Debezium's task.
+// With -other, the builds take turns.
+//
 // -far puts a proxy that adds a round-trip time (-rtt) before each broker. -only selects
 // its parts: backlog, hot (one partition, 100 ms), secure (three brokers, TLS, SCRAM and
 // zstd, 20 ms), postgres (single rows, with the proxy before PostgreSQL, 2 and 20 ms), latency

@@ -268,35 +268,46 @@ select event_id::text, pg_xact_commit_timestamp(%s) from outbox_events where eve
 
 // waits returns the latency of each event of a type in milliseconds.
 func (r *rig) waits(ctx context.Context, topicName, eventType string) ([]float64, error) {
+	found, err := r.readArrivals(ctx, topicName, eventType)
+	if err == nil && found.missing > 0 {
+		err = fmt.Errorf("%d events did not arrive", found.missing)
+	}
+	return found.waits, err
+}
+
+// arrivals describes how the events of one type have reached a topic.
+type arrivals struct {
+	waits               []float64 // milliseconds from each commit to the event's first record
+	missing, duplicates int
+}
+
+func (r *rig) readArrivals(ctx context.Context, topicName, eventType string) (found arrivals, err error) {
 	commits := make(map[string]time.Time)
 	rows, err := r.sql.Query(ctx, fmt.Sprintf(commitsSQL, cmp.Or(r.writer, "xmin")), eventType)
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 	var id string
 	var at time.Time
 	if _, err := pgx.ForEachRow(rows, []any{&id, &at}, func() error { commits[id] = at; return nil }); err != nil {
-		return nil, err
+		return found, err
 	}
-	var waits []float64
+	seen := make(map[string]bool)
 	err = r.read(ctx, topicName, func(record *kgo.Record) {
 		for _, h := range record.Headers {
-			if h.Key != "id" {
-				continue
-			}
-			if commit, ok := commits[string(h.Value)]; ok { // otherwise of the warm-up
-				delete(commits, string(h.Value))
-				waits = append(waits, millis(record.Timestamp.Sub(commit))+0.5)
+			id := string(h.Value)
+			switch commit, measured := commits[id]; {
+			case h.Key != "id" || !measured:
+			case seen[id]:
+				found.duplicates++
+			default:
+				seen[id] = true
+				found.waits = append(found.waits, millis(record.Timestamp.Sub(commit))+0.5)
 			}
 		}
 	})
-	if err != nil {
-		return nil, err
-	}
-	if len(commits) > 0 {
-		return nil, fmt.Errorf("%d events did not arrive", len(commits))
-	}
-	return waits, nil
+	found.missing = len(commits) - len(seen)
+	return found, err
 }
 
 // read reads a topic to its end. It is franz-go that reads because it knows of

@@ -50,7 +50,7 @@ type options struct {
 	away                              time.Duration
 	application, far, busy, size      bool
 	receive, workers, requireEvent    bool
-	effect, files                     bool
+	effect, files, handover           bool
 	sizes, backlogs                   []int  // of -size, in rows, ascending
 	binary                            string // of -size and -files
 	rtts                              []int  // of -far, in milliseconds
@@ -164,10 +164,11 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.BoolVar(&opt.receive, "receive", false, "measure only the part of -application that compares receive_record with receive_event")
 	flags.BoolVar(&opt.effect, "effect", false, "measure from the insert to a consumer's committed effect, with walpost and a tuned Debezium, and nothing else; use -repeat 3 or more")
 	flags.BoolVar(&opt.files, "files", false, "compare with -other on each connector file, with one table and with 100 partitions, and measure nothing else")
+	flags.BoolVar(&opt.handover, "handover", false, "measure the pause when a standby replaces the active relay and when Debezium's task restarts, and nothing else; use -repeat 5 or more")
 	flags.BoolVar(&opt.far, "far", false, "measure with a network delay to Kafka, and nothing else")
 	flags.BoolVar(&opt.busy, "busy", false, "measure beside pgbench and a large update, and nothing else")
 	flags.BoolVar(&opt.size, "size", false, "measure how much of a large outbox each command reads, what a large backlog costs, and nothing else")
-	flags.StringVar(&opt.binary, "binary", "", "the walpost binary that -size or -files measures, instead of a new build")
+	flags.StringVar(&opt.binary, "binary", "", "the walpost binary that -size, -files or -handover measures, instead of a new build")
 	flags.Func("rows", "table sizes of -size's part jobs, separated by commas (default 1000000,10000000)", func(list string) (err error) {
 		opt.sizes, err = parseSizes(list)
 		return err
@@ -267,6 +268,12 @@ func parse(args []string, stderr io.Writer) (options, error) {
 			return opt, errors.New("-files needs -other, and cannot be used with -only")
 		}
 		return opt, opt.restrict(flags, "files", 0, "other", "binary", "events", "warm-up")
+	}
+	if opt.handover {
+		if only != "" {
+			return opt, errors.New("-only cannot be used with -handover")
+		}
+		return opt, opt.restrict(flags, "handover", 0, "other", "binary")
 	}
 	known := phases
 	if opt.far {
@@ -419,7 +426,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	}
 	machine.Kafka = r.cluster.String()
 	machine.Receiver = "the fastest of " + strings.Join(r.readers(), " / ")
-	if opt.far || opt.busy || opt.size || opt.effect || opt.files {
+	if opt.far || opt.busy || opt.size || opt.effect || opt.files || opt.handover {
 		if r.receiver == "" && (opt.far || opt.busy) {
 			return nil, errors.New("pg_recvlogical was not found: install PostgreSQL's client programs")
 		}
@@ -432,6 +439,8 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 			measure = r.effect
 		} else if opt.files {
 			measure = r.files
+		} else if opt.handover {
+			measure = r.handover
 		}
 		if report, err = measure(ctx, opt); err != nil {
 			return nil, err

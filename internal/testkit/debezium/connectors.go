@@ -23,6 +23,11 @@ func (p *Process) DeleteConnector(ctx context.Context, name string) error {
 	return p.changeConnector(ctx, http.MethodDelete, name, nil)
 }
 
+// RestartTask stops a connector's task and starts it again in the same worker.
+func (p *Process) RestartTask(ctx context.Context, name string) error {
+	return p.changeConnector(ctx, http.MethodPost, name+"/tasks/0/restart", nil)
+}
+
 func (p *Process) changeConnector(ctx context.Context, method, path string, body []byte) error {
 	url := fmt.Sprintf("http://127.0.0.1:%d/connectors/%s", p.port.Number, path)
 	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
