@@ -4,13 +4,23 @@ import (
 	"context"
 	"testing"
 
-	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
+
+// ackingSink prepares the acknowledgement of the last record, and keeps nothing.
+type ackingSink struct {
+	sink.Sink
+	acks []sink.Ack
+}
+
+func (s *ackingSink) Submit(_ context.Context, rec *sink.Record) error {
+	s.acks[0] = sink.Ack{Tx: rec.Tag.Tx, N: 1, Topic: "t"}
+	return nil
+}
 
 // loop passes one event after the other from the stream to the sink, and its ack back, in
 // transactions of 100. The quarantine is empty, or off.
@@ -21,11 +31,8 @@ func loop(t testing.TB, withQuarantine bool) (next func()) {
 		b.beginQuarantine(quarantine.Options{Store: tenRefused{}}, nothingDelivered{})
 	}
 	acks := make([]sink.Ack, 1)
-	r.pump.plans = map[*decoder.Relation]route.Plan{}
-	r.pump.send = func(_ context.Context, rec *sink.Record) error {
-		acks[0] = sink.Ack{Tx: rec.Tag.Tx, N: 1, Topic: "t"}
-		return nil
-	}
+	r.pump.sink = &ackingSink{acks: acks}
+	r.pump.reconnected(slot.History{}, &slot.Published{}, false)
 	take := func(data []byte) {
 		c, err := r.pump.decoder.Decode(0, data)
 		if err == nil {

@@ -22,7 +22,7 @@ type action uint8
 
 const (
 	reconnect         action = iota // soon, for ever
-	waitForSlot                     // look again every second
+	waitForSlot                     // look again every second, or when the holder has left
 	awaitAnnouncement               // look again every five seconds
 	hold                            // rarely: an operator has to act
 	holdLong                        // very rarely: an operator has to act, and each attempt costs the server much

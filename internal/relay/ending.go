@@ -61,7 +61,8 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	return nil
 }
 
-// awaitWritten waits a moment for the mark to pass what the relay has written.
+// awaitWritten waits a moment for the mark to pass what the relay has written. It cannot once the pump has left a
+// transaction to the next relay, whose events would then wait too.
 func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error {
 	end, err := r.opt.Store.WrittenUpTo(ctx)
 	if err != nil {
@@ -71,10 +72,10 @@ func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error 
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for t.tracker.Mark() < end {
+	for t.tracker.Mark() < end && !t.pump.discarding.Load() {
 		select {
 		case <-tick.C:
-		case <-ctx.Done(): // an event was committed since, which the next relay publishes
+		case <-ctx.Done():
 			return nil
 		case <-stream.Done():
 			return nil

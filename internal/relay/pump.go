@@ -57,6 +57,7 @@ type pump struct {
 	blocked        atomic.Bool // in Submit or holding: the stream is not read
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	waitsForServer atomic.Bool // in Receive, or outside of a session; live.go reads it
+	discarding     atomic.Bool // the relay is stopping, and leaves the rest of the stream to the next one
 	turns          atomic.Uint64
 	whole          []byte // the message under way, if it was read as a whole
 	rowKept        bool   // all of the long row under way is beside the quarantine
@@ -167,7 +168,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	if err != nil && !stopped() {
 		return err
 	}
-	discard := err != nil
+	p.discarding.Store(err != nil)
 	for {
 		p.waitsForServer.Store(true)
 		msg, err := stream.Receive()
@@ -179,7 +180,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			}
 			return newUnsendableError(err, p.decoder.Ahead(0, nil).Transaction, p.opt.Source.Messages)
 		}
-		if discard {
+		if p.discarding.Load() {
 			continue
 		}
 		if err := p.heartbeat(delivery); err != nil {
@@ -217,7 +218,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			p.setInTransaction(true)
 			if intake.Err() != nil { // asked only after inTransaction is set: drain looks at it
 				p.setInTransaction(false)
-				discard = true
+				p.discarding.Store(true)
 				continue
 			}
 		}
@@ -233,7 +234,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 				return err
 			}
 			p.setInTransaction(false)
-			discard = true
+			p.discarding.Store(true)
 			continue
 		}
 		if alone {

@@ -21,6 +21,8 @@ type Source struct {
 
 	// Locate finds the server for the next session. It is called before any query.
 	Locate func(context.Context) error
+	// WatchHolder waits while another relay streams from the slot. It returns when that may have changed.
+	WatchHolder func(context.Context)
 	// BeforeTerm is called before a term claims the checkpoint. An error prevents the term.
 	BeforeTerm func(context.Context) error
 	// Follows returns the timeline of the standby that is streamed from, if it has followed a new primary

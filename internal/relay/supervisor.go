@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
@@ -90,11 +91,13 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 			}
 			break // a stream that ends with us is no fault
 		}
-		wait, err := r.react(intake, delivery, err, pace)
-		if err != nil {
-			return err
+		wait, fatal := r.react(intake, delivery, err, pace)
+		if fatal != nil {
+			return fatal
 		}
-		if wait > 0 && r.pause(intake, wait) != nil {
+		if watch := r.opt.Source.WatchHolder; watch != nil && r.waitsForStreamingRelay(err) {
+			watch(intake)
+		} else if wait > 0 && r.pause(intake, wait) != nil {
 			break
 		}
 	}
@@ -316,6 +319,13 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 	if err := r.gaps.Sync(ctx); err != nil {
 		r.log.Warn("cannot record the gap in the database", zap.Error(err))
 	}
+}
+
+// waitsForStreamingRelay reports whether the last attempt failed because another relay's walsender has the slot.
+// A relay that publishes a snapshot or a backfill has none.
+func (r *Relay) waitsForStreamingRelay(cause error) bool {
+	held, ok := errors.AsType[*slot.Error](cause)
+	return ok && held.SQLState == pgerrcode.ObjectInUse && r.status.is(WaitingForSlot, health.SlotInUse)
 }
 
 // pause waits before the next attempt, or until the publication is repaired.

@@ -27,6 +27,7 @@ func (w *wiring) useSlot(opt *relay.Options) {
 	opt.Source.Streaming = w.opt.Config.Postgres.Streaming
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor
+	opt.Source.WatchHolder = w.watchHolder
 	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 		return w.open(ctx, begin, expected, onFree)
 	}
