@@ -24,17 +24,17 @@ const lookTimeout = 10 * time.Second
 
 // checkDescribed is called before the first row after such a description. If it finds a gap,
 // its error ends the session. The next session fills the gap before it streams on.
-func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
-	p.blocked.Store(true)
-	defer p.blocked.Store(false)
-	p.term.took(c.Transaction.CommitLSN)
+func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
+	t.pump.blocked.Store(true)
+	defer t.pump.blocked.Store(false)
+	t.took(c.Transaction.CommitLSN)
 	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	err := p.monitor.LookBehind(looking, c.Transaction.CommitLSN)
-	if broken := p.confirmer.publicationError(); broken != nil {
+	err := t.monitor.LookBehind(looking, c.Transaction.CommitLSN)
+	if broken := t.confirmer.publicationError(); broken != nil {
 		return broken
 	}
-	if left := p.leftOut(looking, c); left != nil {
+	if left := t.leftOut(looking, c); left != nil {
 		err = left
 	}
 	_, hidden := errors.AsType[*leftOutError](err)
@@ -44,20 +44,20 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx) // the session has ended, and the row comes again
 	case err != nil:
-		p.log.Debug("cannot determine which columns the publication omitted", zap.Error(err))
+		t.log.Debug("cannot determine which columns the publication omitted", zap.Error(err))
 	}
-	if p.publication.takeRecreated(c.Relation.OID) && p.term.kafka != nil && !p.term.checkpointer.disabled() {
-		p.term.scanWhole.Store(true)
+	if t.publication.takeRecreated(c.Relation.OID) && t.kafka != nil && !t.checkpointer.disabled() {
+		t.scanWhole.Store(true)
 		return errMaybeRestored
 	}
-	if len(p.term.gaps.Open()) == 0 {
+	if len(t.gaps.Open()) == 0 {
 		return nil
 	}
-	p.term.nextTable.Store(p.publishedOID(looking, c.Relation))
-	if err := p.term.checkGaps(ctx); err != nil {
+	t.nextTable.Store(t.publishedOID(looking, c.Relation))
+	if err := t.checkGaps(ctx); err != nil {
 		return err // the row comes again
 	}
-	p.term.nextTable.Store(0)
+	t.nextTable.Store(0)
 	return nil
 }
 
@@ -70,13 +70,13 @@ func (*leftOutError) Error() string {
 
 // leftOut finds such rows: a gap has them, and the next session begins behind it. It asks again
 // when the connection breaks, until ctx ends.
-func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
+func (t *term) leftOut(ctx context.Context, c *decoder.Change) error {
 	at := c.Transaction.CommitLSN
-	for wait := time.Duration(0); !p.term.checkpointer.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
-		end, err := p.publication.unpublishedUpTo(ctx, at)
+	for wait := time.Duration(0); !t.checkpointer.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
+		end, err := t.publication.unpublishedUpTo(ctx, at)
 		hidden := false
 		if err == nil && end > 0 {
-			hidden, err = p.opt.Store.LeftOut(ctx, c.Transaction.XID, c.Relation.OID, len(c.Relation.Columns))
+			hidden, err = t.opt.Store.LeftOut(ctx, c.Transaction.XID, c.Relation.OID, len(c.Relation.Columns))
 		}
 		switch {
 		case hidden:
@@ -91,13 +91,13 @@ func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
 }
 
 // publishedOID returns the OID of a relation, or for a partition that of the published table above it.
-func (p *pump) publishedOID(ctx context.Context, rel *decoder.Relation) uint32 {
-	now := p.publication.current()
-	if now == nil || slices.ContainsFunc(now.Tables, func(t slot.PublishedTable) bool { return t.OID == rel.OID }) {
+func (t *term) publishedOID(ctx context.Context, rel *decoder.Relation) uint32 {
+	now := t.publication.current()
+	if now == nil || slices.ContainsFunc(now.Tables, func(table slot.PublishedTable) bool { return table.OID == rel.OID }) {
 		return rel.OID
 	}
-	root, _, exists, err := p.monitor.Root(ctx, rel.OID)
-	if i := slices.IndexFunc(now.Tables, func(t slot.PublishedTable) bool { return t.Table == root }); i >= 0 && exists && err == nil {
+	root, _, exists, err := t.monitor.Root(ctx, rel.OID)
+	if i := slices.IndexFunc(now.Tables, func(table slot.PublishedTable) bool { return table.Table == root }); i >= 0 && exists && err == nil {
 		return now.Tables[i].OID
 	}
 	return rel.OID

@@ -57,7 +57,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 			o.backfilledTo = provenTo
 		}
 		if now := r.status.history(); resumes && now.SystemID == history.SystemID && now.Timeline == history.Timeline {
-			o.resume = new(streamed.pump.newest)
+			o.resume = new(streamed.pump.proof.newest)
 		}
 	})
 	return err

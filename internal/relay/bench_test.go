@@ -32,11 +32,11 @@ func loop(t testing.TB, withQuarantine bool) (next func()) {
 	}
 	acks := make([]sink.Ack, 1)
 	r.pump.sink = &ackingSink{acks: acks}
-	r.pump.reconnected(slot.History{}, &slot.Published{}, false)
+	r.pump.beginSession(slot.History{}, &slot.Published{}, false)
 	take := func(data []byte) {
 		c, err := r.pump.decoder.Decode(0, data)
 		if err == nil {
-			err = r.pump.change(ctx, ctx, c)
+			err = r.pump.handleChange(ctx, ctx, c)
 		}
 		must.OK(t, err)
 	}

@@ -16,7 +16,7 @@
 // The goroutines of a running relay:
 //
 //  1. The supervisor opens sessions, decides what an error means, and drains.
-//  2. The pump reads the stream, decodes, maps, routes and submits. One goroutine keeps the order, and no
+//  2. The pump (pump.go) reads the stream, decodes, builds and submits. One goroutine keeps the order, and no
 //     queue lies between the socket and the sink: a full sink blocks the pump, and with it the server.
 //  3. The stream's status sender (package slot) tells the server what it may forget, also while the pump is blocked.
 //  4. The sink's senders, which call term.acked.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -14,22 +15,41 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot"
 )
 
-// partSize is how much of such a row is in memory.
+// partSize is how much of a long row is in memory at a time.
 const partSize = rowchange.PartSize
 
-// decodeLong gives the change of a message that is larger than an event may be, without its
-// long values. If it is an event, all of it is kept first, because the slot may pass it once
-// its event is in quarantine.
+// largeRows stores a row that is too large for a quarantine entry beside it, in parts. That precedes the entry, after
+// which the slot may pass the row.
+type largeRows struct {
+	log        *zap.Logger
+	quarantine *quarantine.Keeper
+	blocked    *atomic.Bool // the pump's
+
+	message []byte // of the current row; nil if it was too long to be read whole
+	stored  bool   // a retry can read the whole current row, from its parts or its table
+}
+
+func (l *largeRows) beginRow(message []byte) {
+	l.message = message
+	l.stored = false
+}
+
+// isIncomplete reports whether the current change lacks long values that are stored nowhere.
+func (l *largeRows) isIncomplete(c *decoder.Change) bool { return c.Long > 0 && !l.stored }
+
+// decodeLong decodes a message that is longer than an event may be, without its long values. A new event is stored meanwhile.
 func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
+	p.large.beginRow(nil)
 	d := p.decoder
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
 	from := io.MultiReader(bytes.NewReader(msg.Data), msg.Rest)
 	c, size := d.Ahead(msg.WALStart, msg.Data), msg.Size+msg.Unprinted
-	wanted, err := p.isEvent(ctx, &c)
+	wanted, err := p.needsParts(ctx, &c)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +64,7 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 		p.log.Warn("cannot quarantine an oversized row: the quarantine is full", zap.Int64("bytes", msg.Size))
 		return d.DecodeLong(msg.WALStart, from, size)
 	}
-	parts := p.partsOf(ctx, &c)
+	parts := p.large.newPartWriter(ctx, &c)
 	change, err := d.DecodeLong(msg.WALStart, io.TeeReader(from, parts), size)
 	if err == nil {
 		err = parts.end()
@@ -52,59 +72,59 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 	return change, err
 }
 
-// partsOf gives a writer that keeps the message of a change beside the quarantine. After its end, rowKept says whether it has.
-func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *partWriter {
+// needsParts reports whether a long message is an event that has yet to be quarantined.
+func (p *pump) needsParts(ctx context.Context, c *decoder.Change) (bool, error) {
+	t := c.Transaction
+	switch {
+	case !p.quarantine.On():
+		return false, nil
+	case c.Kind == decoder.KindMessage:
+		return !p.publishesUnasked() && (!p.opt.Source.Messages || event.IsEvent(c)), nil // a connector takes most messages
+	case c.Kind != decoder.KindInsert || c.Relation == nil || t == nil:
+		return false, nil
+	case p.last.includes(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t, c.Ordinal):
+		return false, nil
+	}
+	plan, err := p.plans.planOf(ctx, c)
+	return plan != nil, err
+}
+
+// newPartWriter returns a writer that stores the message of a change. After its end, l.stored says whether it could.
+func (l *largeRows) newPartWriter(ctx context.Context, c *decoder.Change) *partWriter {
 	at := checkpoint.Position{Commit: rowchange.AlonePosition(c), Ordinal: 1}
 	if c.Transaction != nil {
 		at = checkpoint.Position{Commit: c.Transaction.CommitLSN, Ordinal: c.Ordinal}
 	}
-	p.rowKept = true
+	l.stored = true
 	return &partWriter{keep: func(number int, data []byte) error {
-		if !p.rowKept {
+		if !l.stored {
 			return nil
 		}
-		err := p.quarantine.KeepPart(ctx, at, number, data)
+		err := l.quarantine.KeepPart(ctx, at, number, data)
 		if errors.Is(err, checkpoint.ErrNoStore) {
-			p.log.Warn("cannot quarantine an oversized row: its quarantine table is unavailable", zap.Error(err),
+			l.log.Warn("cannot quarantine an oversized row: its quarantine table is unavailable", zap.Error(err),
 				zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
-			p.rowKept, err = false, nil
+			l.stored, err = false, nil
 		}
 		return err
 	}}
 }
 
-// keepLarge keeps a large change that makes no record in pieces, like one that is too large to be read.
-func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
+// storeMessage stores a large change that was read whole, and makes no record.
+func (l *largeRows) storeMessage(ctx context.Context, c *decoder.Change) error {
 	if c.Transaction != nil && c.Transaction.XID == 0 { // a retry would look for it in the table
 		return nil
 	}
-	p.blocked.Store(true)
-	defer p.blocked.Store(false)
-	if err := p.quarantine.AwaitRoom(ctx, int64(len(p.whole))); err != nil {
+	l.blocked.Store(true)
+	defer l.blocked.Store(false)
+	if err := l.quarantine.AwaitRoom(ctx, int64(len(l.message))); err != nil {
 		return err
 	}
-	parts := p.partsOf(ctx, c)
-	if _, err := parts.Write(p.whole); err != nil {
+	parts := l.newPartWriter(ctx, c)
+	if _, err := parts.Write(l.message); err != nil {
 		return err
 	}
 	return parts.end()
-}
-
-// isEvent says whether a long message is an event that was not dealt with yet.
-func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
-	if !p.quarantine.On() {
-		return false, nil
-	}
-	if c.Kind == decoder.KindMessage {
-		return !p.unasked() && (!p.opt.Source.Messages || event.IsEvent(c)), nil // a connector takes most of them
-	}
-	t := c.Transaction
-	if c.Kind != decoder.KindInsert || c.Relation == nil || t == nil ||
-		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t, c.Ordinal) {
-		return false, nil
-	}
-	plan, err := p.planOf(ctx, c)
-	return plan != nil, err
 }
 
 // cannotQuarantine is the error for a row that is too large to publish, and that the quarantine cannot store.

@@ -104,7 +104,7 @@ func TestRowTooLargeIsKept(t *testing.T) {
 			clear(store.parts)
 		}
 		p := b.relay.current().pump
-		p.reconnected(slot.History{}, &slot.Published{}, false)
+		p.beginSession(slot.History{}, &slot.Published{}, false)
 		for _, before := range [][]byte{beginMessage(500), relationMessage()} {
 			if _, err := p.decode(t.Context(), &slot.Message{WALStart: 500, Data: before}); err != nil {
 				t.Fatal(err)
@@ -117,13 +117,13 @@ func TestRowTooLargeIsKept(t *testing.T) {
 		if test.wantError != nil {
 			continue
 		}
-		if p.rowKept != test.kept || c.Long != int64(len(data)) {
-			t.Errorf("%s: kept %v, want %v; %d bytes", name, p.rowKept, test.kept, c.Long)
+		if p.large.stored != test.kept || c.Long != int64(len(data)) {
+			t.Errorf("%s: kept %v, want %v; %d bytes", name, p.large.stored, test.kept, c.Long)
 		}
 		if !test.kept {
 			waiting, stop := context.WithCancel(t.Context())
 			stop() // else it holds
-			_ = p.row(waiting, waiting, c)
+			_ = p.handleRow(waiting, waiting, c)
 			if poison := b.relay.Snapshot().Poison; poison == nil || poison.EventID != "2" || !strings.Contains(b.relay.Snapshot().Hint.String(), "free space") {
 				t.Errorf("%s: poison %+v, hint %q", name, poison, b.relay.Snapshot().Hint)
 			}

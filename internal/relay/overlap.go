@@ -95,8 +95,7 @@ func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint
 
 // settleIfInSnapshot settles a streamed event of the overlap that the snapshot has delivered. The sink would send
 // it again after an older event of its key that the snapshot lacked, because its row was deleted.
-func (p *pump) settleIfInSnapshot(r *sink.Record) bool {
-	t := p.term
+func (t *term) settleIfInSnapshot(r *sink.Record) bool {
 	if t.kind != fromStream || t.kafka == nil || !t.kafka.Delivered([]*sink.Record{r})[0] {
 		return false
 	}

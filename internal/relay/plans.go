@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -17,16 +18,46 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot"
 )
 
-// planOf is nil for a table that is no outbox.
-func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error) {
-	plan, known := p.plans[c.Relation]
+// tablePlans finds out which outbox table a relation is, and keeps the plans that build its records.
+type tablePlans struct {
+	*env
+	tables      *outboxes
+	monitor     Monitor
+	publication *publication
+	quarantine  *quarantine.Keeper
+	headers     *headers
+	blocked     *atomic.Bool // the pump's; it is set while the catalog is read
+
+	byRelation map[*decoder.Relation]route.Plan // of this session; a nil plan marks a table that is no outbox
+	streams    bool                             // the term reads the stream, not the tables
+	backlogEnd pglogrepl.LSN                    // the end of the WAL when the session began, before any of its plans
+	ownNames   bool                             // partitions of an outbox table are published under their own names
+	described  bool                             // the server has described a table since the last row
+}
+
+// beginSession forgets the last session's plans, and notes the OIDs of the published outbox tables.
+func (p *tablePlans) beginSession(published *slot.Published) {
+	p.byRelation = make(map[*decoder.Relation]route.Plan)
+	p.streams = true
+	p.ownNames = published.OwnNames()
+	for _, t := range published.Tables {
+		if table, ok := p.opt.Translator.Lookup(t.Schema, t.Name); ok {
+			p.tables.add(t.OID, table, t.Table)
+		}
+	}
+}
+
+// planOf returns the plan for a streamed row, or nil if its table is no outbox.
+func (p *tablePlans) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error) {
+	plan, known := p.byRelation[c.Relation]
 	if known {
 		return plan, nil
 	}
-	plan, err := p.findPlan(ctx, c)
+	plan, err := p.find(ctx, c)
 	if err != nil {
 		if reject, ok := errors.AsType[*event.Reject](err); ok {
 			reject.LSN = c.Transaction.CommitLSN // the table is at fault; here is where
@@ -36,16 +67,17 @@ func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error
 		}
 		return nil, err
 	}
-	p.plans[c.Relation] = plan
+	p.byRelation[c.Relation] = plan
 	return plan, nil
 }
 
-// refreshPlan updates the plans after the server has described a relation.
-func (p *pump) refreshPlan(ctx context.Context, c *decoder.Change) error {
+// refresh updates the plans after the server has described a relation.
+func (p *tablePlans) refresh(ctx context.Context, c *decoder.Change) error {
+	p.described = true
 	rel := c.Relation
-	plan, known := p.plans[rel]
+	plan, known := p.byRelation[rel]
 	if !known { // the table was altered: no row comes in its older form
-		maps.DeleteFunc(p.plans, func(old *decoder.Relation, _ route.Plan) bool { return old.OID == rel.OID })
+		maps.DeleteFunc(p.byRelation, func(old *decoder.Relation, _ route.Plan) bool { return old.OID == rel.OID })
 	}
 	fromCatalog, ok := plan.(route.CatalogPlan)
 	factsAreNewer := c.Transaction != nil && c.Transaction.CommitLSN < p.backlogEnd
@@ -55,82 +87,116 @@ func (p *pump) refreshPlan(ctx context.Context, c *decoder.Change) error {
 	defer p.blocked.Store(p.blocked.Swap(true))
 	err := fromCatalog.Refresh(ctx)
 	if _, unfit := errors.AsType[*event.Reject](err); unfit {
-		delete(p.plans, rel) // planOf reports the table at its next row
+		delete(p.byRelation, rel) // planOf reports the table at its next row
 		return nil
 	}
 	return err
 }
 
-// findPlan finds out which outbox table a relation is: by its OID, by the name that it
-// had when the row was written (the table may have been replaced since), or as a
-// partition.
-func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, error) {
-	translator, rel := p.opt.Translator, c.Relation
-	if len(translator.Tables()) == 0 {
+// find compiles the plan for a relation, or returns nil if it is no outbox. It recognizes an outbox table by its OID,
+// by the name that it had when the row was written, by a former name, or through the catalog.
+func (p *tablePlans) find(ctx context.Context, c *decoder.Change) (route.Plan, error) {
+	rel := c.Relation
+	if len(p.opt.Translator.Tables()) == 0 {
 		return nil, nil // only logical messages are events
 	}
-	table, ok := p.tables.index[rel.OID]
-	if !ok {
-		if table, ok = translator.Lookup(rel.Namespace, rel.Name); ok {
-			p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
-		}
+	if table, ok := p.tables.index[rel.OID]; ok {
+		return p.compileOutbox(ctx, rel, table)
 	}
-	if !ok && pg.IsDrillSchema(rel.Namespace) {
+	if table, ok := p.opt.Translator.Lookup(rel.Namespace, rel.Name); ok {
+		p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		return p.compileOutbox(ctx, rel, table)
+	}
+	if pg.IsDrillSchema(rel.Namespace) {
 		return nil, nil // a publication of all tables includes those of a drill
 	}
-	if former, err := slot.ParseTable(p.tables.gone[rel.OID]); !ok && err == nil {
-		if table, ok, err = p.adoptAs(ctx, rel, former); err != nil {
-			return nil, err
+	if former, err := slot.ParseTable(p.tables.gone[rel.OID]); err == nil {
+		if plan, err := p.adoptAs(ctx, rel, former); plan != nil || err != nil {
+			return plan, err
 		}
 	}
+	return p.findInCatalog(ctx, c)
+}
+
+// findInCatalog is find for a partition, a table that a pattern has yet to adopt, or another application's table.
+func (p *tablePlans) findInCatalog(ctx context.Context, c *decoder.Change) (route.Plan, error) {
+	rel := c.Relation
+	name := slot.Table{Schema: rel.Namespace, Name: rel.Name}
+	root, published, exists, err := p.findRoot(ctx, rel)
+	if err != nil {
+		return nil, err
+	}
+	if !exists {
+		root = name
+	} else if table, ok := p.opt.Translator.Lookup(root.Schema, root.Name); ok {
+		return p.compileOutbox(ctx, rel, table)
+	}
+	formerOutbox := p.tables.gone[rel.OID]
+	// A partition that was dropped, detached or unpublished since does not lead to its table any more.
+	maybeFormerPartition := p.ownNames && (!exists || !published)
+	if !exists || formerOutbox == "" && !maybeFormerPartition {
+		if adopted, err := p.adopt(ctx, rel, root); err != nil {
+			return nil, err
+		} else if adopted {
+			return p.find(ctx, c)
+		}
+	}
+	if root.Name == name.Name && root.Schema != name.Schema { // its schema was renamed before a relay saw it
+		if plan, err := p.adoptAs(ctx, rel, name); plan != nil || err != nil {
+			return plan, err
+		}
+	}
+	switch {
+	case formerOutbox != "":
+		return nil, &unconfiguredError{rel.OID, formerOutbox, rel.Namespace + "." + rel.Name}
+	case maybeFormerPartition:
+		return p.findByColumns(ctx, c, exists)
+	}
+	// It is another application's table, a new one that is not configured yet, or a dropped copy of the outbox.
+	defer p.blocked.Store(p.blocked.Swap(true))
+	p.publication.noteUnconfigured(ctx, rel, root, exists, c.LSN)
+	return nil, nil
+}
+
+// findByColumns takes a relation for a former partition of the first outbox table whose mapping fits it.
+func (p *tablePlans) findByColumns(ctx context.Context, c *decoder.Change, exists bool) (route.Plan, error) {
+	for table := range p.opt.Translator.Tables() {
+		plan, err := p.compile(ctx, c.Relation, table)
+		if _, differs := errors.AsType[*event.Reject](err); !differs {
+			return plan, err
+		}
+	}
+	if !exists {
+		return nil, &unknownRelationError{c.Relation, c.Transaction.CommitLSN} // a partition may have had other columns
+	}
+	return nil, nil // an outbox table would be known by its OID, whatever became of its name and columns
+}
+
+// adoptAs returns the plan for a renamed table if the configuration selects its former name, and otherwise nil.
+func (p *tablePlans) adoptAs(ctx context.Context, rel *decoder.Relation, former slot.Table) (route.Plan, error) {
+	_, err := p.adopt(ctx, rel, former)
+	table, ok := p.opt.Translator.Lookup(former.Schema, former.Name)
+	if ok {
+		p.tables.add(rel.OID, table, former)
+	}
+	if !ok || err != nil {
+		return nil, err
+	}
+	return p.compileOutbox(ctx, rel, table)
+}
+
+// adopt offers a table to a translator that selects its tables by patterns.
+func (p *tablePlans) adopt(ctx context.Context, rel *decoder.Relation, name slot.Table) (bool, error) {
+	adopter, ok := p.opt.Translator.(route.Adopter)
 	if !ok {
-		root, published, exists, err := p.findRoot(ctx, rel)
-		if err != nil {
-			return nil, err
-		}
-		if !exists {
-			root = slot.Table{Schema: rel.Namespace, Name: rel.Name}
-		}
-		table, ok = translator.Lookup(root.Schema, root.Name)
-		if adopter, can := translator.(route.Adopter); can && !ok && (!exists || p.tables.gone[rel.OID] == "" && (published || !p.ownNames)) {
-			if adopted, err := p.adopt(ctx, adopter, rel, root); err != nil {
-				return nil, err
-			} else if adopted {
-				return p.findPlan(ctx, c)
-			}
-		}
-		if exists && !ok && root.Name == rel.Name && root.Schema != rel.Namespace { // its schema was renamed before a relay saw it
-			if table, ok, err = p.adoptAs(ctx, rel, slot.Table{Schema: rel.Namespace, Name: rel.Name}); err != nil {
-				return nil, err
-			}
-		}
-		switch {
-		case exists && ok:
-		case p.tables.gone[rel.OID] != "":
-			return nil, &unconfiguredError{rel.OID, p.tables.gone[rel.OID], rel.Namespace + "." + rel.Name}
-		case exists && published, !p.ownNames:
-			// Another application's table, in a publication that has more tables than ours;
-			// or a new one that is not configured yet; or a copy of the outbox that was dropped again.
-			defer p.blocked.Store(p.blocked.Swap(true))
-			p.publication.noteUnconfigured(ctx, rel, root, exists, c.LSN)
-			return nil, nil
-		default:
-			// Dropped since, or detached from its table, or taken out of the
-			// publication: what it was can only be told by its looks. A partition of
-			// an outbox table has the columns of one.
-			for table = range translator.Tables() {
-				plan, err := p.compile(ctx, rel, table)
-				if _, differs := errors.AsType[*event.Reject](err); !differs {
-					return plan, err // an error here says that the relay could not look
-				}
-			}
-			if !exists {
-				return nil, &unknownRelationError{rel, c.Transaction.CommitLSN} // a partition may have had other columns
-			}
-			// Outbox tables are known by their OIDs, whatever became of their names and columns.
-			return nil, nil
-		}
+		return false, nil
 	}
+	defer p.blocked.Store(p.blocked.Swap(true))
+	return adopter.Adopt(ctx, rel, name.Schema, name.Name)
+}
+
+// compileOutbox returns the plan for a relation of an outbox table, even if it does not fit the mapping.
+func (p *tablePlans) compileOutbox(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
 	plan, err := p.compile(ctx, rel, table)
 	if reject, unfit := errors.AsType[*event.Reject](err); unfit {
 		return p.planUnfit(ctx, rel, table, reject)
@@ -138,36 +204,19 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 	return plan, err
 }
 
-// adoptAs makes a renamed table an outbox table if the configuration selects its former name.
-func (p *pump) adoptAs(ctx context.Context, rel *decoder.Relation, former slot.Table) (table int, ok bool, err error) {
-	if adopter, can := p.opt.Translator.(route.Adopter); can {
-		_, err = p.adopt(ctx, adopter, rel, former)
-	}
-	if table, ok = p.opt.Translator.Lookup(former.Schema, former.Name); ok {
-		p.tables.add(rel.OID, table, former)
-	}
-	return table, ok, err
-}
-
-// adopt lets a connector's translator ask the catalog, too.
-func (p *pump) adopt(ctx context.Context, adopter route.Adopter, rel *decoder.Relation, root slot.Table) (bool, error) {
-	defer p.blocked.Store(p.blocked.Swap(true))
-	return adopter.Adopt(ctx, rel, root.Schema, root.Name)
-}
-
 // compile makes a plan. For that, a connector's translator asks the catalog, until it has an answer.
-func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
-	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
+func (p *tablePlans) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
+	defer p.blocked.Store(p.blocked.Swap(true))
 	plan, err := p.opt.Translator.Compile(ctx, rel, table)
 	if err == nil {
-		p.status.headers.note(p.log, p.opt.Translator.Tables()[table], plan)
+		p.headers.note(p.log, p.opt.Translator.Tables()[table], plan)
 	}
 	return plan, err
 }
 
 // findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an
 // answer.
-func (p *pump) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
+func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
 	defer p.blocked.Store(p.blocked.Swap(true))
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {

@@ -255,12 +255,12 @@ func TestI7AlteredTables(t *testing.T) {
 	b := setup(t)
 	b.monitor.roots = map[uint32]string{7: "other"}
 	p := b.relay.current().pump
-	p.reconnected(slot.History{}, &slot.Published{}, false)
+	p.beginSession(slot.History{}, &slot.Published{}, false)
 	take := func(data []byte) {
 		t.Helper()
 		c, err := b.relay.current().pump.decoder.Decode(500, data)
 		if err == nil {
-			err = p.change(t.Context(), t.Context(), c)
+			err = p.handleChange(t.Context(), t.Context(), c)
 		}
 		must.OK(t, err)
 	}
@@ -269,7 +269,7 @@ func TestI7AlteredTables(t *testing.T) {
 		take(relation(7, fmt.Sprint("other_", n)))
 		take(insert(7, row{"1", "a", "one"}))
 	}
-	if len(p.plans) != 1 {
-		t.Errorf("%d forms of one table are kept", len(p.plans))
+	if len(p.plans.byRelation) != 1 {
+		t.Errorf("%d forms of one table are kept", len(p.plans.byRelation))
 	}
 }

@@ -69,7 +69,7 @@ func (b *bench) beginQuarantine(opt quarantine.Options, kafka quarantine.Sink) {
 	t := b.relay.current()
 	t.opt.Quarantine = opt
 	t.quarantine = newQuarantine(t, kafka)
-	t.pump.quarantine = t.quarantine
+	t.pump = newPump(t)
 	must.OK(b.t, t.quarantine.Begin(context.Background(), &checkpoint.InQuarantine{}))
 }
 
@@ -205,7 +205,7 @@ func TestI2RowWithoutAPlaceIsNotSetAside(t *testing.T) {
 		"a key that nobody knows":   {unsure{errors.New("no value")}, refused},
 		"a registry that is away":   {unsure{&event.Reject{Passing: true}}, &event.Reject{Passing: true}},
 	} {
-		if _, why := b.relay.current().pump.setAside(c, test.placed, refused); event.IsRegistryAway(why) != event.IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
+		if why := b.relay.current().pump.refusals.buildStandIn(c, test.placed, refused); event.IsRegistryAway(why) != event.IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
 			t.Errorf("%s: the relay holds for %v, want %v", name, why, test.want)
 		}
 	}

@@ -37,7 +37,7 @@ func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.
 	r.status.set(r.now(), Holding, health.Publication, cause)
 	r.log.Info("searching for the first LSN from which PostgreSQL can decode again, because outbox rows may have been deleted",
 		zap.Stringer("from_lsn", at), zap.Stringer("to_lsn", end))
-	first, err := firstReadable(max(at, t.pump.newest.Commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })
+	first, err := firstReadable(max(at, t.pump.proof.newest.Commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })
 	if err != nil {
 		r.log.Warn("cannot find an LSN from which PostgreSQL can decode again; no WAL was skipped", zap.Error(err))
 	}
@@ -108,7 +108,7 @@ func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, er
 		case c.Kind == decoder.KindInsert && c.Relation != nil && c.Transaction != nil:
 			ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 			defer cancel()
-			_, hidden := errors.AsType[*leftOutError](r.current().pump.leftOut(ctx, c))
+			_, hidden := errors.AsType[*leftOutError](r.current().leftOut(ctx, c))
 			return !hidden, nil
 		}
 	}

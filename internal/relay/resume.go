@@ -76,7 +76,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 // prior collects what is known from before a session.
 func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 	p := &continuity.Prior{
-		Stored: stored, Last: t.pump.newest, MaxConfirmed: t.confirmer.newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
+		Stored: stored, Last: t.pump.proof.newest, MaxConfirmed: t.confirmer.newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
 		Reserve: t.opt.Source.Reserve, UnrecordedFrom: pglogrepl.LSN(t.checkpointer.unrecordedFrom.Load()),
 	}
 	if s := t.suspicion(); !t.opt.Source.Polls { // a cursor is restored with the rows

@@ -81,11 +81,11 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	t.attached = true
 	r.publication.compareCatalog(stream.Published(), session)
 	limit := h.LSN
-	if answer.Proof && t.pump.newest.End > 0 {
-		limit = t.pump.newest.End
+	if answer.Proof && t.pump.proof.newest.End > 0 {
+		limit = t.pump.proof.newest.End
 	}
 	t.tracker.Rewind(limit)
-	t.pump.reconnected(h, stream.Published(), answer.Proof)
+	t.pump.beginSession(h, stream.Published(), answer.Proof)
 	if !answer.Proof {
 		t.tracker.Idle(h.LSN)
 	}

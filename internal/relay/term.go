@@ -92,7 +92,7 @@ func newTerm(p *parts, inherited outcome) *term {
 	t.quarantine = newQuarantine(t, t.kafka)
 	t.pump = newPump(t)
 	if inherited.resume != nil {
-		t.pump.newest = *inherited.resume
+		t.pump.proof.newest = *inherited.resume
 	}
 	return t
 }
@@ -140,7 +140,7 @@ func (t *term) pending() bool {
 
 // undelivered is ErrDrainIncomplete if anything is in flight or was delivered in part. The pump must have ended.
 func (t *term) undelivered() error {
-	if _, events, _ := t.tracker.Pending(); events > 0 || t.pump.partial() {
+	if _, events, _ := t.tracker.Pending(); events > 0 || t.pump.last.isOpen() {
 		return fmt.Errorf("%w: %d events are pending; they are published at the next start", ErrDrainIncomplete, events)
 	}
 	return nil

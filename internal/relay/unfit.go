@@ -31,8 +31,10 @@ var (
 
 // planUnfit returns the plan for a relation that the translator has rejected. It returns the rejection if the relay
 // has to stall: there is no quarantine, or no table fits, which suggests a wrong mapping.
-func (p *pump) planUnfit(ctx context.Context, rel *decoder.Relation, table int, cause *event.Reject) (route.Plan, error) {
-	if p.opt.Selects == nil || cause.Passing || p.term.kind != fromStream || !p.quarantine.On() || len(p.opt.Translator.Tables()) < 2 {
+func (p *tablePlans) planUnfit(ctx context.Context, rel *decoder.Relation, table int, cause *event.Reject) (route.Plan, error) {
+	hasOtherTables := p.opt.Selects != nil && len(p.opt.Translator.Tables()) > 1
+	canQuarantine := p.streams && p.quarantine.On() && !cause.Passing
+	if !hasOtherTables || !canQuarantine {
 		return nil, cause
 	}
 	defer p.blocked.Store(p.blocked.Swap(true))
