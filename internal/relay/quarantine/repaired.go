@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// A row that was written while its table entry unfit yields no record in the stream, but does when a backfill reads it
+// A row that was written while its table was unfit yields no record in the stream, but does when a backfill reads it
 // from the repaired table. The two have different digests, so the row is compared by the record that a retry would send.
 
 // repairedBudget bounds the time that one term spends on such comparisons, because all events wait meanwhile (I10).
