@@ -12,30 +12,31 @@ import (
 
 const (
 	// holderInterval is how often a standby asks who has the slot. With its other checks, it stays within four statements a second.
-	holderInterval = 350 * time.Millisecond
+	holderInterval = 450 * time.Millisecond
 	// holderTimeout bounds the wait for an answer. The monitor may be connected to a server that has failed.
 	holderTimeout = time.Second
+	// watchedIntervals is the longest watch, in postgres.poll_interval. The attempt at a session that follows also checks
+	// the standby's login and mapping.
+	watchedIntervals = 6
 )
 
 const holderSQL = `select active_pid from pg_catalog.pg_replication_slots where slot_name = $1 and active`
 
-// watchHolder implements relay.Source.WatchHolder on the monitor's connection, so it costs no login. It returns after
-// postgres.poll_interval at the latest, because each attempt at a session also checks the server and the tables.
+// watchHolder implements relay.Source.WatchHolder on the monitor's connection, so it costs no login.
 func (w *wiring) watchHolder(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, max(w.opt.Config.Postgres.PollInterval, time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(watchedIntervals*w.opt.Config.Postgres.PollInterval, time.Second))
 	defer cancel()
-	var last int32
-	for retry.Wait(ctx, holderInterval) == nil {
-		pid, err := w.readHolder(ctx)
-		if err != nil || last != 0 && pid != last {
+	holder := w.readHolder(ctx)
+	for retry.Wait(ctx, holderInterval) == nil && holder != 0 {
+		if w.readHolder(ctx) != holder {
 			return
 		}
-		last = pid
 	}
 }
 
-// readHolder returns the PID of the slot's walsender, or pgx.ErrNoRows if it has none.
-func (w *wiring) readHolder(ctx context.Context) (int32, error) {
+// readHolder returns the PID of the slot's walsender, or zero if it has none or the query fails. The next attempt
+// at a session reports a lasting failure.
+func (w *wiring) readHolder(ctx context.Context) int32 {
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	var pid int32
@@ -45,7 +46,7 @@ func (w *wiring) readHolder(ctx context.Context) (int32, error) {
 		return pg.InquireRow(ctx, conn, holderSQL, w.opt.Config.Postgres.Slot).Scan(&pid)
 	})
 	if err != nil {
-		return 0, err // the monitor may still write to pid
+		return 0 // the monitor may still write to pid
 	}
-	return pid, nil
+	return pid
 }
