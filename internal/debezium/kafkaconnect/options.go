@@ -146,7 +146,7 @@ func unknownHint(class string) string {
 		return "set it to the class in the connector's or the worker's configuration; converters have no default"
 	case strings.Contains(class, "Avro"), strings.Contains(class, "Protobuf"), strings.Contains(class, "JsonSchema"),
 		strings.Contains(class, "CloudEvents"), strings.Contains(class, "apicurio"):
-		return "formats of a schema registry are not implemented; keep this connector in Debezium, or write the serialized bytes into a bytea payload and use " + ClassDebeziumBinaryData
+		return "docs/reference/debezium.md#schema-registries lists the supported converters for a schema registry; otherwise keep this connector in Debezium, or write the serialized bytes into a bytea payload and use " + ClassDebeziumBinaryData
 	}
 	for _, c := range Classes() {
 		if strings.EqualFold(c, class) || simpleName(c) == simpleName(class) {
