@@ -15,19 +15,18 @@ import (
 const oldestVersion = 140000
 
 // pg_current_wal_lsn is refused by a standby; case evaluates one branch only.
-// The setting's unit is MB.
+// It avoids pg_settings, each scan of which formats every setting: a start runs this several times.
 const serverSQL = `
 select current_setting('server_version_num')::int,
        pg_is_in_recovery(),
        (case when pg_is_in_recovery() then coalesce(pg_last_wal_replay_lsn(), '0/0') else pg_current_wal_lsn() end)::text,
        clock_timestamp(),
        pg_snapshot_xmin(pg_current_snapshot())::text, pg_snapshot_xmax(pg_current_snapshot())::text,
-       (select case when setting::bigint >= 0 then setting::bigint * 1048576 end
-          from pg_settings where name = 'max_slot_wal_keep_size'),
+       nullif(pg_size_bytes(current_setting('max_slot_wal_keep_size')), -1),
        (select case when current_setting('archive_mode') <> 'off' and archived_count is not null
                     then last_failed_time is not null and (last_archived_time is null or last_failed_time > last_archived_time) end
           from pg_stat_archiver),
-       (select setting::bigint * 1048576 from pg_settings where name = 'wal_keep_size'),
+       pg_size_bytes(current_setting('wal_keep_size')),
        pg_size_bytes(current_setting('wal_segment_size')),
        coalesce(nullif(current_setting('idle_replication_slot_timeout', true), '0'), '')`
 
