@@ -12,7 +12,7 @@ import (
 
 const (
 	// holderInterval is how often a standby asks who has the slot. With its other checks, it stays within four statements a second.
-	holderInterval = 450 * time.Millisecond
+	holderInterval = 480 * time.Millisecond
 	// holderTimeout bounds the wait for an answer. The monitor may be connected to a server that has failed.
 	holderTimeout = time.Second
 	// watchedIntervals is the longest watch, in postgres.poll_interval. The attempt at a session that follows also checks
