@@ -9,131 +9,116 @@ import (
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
-// A compacted topic keeps the last event of a key. So an event that is missing there may have been replaced, but
-// only by a newer one that is there. The others are lost.
+// A compacted topic keeps the last event of each key. So compaction explains an absent event only if the topic has a
+// newer one of that key. checkOrder looks for one among the table's events, and examineCompacted in the whole topic.
 
-// addRemoved notes a missing event of a compacted topic. compareOrder looks at it behind those of its key that are
-// there, the newest first.
-func (r *comparison) addRemoved(f *Finding) error {
-	topic := r.topic(f.Topic)
-	e := entry{
-		id: hashOf([]byte(f.Key)), key: keyIn(hashOf([]byte(f.Key)), topic, f.row.table), value: f.row.place, order: f.row.order,
-		at: uint64(max(f.stamp.UnixMilli(), 0)), topic: topic, flags: removed,
-	}
-	if f.valueless && time.Since(f.stamp) > r.topics[f.Topic].Tombstones {
-		e.flags |= gone
-	}
-	if f.Kind == WrongTopic {
-		e.flags |= astray
-	}
-	if f.formedRow {
-		e.flags |= formed
-	}
-	return r.aggregates.add(e)
+// absentBatchSize bounds the memory for absent events. Each batch costs one scan of its topics.
+const absentBatchSize = 100_000
+
+// absentEvent is an event that a compacted topic lacks, although it has no newer event from the same table.
+type absentEvent struct {
+	suspect    suspectRow
+	key        topicKey
+	survivorID uint64 // the table's newest event of the key that the topic has, which is older
+	millis     int64  // the timestamp that its record would have
+	label      string // its Settled.What, if a newer record is found
 }
 
-// lastKept is what is known of the newest event of a key in a table that its topic has, or had to remove.
-type lastKept struct {
-	key   uint64
-	there bool
-	order int64
-	id    uint64
-}
-
-func (l *lastKept) see(e *entry) {
-	if e.key != l.key {
-		*l = lastKept{key: e.key}
-	}
-	if e.flags&removed == 0 && (!l.there || e.order > l.order) {
-		l.order, l.id, l.there = e.order, e.id, true
-	}
-}
-
-// lonely is a missing event of a compacted topic, for which the table has no newer one that is there.
-type lonely struct {
-	doubt
-	key   keyOf
-	older uint64 // the newest event of the key that the table has and that is there
-	since int64  // the time that its record would have, in milliseconds
-	as    string // what it counts as where a newer one is found
-}
-
-type keyOf struct {
+type topicKey struct {
 	topic uint16
 	key   uint64
 }
 
-// lonelyAtOnce bounds the memory that they take.
-const lonelyAtOnce = 100_000
-
-// replaced decides on a missing event.
-func (r *comparison) replaced(ctx context.Context, e *entry, top *lastKept) error {
-	as := "compacted"
-	if e.flags&astray != 0 {
-		as = "outdated"
+// absentEntry encodes an absent event for suspects.byKey. newAbsentEvent decodes it.
+func absentEntry(row *rowEvidence, topic uint16, now time.Time) entry {
+	key := hashBytes([]byte(row.key))
+	e := entry{
+		id: key, key: keyInTable(key, topic, row.age.table), value: uint64(row.row), order: row.age.order,
+		at: place(max(row.timestamp.UnixMilli(), 0)), topic: topic, flags: absent,
 	}
-	switch {
-	case top.there && e.order < top.order:
-		r.report.settle(as, "", "")
-		return nil
-	case e.flags&gone != 0:
-		top.there, top.order = true, e.order
-		r.report.settle(as, "", "")
-		return nil
-	}
-	r.alone = append(r.alone, lonely{doubt{kind: Missing, at: e.value, formed: e.flags&formed != 0, last: true}, keyOf{e.topic, e.id}, top.id, int64(e.at), as})
-	if len(r.alone) < lonelyAtOnce {
-		return nil
-	}
-	return r.settleAlone(ctx)
+	e.setIf(tombstoneExpired, row.tombstone && now.Sub(row.timestamp) > row.topicInfo.Tombstones)
+	e.setIf(otherTopic, row.kind == WrongTopic)
+	e.setIf(replaced, row.replaced)
+	return e
 }
 
-// settleAlone looks in the topics for newer events of other tables, or from behind the window. What has none is lost.
-func (r *comparison) settleAlone(ctx context.Context) error {
-	if len(r.alone) == 0 {
-		return ctx.Err()
+func newAbsentEvent(e *entry, survivorID uint64) absentEvent {
+	suspect := suspectRow{kind: Missing, row: place(e.value), replaced: e.is(replaced), lastOfKey: true}
+	return absentEvent{suspect: suspect, key: topicKey{e.topic, e.id}, survivorID: survivorID, millis: int64(e.at), label: compactionLabel(e)}
+}
+
+func compactionLabel(e *entry) string {
+	if e.mismatch() == WrongTopic {
+		return "outdated"
 	}
-	type last struct {
-		id   uint64
-		time int64
+	return "compacted"
+}
+
+// survivor is the newest event of the current key that the topic has, or has removed as an expired tombstone.
+type survivor struct {
+	key, id uint64
+	order   int64
+	exists  bool
+}
+
+func (s *survivor) observe(e *entry) {
+	if e.key != s.key {
+		*s = survivor{key: e.key}
 	}
-	keys, topics := make(map[keyOf]last), make(map[string]bool)
-	opt := dedup.ScanOptions{Topics: func(name string) bool { return topics[name] }}
-	for _, a := range r.alone {
-		keys[a.key], topics[r.names[a.key.topic]] = last{}, true
-		if since := time.UnixMilli(a.since); r.Timed && (opt.From.IsZero() || since.Before(opt.From)) {
-			opt.From = since
+	if !e.is(absent) && (!s.exists || e.order > s.order) {
+		*s = survivor{key: e.key, id: e.id, order: e.order, exists: true}
+	}
+}
+
+// explains reports whether compaction accounts for an absent event. An expired tombstone becomes the survivor.
+func (s *survivor) explains(e *entry) bool {
+	if s.exists && e.order < s.order {
+		return true
+	}
+	if e.is(tombstoneExpired) {
+		s.exists = true
+		s.order = e.order
+	}
+	return e.is(tombstoneExpired)
+}
+
+// lastRecord is the newest record of a key, or zero if the key has none.
+type lastRecord struct {
+	id     uint64
+	millis int64
+}
+
+func (l lastRecord) supersedes(a absentEvent) bool {
+	return l.millis > 0 && l.id != a.survivorID && l.millis >= a.millis
+}
+
+// readLastRecords scans the topics for the newest record of each event's key.
+func readLastRecords(ctx context.Context, opt *Options, topics *numbering[string], events []absentEvent) (map[topicKey]lastRecord, error) {
+	last := make(map[topicKey]lastRecord)
+	names := make(map[string]bool)
+	scan := dedup.ScanOptions{Topics: func(name string) bool { return names[name] }}
+	for _, a := range events {
+		last[a.key] = lastRecord{}
+		names[topics.values[a.key.topic]] = true
+		if since := time.UnixMilli(a.millis); opt.Timed && (scan.From.IsZero() || since.Before(scan.From)) {
+			scan.From = since
 		}
 	}
 	var mu sync.Mutex
-	if _, err := r.Kafka.Scan(ctx, opt, func(list []dedup.Record) error {
+	_, err := opt.Kafka.Scan(ctx, scan, func(batch []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
-		for i := range list {
-			s := &list[i]
-			if header(s.Headers, dedup.ReplayHeader) != nil {
+		for i := range batch {
+			rec := &batch[i]
+			if header(rec, dedup.ReplayHeader) != nil {
 				continue // it may be an old event
 			}
-			key := keyOf{r.topic(s.Topic), hashOf(s.Key)}
-			if l, wanted := keys[key]; wanted && s.Time.UnixMilli() >= l.time {
-				keys[key] = last{retention.Hash(r.idOfScanned(s)), s.Time.UnixMilli()}
+			key := topicKey{topics.number(rec.Topic), hashBytes(rec.Key)}
+			if l, wanted := last[key]; wanted && rec.Time.UnixMilli() >= l.millis {
+				last[key] = lastRecord{retention.Hash(eventID(opt.Translator, rec)), rec.Time.UnixMilli()}
 			}
 		}
 		return nil
-	}); err != nil {
-		return err
-	}
-	for _, a := range r.alone {
-		if l := keys[a.key]; l.time > 0 && l.id != a.older && l.time >= a.since {
-			r.report.settle(a.as, "", "")
-			continue
-		}
-		if r.doubts = append(r.doubts, a.doubt); len(r.doubts) >= examineAtOnce {
-			if err := r.examineRows(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	r.alone = nil
-	return r.examineRows(ctx)
+	})
+	return last, err
 }

@@ -56,7 +56,7 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 	if err := pg.MayReadConsumer(ctx, opt.Conn, opt.Schema); err != nil {
 		return nil, err
 	}
-	report := &Report{From: opt.From, To: opt.To}
+	report := &tally{Report: Report{From: opt.From, To: opt.To}, limit: opt.Limit}
 	if err := opt.lookUp(ctx, nil, report); err != nil { // also where the topics are empty, the tables must be there
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + p.Topic + " has records that are too large when decompressed", HintText: "compare a later time with --from"}
 		}
 	}
-	return report, nil
+	return &report.Report, nil
 }
 
 // messageOf reads a record as the consumer does.
@@ -107,8 +107,32 @@ func (opt *ConsumerOptions) messageOf(s *dedup.Record) (outbox.Message, error) {
 	}, outbox.ParseOptions{AnyID: opt.AnyID})
 }
 
+// consumerEvidence is what the consumer's tables hold about an event that they do not list as applied.
+type consumerEvidence struct {
+	parked         bool
+	resolution, by string
+	versionPassed  bool // its aggregate has reached its version
+	belowFloor     bool // the consumer has deleted the ids of events this old
+}
+
+func judgeConsumed(e consumerEvidence, byVersion bool) verdict {
+	switch reason, discarded := strings.CutPrefix(e.resolution, "discarded"); {
+	case e.parked:
+		return fault(Parked)
+	case discarded:
+		return settled("discarded", e.by, strings.TrimPrefix(reason, ": "))
+	case e.versionPassed && byVersion:
+		return verdict{action: accept}
+	case e.belowFloor:
+		return fault(Unproven)
+	case e.versionPassed:
+		return fault(Stale)
+	}
+	return fault(Unprocessed)
+}
+
 // lookUp reports the events that the consumer has not processed.
-func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message, report *Report) error {
+func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message, report *tally) error {
 	var ids, types, aggregates []string
 	var versions []int64
 	var times []time.Time
@@ -121,27 +145,13 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 	}
 	schema := pg.QuoteIdent(opt.Schema) + "."
 	var n int
-	var parked, passed, swept bool
-	var resolution, by string
+	var e consumerEvidence
 	rows, _ := opt.Conn.Query(ctx, strings.ReplaceAll(notProcessedSQL, "{schema}", schema), opt.Name, ids, types, aggregates, versions, times) // rows has the error
-	_, err := pgx.ForEachRow(rows, []any{&n, &parked, &resolution, &by, &passed, &swept}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&n, &e.parked, &e.resolution, &e.by, &e.versionPassed, &e.belowFloor}, func() error {
 		m := &events[n-1]
 		byID -= min(m.Version, 1)
-		f := Finding{Kind: Unprocessed, ID: m.ID.String(), Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Key: m.AggregateID, Time: m.Time}
-		switch reason, discarded := strings.CutPrefix(resolution, "discarded"); {
-		case parked:
-			f.Kind = Parked
-		case discarded:
-			report.settle("discarded", by, strings.TrimPrefix(reason, ": "))
-			return nil
-		case passed && opt.ByVersion:
-			return nil
-		case swept:
-			f.Kind = Unproven
-		case passed:
-			f.Kind = Stale
-		}
-		report.add(f, opt.Limit)
+		f := Finding{ID: m.ID.String(), Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Key: m.AggregateID, Time: m.Time}
+		report.apply(judgeConsumed(e, opt.ByVersion), f)
 		return nil
 	})
 	if err == nil && opt.ByVersion && byID > 0 {

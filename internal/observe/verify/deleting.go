@@ -27,13 +27,13 @@ type deletions struct {
 	live    int64
 }
 
-// usual says that most rows were deleted, rather than a few by hand.
+// usual reports whether most rows were deleted, rather than a few by hand.
 func (d deletions) usual() bool { return d.deleted > d.live }
 
 func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) ([]deletions, error) {
-	list, names := make([]deletions, len(tables)), make([]string, len(tables))
+	list, names := make([]deletions, len(tables)), tableNames(tables)
 	for i, t := range tables {
-		list[i].table, names[i] = t, t.String()
+		list[i].table = t
 		if err := pg.InquireRow(ctx, conn, deletionsSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&list[i].deleted, &list[i].live); err != nil {
 			return nil, err
 		}
@@ -68,56 +68,40 @@ func tablesWhere(list []deletions, match func(deletions) bool) (names []string) 
 	return names
 }
 
-func (r *comparison) readDeletions(ctx context.Context) (err error) {
-	if r.Since != "" { // only the rows that exist are of interest
-		return nil
+func tableNames(tables []slot.Table) []string {
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.String()
 	}
-	tables := make([]slot.Table, len(r.Tables))
-	for i, def := range r.Tables {
-		tables[i] = def.Table
-	}
-	if r.deletions, err = readDeletions(ctx, r.Conn, r.Slot, tables); err != nil {
-		return pg.Describe(err)
-	}
-	return nil
+	return names
 }
 
-// emptied says that the application leaves no row in the table. An empty window of it proves nothing.
+// emptied reports whether the application leaves no row in the table. An empty window of it proves nothing.
 func (d deletions) emptied() bool { return d.usual() && d.live == 0 }
 
 // explainDeleting withdraws the findings that the application's deletes explain, and sets Report.Deleting instead.
-func (r *comparison) explainDeleting(context.Context) error {
-	report := &r.report
-	rowless := report.Counts[Unknown] - r.foreigners
+func explainDeleting(t *tally, stats []deletions, foreign sample) {
+	rowless := t.Counts[Unknown] - foreign.count
 	switch {
 	case rowless > 0:
 		// A table can also have many old rows, from before the application began to delete.
-		report.Deleting = tablesWhere(r.deletions, func(d deletions) bool { return d.usual() || d.deleted >= rowless && rowless > report.Events })
-	case report.Events == 0 && len(r.ledger) == 0:
-		report.Deleting = tablesWhere(r.deletions, deletions.emptied)
-	case slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Why == WhyGone }):
-		report.Deleting = tablesWhere(r.deletions, deletions.usual)
+		t.Deleting = tablesWhere(stats, func(d deletions) bool { return d.usual() || d.deleted >= rowless && rowless > t.Events })
+	case t.Events == 0 && len(t.ledger.lines) == 0:
+		t.Deleting = tablesWhere(stats, deletions.emptied)
+	case slices.ContainsFunc(t.Findings, func(f Finding) bool { return f.Why == WhyGone }):
+		t.Deleting = tablesWhere(stats, deletions.usual)
 	}
-	if report.Deleting == nil {
-		return nil
+	if t.Deleting == nil {
+		return
 	}
-	report.Rowless = rowless
-	report.Findings = slices.DeleteFunc(report.Findings, func(f Finding) bool {
+	t.Rowless = rowless
+	t.Findings = slices.DeleteFunc(t.Findings, func(f Finding) bool {
 		if f.Why == WhyGone {
-			report.withdraw(Unproven, f.Deleted)
-			report.Events -= f.Deleted
+			t.count(Unproven, -f.Deleted)
+			t.Events -= f.Deleted
 		}
 		return f.Why == WhyGone || f.Kind == Unknown
 	})
-	report.withdraw(Unknown, rowless)
-	report.Findings = append(report.Findings, r.foreign...) // records without an id, which no delete explains
-	return nil
-}
-
-func (r *Report) withdraw(kind Kind, n int64) {
-	if r.Counts[kind] <= n {
-		delete(r.Counts, kind)
-		return
-	}
-	r.Counts[kind] -= n
+	t.count(Unknown, -rowless)
+	t.Findings = append(t.Findings, foreign.first...) // records without an id, which no delete explains
 }

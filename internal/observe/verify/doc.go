@@ -1,28 +1,32 @@
 // Package verify compares what was committed to the outbox tables with what is in Kafka.
 //
-// Both sides are read once. Of each row and each record a small entry of fixed size is kept,
-// with hashes of the event's id, key and value, and its place. A sorter (sorter.go) orders the
-// entries, on disk where they are many, so that memory does not grow with them. In the order of
-// the ids the two sides are then compared (join.go), and in the order of the keys the events of
-// each aggregate. What differs is few, and is looked at again by its place before it is
-// reported (examine.go): then its id is known, and whether an operator has decided on it.
+// # Stages
 //
-// Headers are not compared. A further record of an event has to have the key and the value of its row (copies.go).
+// Run (verify.go) leads through four stages.
 //
-// Where an operator has changed an event in quarantine, its row stands for what was published: the
-// quarantine's entries come between those of the rows.
+//  1. read returns the inventory (inventory.go). It reduces each row (rowset.go) and each record (recordset.go) to an
+//     entry of fixed size, with hashes of the id, key and value. A sorter spills entries to disk, which bounds memory.
+//  2. join merges both sides by id (join.go, matcher.go). It counts what matches, and yields the rest as suspects.
+//  3. A gatherer fetches the suspects again in bounded batches, and returns the evidence on each (evidence.go): its
+//     id, what an operator decided, and what its topic retains.
+//  4. judgeRow and judgeRecord turn evidence into a verdict (judge.go). They are pure. examine.go applies the
+//     verdicts to a tally, which becomes the Report.
 //
-// What is missing may have been there, and Kafka has removed it. That counts only on proof: the event is older than the
-// topic keeps records, or a compacted topic has a newer one of its key (compacted.go).
+// A window has no sharp edges: a row has the time at which its transaction began, and a record that of the commit. So
+// both sides are read with a margin, and an event counts if its own side has it in the window. A long transaction, a
+// lagging relay or a wrong clock can exceed the margin. If records are lacking, Run therefore reads the topics after
+// the window, and then before it. Each time it makes another pass, with a new tally and new suspects.
 //
-// A window in time has no sharp edges: a row tells when its transaction began, a record when
-// that was committed. So both sides are read a little beyond the window, and an event counts
-// when its own side has it inside.
+// After the last pass, conclude checks the order of each key's events (order.go), and examines the suspect records. It
+// compares the rows that cleanup has deleted by their number and the hashes of their ids (ledger.go).
 //
-// Rows that cleanup has deleted are compared by the ledger (package retention): how many, and
-// the sum of the hashes of their ids. Where that cannot tell, it is a finding: Unproven.
+// Consumer (consumer.go) checks the next hop, from the topics to a consumer's tables.
 //
-// Consumer (consumer.go) makes the next step of the proof: from the topics to the tables of a consumer.
+// # What is proven
+//
+// Every record of an event must have the key and value of its row, or of what an operator published from quarantine
+// instead. Headers are not compared. A missing record counts as removed by Kafka only if it is older than the topic's
+// retention, or if a compacted topic has a newer one of its key (compacted.go). What cannot be decided is Unproven.
 //
 // The ledger has only ids, so keys and payloads of deleted rows are not compared. It has one line
 // per hour for version 7 UUIDs and one for all other ids, which only a window that covers all of

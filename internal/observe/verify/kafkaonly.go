@@ -5,44 +5,45 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
-// lostRecord is that of an event which the database has lost, as by a failover. No row stands for it, and no line of the ledger.
+// lostRecord is the record of an event that the database has lost, as in a failover. Neither a row nor the ledger has it.
 type lostRecord struct {
-	dedup.Partition
-	offset int64
-	id     uint64
+	position
+	id uint64
 }
 
-// readLost reads those that the relay has named. Without deleted rows nothing has to tell the two kinds of records apart.
-func (r *comparison) readLost(ctx context.Context) error {
-	if len(r.ledger) == 0 {
+// readLostRecords returns all records that the relay has noted as certainly lost.
+func readLostRecords(ctx context.Context, conn *pgx.Conn, slotName string) (map[lostRecord]bool, error) {
+	lost := make(map[lostRecord]bool)
+	var at position
+	var id string
+	rows, _ := conn.Query(ctx, `select topic, partition, log_offset, event_id from walpost.kafka_only where slot = $1 and not uncertain`, slotName)
+	return lost, eachOptionalRow(rows, []any{&at.Topic, &at.Number, &at.offset, &id}, func() {
+		lost[lostRecord{at, retention.Hash([]byte(id))}] = true
+	})
+}
+
+// readKafkaOnly returns the noted records with the given ids, and whether the relay was certain of each. They are keyed
+// by position, because a sequence may have given their ids to other events since.
+func readKafkaOnly(ctx context.Context, conn *pgx.Conn, slotName string, ids []string) (map[position]bool, error) {
+	certain := make(map[position]bool)
+	var at position
+	var uncertain bool
+	rows, _ := conn.Query(ctx, `select topic, partition, log_offset, uncertain from walpost.kafka_only where slot = $1 and event_id = any ($2)`, slotName, ids)
+	return certain, eachOptionalRow(rows, []any{&at.Topic, &at.Number, &at.offset, &uncertain}, func() { certain[at] = !uncertain })
+}
+
+// eachOptionalRow is pgx.ForEachRow for one of the relay's tables, which counts as empty if it does not exist.
+func eachOptionalRow(rows pgx.Rows, scans []any, visit func()) error {
+	_, err := pgx.ForEachRow(rows, scans, func() error {
+		visit()
 		return nil
-	}
-	r.lost = make(map[lostRecord]bool)
-	rows, err := r.Conn.Query(ctx, `select topic, partition, log_offset, event_id from walpost.kafka_only where slot = $1 and not uncertain`, r.Slot)
-	if err == nil {
-		var rec lostRecord
-		var id string
-		_, err = pgx.ForEachRow(rows, []any{&rec.Topic, &rec.Number, &rec.offset, &id}, func() error {
-			rec.id = retention.Hash([]byte(id))
-			r.lost[rec] = true
-			return nil
-		})
-	}
+	})
 	if err != nil && !pg.IsMissingTable(err) {
 		return pg.Describe(err)
 	}
 	return nil
-}
-
-func (r *comparison) isLost(rec *entry) bool {
-	if len(r.lost) == 0 {
-		return false
-	}
-	p, offset := r.placeOf(rec.at)
-	return r.lost[lostRecord{p, offset, rec.id}]
 }

@@ -7,20 +7,25 @@ import (
 	"slices"
 	"unique"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 )
 
-// decision is what the quarantine says of an event.
+// resolution is the state of a quarantined event, and the operator who decided it, if any.
+type resolution struct{ state, by, reason string }
+
+func (r resolution) published() bool { return r.state == string(checkpoint.StatePublished) }
+func (r resolution) discarded() bool { return r.state == string(checkpoint.StateDiscarded) }
+func (r resolution) waiting() bool   { return r.state != "" && !r.published() && !r.discarded() }
+
+// decision is what the quarantine has stored about an event.
 type decision struct {
-	state, by, reason string
-	topic             string
-	partition         int32  // only of a replacement
-	key               string // only of a replacement
-	source            int    // its table, as the Translator has them; -1: none of them
+	resolution
+	topic     string
+	partition int32  // only of a replacement
+	key       string // only of a replacement
+	source    int    // its table's index in Translator.Tables, or -1
 }
 
 // quarantineIndex finds the quarantine's entries by event id, on which the table has no index. An entry takes 24 bytes,
@@ -28,12 +33,13 @@ type decision struct {
 type quarantineIndex struct {
 	entries   []quarantineEntry // by id, and then the newest first
 	decisions quarantine.Decisions
+	loaded    bool
 }
 
 type quarantineEntry struct {
 	id       uint64 // the hash of the event id
 	decision unique.Handle[decision]
-	hasRow   bool // the comparison has seen a row with that id
+	hasRow   bool // a suspect row has that id
 }
 
 const quarantineSQL = `
@@ -42,39 +48,34 @@ select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, ''
   from walpost.quarantine, lateral (select state = 'published' and resolved_by is not null as replaced) form
  where slot = $1 order by id desc`
 
-// readQuarantine fills r.quarantine, unless that is done.
-func (r *comparison) readQuarantine(ctx context.Context) error {
-	if r.quarantine != nil {
+// load reads the quarantine on its first call. A run without suspects never needs it.
+func (x *quarantineIndex) load(ctx context.Context, opt *Options) error {
+	if x.loaded {
 		return nil
 	}
-	index := &quarantineIndex{}
-	sources := r.Translator.Tables()
+	sources := opt.Translator.Tables()
 	var id, table string
 	var key []byte
 	var d decision
-	rows, _ := r.Conn.Query(ctx, quarantineSQL, r.Slot)
-	_, err := pgx.ForEachRow(rows, []any{&id, &d.state, &d.by, &d.reason, &d.topic, &d.partition, &key, &table}, func() error {
+	rows, _ := opt.Conn.Query(ctx, quarantineSQL, opt.Slot)
+	err := eachOptionalRow(rows, []any{&id, &d.state, &d.by, &d.reason, &d.topic, &d.partition, &key, &table}, func() {
 		d.key = string(key)
 		d.source = slices.Index(sources, table)
-		index.entries = append(index.entries, quarantineEntry{id: maphash.String(seed, id), decision: unique.Make(d)})
-		return nil
+		x.entries = append(x.entries, quarantineEntry{id: maphash.String(seed, id), decision: unique.Make(d)})
 	})
-	if err != nil && !pg.IsMissingTable(err) {
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(x.entries, func(a, b quarantineEntry) int { return cmp.Compare(a.id, b.id) })
+	if x.decisions, err = quarantine.ReadDecisions(ctx, checkpoint.DecisionReader{Conn: opt.Conn, Slot: opt.Slot}); err != nil {
 		return pg.Describe(err)
 	}
-	slices.SortStableFunc(index.entries, func(a, b quarantineEntry) int { return cmp.Compare(a.id, b.id) })
-	if index.decisions, err = quarantine.ReadDecisions(ctx, checkpoint.DecisionReader{Conn: r.Conn, Slot: r.Slot}); err != nil {
-		return pg.Describe(err)
-	}
-	r.quarantine = index
+	x.loaded = true
 	return nil
 }
 
-// find returns the entries with an event id, the newest first. Events of different tables can have one id. x may be nil.
+// find returns the entries with an event id, the newest first. Events of different tables can have one id.
 func (x *quarantineIndex) find(id string) []quarantineEntry {
-	if x == nil {
-		return nil
-	}
 	hash := maphash.String(seed, id)
 	from, _ := slices.BinarySearchFunc(x.entries, hash, func(e quarantineEntry, hash uint64) int { return cmp.Compare(e.id, hash) })
 	to := from
@@ -84,18 +85,22 @@ func (x *quarantineIndex) find(id string) []quarantineEntry {
 	return x.entries[from:to]
 }
 
-// decided returns the decisions on those of the ids that have any, the newest first.
-func (x *quarantineIndex) decided(ids []string) map[string][]decision {
-	byID := make(map[string][]decision)
-	for _, id := range ids {
-		if byID[id] != nil {
-			continue
-		}
-		for _, e := range x.find(id) {
-			byID[id] = append(byID[id], e.decision.Value())
+// all returns the decisions on an event id, the newest first.
+func (x *quarantineIndex) all(id string) (list []decision) {
+	for _, e := range x.find(id) {
+		list = append(list, e.decision.Value())
+	}
+	return list
+}
+
+// newest returns the newest decision on an event of one table, or the zero value.
+func (x *quarantineIndex) newest(id string, source uint32) decision {
+	for _, e := range x.find(id) {
+		if d := e.decision.Value(); d.source < 0 || d.source == int(source) {
+			return d
 		}
 	}
-	return byID
+	return decision{}
 }
 
 // noteRow records that a table has a row with an id.

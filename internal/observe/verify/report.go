@@ -2,7 +2,6 @@ package verify
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -58,24 +57,23 @@ type Finding struct {
 	// Run is the replay that the record names, where that is not known.
 	Run string
 
-	at  uint64 // of the record, until it is looked at
+	at  place // of the record, for describeFindings
 	row rowAge
-	// Of a missing event:
-	stamp     time.Time // that its record has; zero: not known
-	valueless bool
-	formedRow bool // see formed
+}
+
+func findingAt(kind Kind, record place) Finding {
+	return Finding{Kind: kind, Partition: -1, Offset: -1, at: record}
 }
 
 // rowAge sorts the rows of findings as a replay reads them.
 type rowAge struct {
 	table int
 	order int64
-	place uint64
+	at    place
 }
 
-func (f *Finding) compareAge(other *Finding) int {
-	a, b := f.row, other.row
-	return cmp.Or(cmp.Compare(a.table, b.table), cmp.Compare(a.order, b.order), cmp.Compare(a.place, b.place))
+func compareAge(a, b Finding) int {
+	return cmp.Or(cmp.Compare(a.row.table, b.row.table), cmp.Compare(a.row.order, b.row.order), cmp.Compare(a.row.at, b.row.at))
 }
 
 // Why the records of deleted rows cannot be told.
@@ -146,8 +144,6 @@ type Report struct {
 	HistoryEnd *time.Time
 	// Other counts the records that were not compared and are no finding, by what they are.
 	Other map[string]int64
-
-	replays map[Kind][]Finding // the oldest of each kind, in their order
 }
 
 // MostReplayed are as many as a command line takes.
@@ -162,91 +158,4 @@ func (k Kind) Replays() bool {
 func (r *Report) Wrong() bool {
 	_, late := r.Counts[Late]
 	return len(r.Counts) > 1 || len(r.Counts) == 1 && !late
-}
-
-func (r *Report) add(f Finding, limit int) {
-	if r.Counts == nil {
-		r.Counts = make(map[Kind]int64)
-	}
-	if r.Counts[f.Kind]++; f.Kind.Replays() {
-		r.addOldest(f, max(limit, MostReplayed))
-	} else if r.Counts[f.Kind] <= int64(limit) {
-		r.Findings = append(r.Findings, f)
-	}
-}
-
-func (r *Report) addOldest(f Finding, most int) {
-	if r.replays == nil {
-		r.replays = make(map[Kind][]Finding)
-	}
-	list := r.replays[f.Kind]
-	at, _ := slices.BinarySearchFunc(list, f, func(a, b Finding) int { return a.compareAge(&b) })
-	if at == most {
-		return
-	}
-	if len(list) == most {
-		list = list[:most-1]
-	}
-	r.replays[f.Kind] = slices.Insert(list, at, f)
-}
-
-// nameOldest makes findings of the events that a replay mends, and says which ones come first: what is
-// published later comes after them.
-func (r *Report) nameOldest(limit int) {
-	var all []Finding
-	for _, kind := range Kinds {
-		list := r.replays[kind]
-		all, r.Findings = append(all, list...), append(r.Findings, list[:min(len(list), limit)]...)
-	}
-	slices.SortStableFunc(all, func(a, b Finding) int { return a.compareAge(&b) })
-	for i := range all[:min(len(all), MostReplayed)] {
-		if !slices.Contains(r.Replay, all[i].ID) { // an event can have several wrong records
-			r.Replay = append(r.Replay, all[i].ID)
-		}
-		r.Overwrite = r.Overwrite || all[i].Last
-	}
-	r.Overwrite = r.Overwrite && len(r.replays) == 1 // others may be old events of their keys
-}
-
-// unproven counts deleted rows, and has one finding for each reason.
-func (r *Report) unproven(f Finding) {
-	if r.Counts == nil {
-		r.Counts = make(map[Kind]int64)
-	}
-	r.Counts[Unproven] += f.Deleted
-	for i := range r.Findings {
-		if of := &r.Findings[i]; of.Why == f.Why {
-			of.Deleted, of.Events = of.Deleted+f.Deleted, of.Events+f.Events
-			if f.Time.Before(of.Time) {
-				of.Time = f.Time
-			}
-			if f.Until.After(of.Until) {
-				of.Until = f.Until
-			}
-			return
-		}
-	}
-	r.Findings = append(r.Findings, f)
-}
-
-func (r *Report) addLate(f Finding, first bool, limit int) {
-	if first {
-		if r.LateAggregates++; r.LateAggregates <= int64(limit) {
-			r.Findings = append(r.Findings, f)
-		}
-	}
-	if r.Counts == nil {
-		r.Counts = make(map[Kind]int64)
-	}
-	r.Counts[Late]++
-}
-
-func (r *Report) settle(what, by, reason string) {
-	for i := range r.Settled {
-		if s := &r.Settled[i]; s.What == what && s.By == by && s.Reason == reason {
-			s.Events++
-			return
-		}
-	}
-	r.Settled = append(r.Settled, Settled{what, by, reason, 1})
 }

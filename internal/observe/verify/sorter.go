@@ -12,37 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// entry stands for a row or a record.
-type entry struct {
-	id    uint64 // hashes of id, key and value
-	key   uint64
-	value uint64
-	order int64  // tells the order of an aggregate's events
-	at    uint64 // its place: see place and spot
-	slice uint32 // of the ledger, in hours since 1970; 0: its id tells none. Of a row: tells events apart that have one id and say the same
-	kind  uint32 // of a record: hash of the aggregate's type, where it tells it. Of a form: the number of its table. Among the aggregates: that number plus 1
-	gap   uint32 // whose filling has published the record, in comparison.filled from 1 on; 0: none. Of a replayed record: its time, in seconds
-	topic uint16
-	flags uint16
-}
-
-const (
-	inside  uint16 = 1 << iota // of the window
-	replay                     // published again on purpose
-	home                       // in the partition of its key
-	ordered                    // order is known
-	keyed                      // it has a key
-	fixed                      // its partition was chosen by the row
-	odd                        // the row makes no record
-	copied                     // the record is a copy, and not the first
-	form                       // no row, but how an operator has published its event from quarantine
-	formed                     // the row stands for its event in that form
-	changed                    // an operator has published another form than the row makes
-	removed                    // no record: a compacted topic has none of the event; at is the time that it would have, and value the place of the row
-	gone                       // the same, and it had no value, so that it goes after a while
-	astray                     // the same, and another topic has a record of it
-)
-
 const entrySize = int(unsafe.Sizeof(entry{}))
 
 // raw are the bytes of entries, as they lie in memory. Only this process reads them again.
@@ -81,18 +50,18 @@ func (a rank) compare(b rank) int {
 // order of entries.
 type order func(*entry) rank
 
-func byID(e *entry) rank    { return rank{hash: e.id, rest: e.at} }
-func byPlace(e *entry) rank { return rank{hash: e.at} }
+func byID(e *entry) rank    { return rank{hash: e.id, rest: uint64(e.at)} }
+func byPlace(e *entry) rank { return rank{hash: uint64(e.at)} }
 
-// byKey gives a key's records in its own partition, then those in others, and then its removed events, the newest first.
+// byKey gives a key's records in its own partition, then those in others, and then its absent events, the newest first.
 func byKey(e *entry) rank {
 	switch {
-	case e.flags&removed != 0:
+	case e.is(absent):
 		return rank{hash: e.key, class: 2, rest: math.MaxInt64 - uint64(e.order)}
-	case e.flags&home == 0:
-		return rank{hash: e.key, class: 1, rest: e.at}
+	case !e.is(inKeyPartition):
+		return rank{hash: e.key, class: 1, rest: uint64(e.at)}
 	}
-	return rank{hash: e.key, rest: e.at}
+	return rank{hash: e.key, rest: uint64(e.at)}
 }
 
 // sorter orders entries. So many are held in memory, the others are in a temporary file that
@@ -247,6 +216,29 @@ func (s *sorter) close() {
 	s.file, s.runs, s.chunk = nil, nil, nil
 }
 
+// closeOnError is deferred by a function that returns the sorter on success.
+func (s *sorter) closeOnError(err *error) {
+	if *err != nil {
+		s.close()
+	}
+}
+
+// drain visits all entries in order, and closes the sorter.
+func (s *sorter) drain(visit func(*entry) error) error {
+	defer s.close()
+	if err := s.finish(); err != nil {
+		return err
+	}
+	r, err := s.reader()
+	for err == nil && r.peek() != nil {
+		if err := visit(r.peek()); err != nil {
+			return err
+		}
+		err = r.skip()
+	}
+	return err
+}
+
 // reader gives the entries of a finished sorter in their order. It can be made again.
 type reader struct {
 	by   order
@@ -316,11 +308,6 @@ func (r *reader) peek() *entry {
 		return nil
 	}
 	return &r.heap[0].next[0]
-}
-
-func (r *reader) pop() (entry, error) {
-	e := *r.peek()
-	return e, r.skip()
 }
 
 // skip goes past the next entry.

@@ -18,10 +18,10 @@ func (r rejecting) Record(*decoder.Change, *sink.Record) (bool, error) { return 
 func TestRowWithoutARegistry(t *testing.T) {
 	t.Parallel()
 	for _, away := range []bool{false, true} {
-		var f found
+		f := outboxRow{record: new(sink.Record)}
 		row := table{maker: &rows.Maker{Plan: rejecting{event.Reject{Passing: away}}, Change: decoder.Change{Transaction: &decoder.Transaction{}}}}
-		if err := new(comparison).make(&row, nil, nil, &f); (err != nil) != away || f.odd == away {
-			t.Errorf("registry away: %t; make() = %v, and the row makes no event: %t", away, err, f.odd)
+		if err := row.convert(nil, nil, &f); (err != nil) != away || f.rejected == away {
+			t.Errorf("registry away: %t; convert() = %v, and the row makes no event: %t", away, err, f.rejected)
 		}
 	}
 }
