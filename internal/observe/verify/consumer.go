@@ -23,7 +23,7 @@ const (
 	Stale       Kind = "stale"       // its aggregate has passed its version, and it had no effect
 )
 
-// ConsumerOptions say which topics are compared with the tables of which consumer.
+// ConsumerOptions select which topics are compared with the tables of which consumer.
 type ConsumerOptions struct {
 	Conn      *pgx.Conn // to the consumer's database
 	Schema    string    // of its tables
@@ -37,7 +37,7 @@ type ConsumerOptions struct {
 	Show      func(done, of int64)
 }
 
-// notProcessedSQL gives the events that were not applied: their place in the arrays, and what else is known of them.
+// notProcessedSQL selects the events that were not applied: their index in the arrays, and what else is known of them.
 // A discarded one has a row in processed_events, too.
 const notProcessedSQL = `
 select e.n, p.event_id is not null and p.resolved_at is null, coalesce(p.resolution, ''), coalesce(p.resolved_by, ''),
@@ -50,18 +50,18 @@ select e.n, p.event_id is not null and p.resolved_at is null, coalesce(p.resolut
     or not exists (select from {schema}processed_events d where d.consumer = $1 and d.event_id = e.id offset 0)
  order by e.n`
 
-// Consumer reads topics once, and looks up each event in the tables of a consumer. It keeps one answer of Kafka in memory.
+// Consumer reads topics once, and looks up each event in the tables of a consumer. It keeps one Kafka response in memory.
 // In the report, Records are all that were read, and Events those of them that are events.
 func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 	if err := pg.MayReadConsumer(ctx, opt.Conn, opt.Schema); err != nil {
 		return nil, err
 	}
 	report := &tally{Report: Report{From: opt.From, To: opt.To}, limit: opt.Limit}
-	if err := opt.lookUp(ctx, nil, report); err != nil { // also where the topics are empty, the tables must be there
+	if err := opt.lookUp(ctx, nil, report); err != nil { // the tables must exist even if the topics are empty
 		return nil, err
 	}
 	var mu sync.Mutex // of the connection and the report
-	// The reading does not end at To: an older record can stand behind a newer one.
+	// The reading does not end at To: an older record can follow a newer one.
 	scan := dedup.ScanOptions{Topics: func(name string) bool { return slices.Contains(opt.Topics, name) }, From: opt.From, Show: opt.Show}
 	spans, err := opt.Kafka.Scan(ctx, scan, func(list []dedup.Record) error {
 		mu.Lock()

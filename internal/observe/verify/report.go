@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 )
 
-// Kind of a finding.
+// Kind classifies a finding.
 type Kind string
 
 // The kinds, worst first.
@@ -25,16 +25,16 @@ const (
 	Unknown        Kind = "unknown"         // in a topic, and no table has its row: it was never committed, or is deleted
 	UnknownReplay  Kind = "unknown_replay"  // its header names a replay that the database does not know
 	Unbalanced     Kind = "unbalanced"      // deleted rows and the records without a row are not the same
-	Unproven       Kind = "unproven"        // nothing can tell whether the records of deleted rows are there
-	// Late is no fault of the relay, and nothing mends it: an event was published by a replay, or when
-	// a gap was filled, and is after newer events of its aggregate.
+	Unproven       Kind = "unproven"        // no evidence shows whether Kafka had the records
+	// Late is an event that a replay or a backfill published after newer events of its aggregate. It is not a fault
+	// of the relay, and cannot be repaired.
 	Late Kind = "late"
 )
 
-// Kinds lists them.
+// Kinds lists the kinds that Run reports, worst first.
 var Kinds = []Kind{Missing, Pending, Changed, WrongKey, WrongTopic, WrongPartition, OutOfOrder, Doubled, SharedID, Unknown, UnknownReplay, Unbalanced, Unproven, Late}
 
-// Finding is an event that is not as it must be.
+// Finding is an event that is missing, wrong or unproven.
 type Finding struct {
 	Kind      Kind
 	ID        string
@@ -44,17 +44,16 @@ type Finding struct {
 	Offset    int64 // -1: none
 	Key       string
 	Time      time.Time // when the row was written, or of the record
-	// Of events without a row: how many more records there are than were deleted, between Time
-	// and Until.
+	// A finding about deleted rows covers the period from Time to Until. Events is the surplus of records over rows.
 	Until   time.Time
 	Events  int64
 	Deleted int64 // rows
 	Why     Why
-	// Last says that the event is missing in a compacted topic, which has no newer one of its key.
+	// Last is set if the event is missing from a compacted topic, which has no newer one of its key.
 	Last bool
-	// Wider is where a window has to begin that tells whether the row was deleted; zero: none does.
+	// Wider is the From that would show whether cleanup deleted the row, or zero if none would.
 	Wider time.Time
-	// Run is the replay that the record names, where that is not known.
+	// Run is the replay that the record names, if the database does not know it.
 	Run string
 
 	at  place // of the record, for describeFindings
@@ -76,28 +75,28 @@ func compareAge(a, b Finding) int {
 	return cmp.Or(cmp.Compare(a.row.table, b.row.table), cmp.Compare(a.row.order, b.row.order), cmp.Compare(a.row.at, b.row.at))
 }
 
-// Why the records of deleted rows cannot be told.
+// Why is the reason for an Unproven finding.
 type Why string
 
 // The reasons.
 const (
-	WhyIDs     Why = "ids"     // their ids do not tell the time, and some are from outside of the window
+	WhyIDs     Why = "ids"     // their ids hold no time, and some are from outside of the window
 	WhyShared  Why = "shared"  // others write to the topics, and nothing tells which records are theirs
 	WhyRemoved Why = "removed" // the topics do not keep them
 	WhyGone    Why = "gone"    // they were deleted, or updated, while they were compared
-	// WhyUntimed is of rows that are there, and have no time: their topics may have removed the records, or never had them.
+	// WhyUntimed applies to existing rows without a time: their topics may have removed the records, or never had them.
 	WhyUntimed Why = "untimed"
 )
 
 // Settled are events that are not in their topics exactly once, and for which there is a reason.
 type Settled struct {
-	What   string // quarantined, discarded, replaced, decided, expired, compacted, kafka_only, repeated, unordered, excluded
+	What   string // quarantined, discarded, replaced, decided, expired, compacted, outdated, kafka_only, repeated, unordered, excluded
 	By     string // the operator who has decided it; empty: none
 	Reason string
 	Events int64
 }
 
-// Report is the outcome.
+// Report is the result of Run or Consumer.
 type Report struct {
 	From, To time.Time
 	// Later is set if a run without a range has also checked rows that are dated after To.
@@ -108,7 +107,7 @@ type Report struct {
 	Fingerprint uint64
 	// GivenUp are gaps that an operator has closed since the window began. Their events may be in no table.
 	GivenUp []checkpoint.GivenUp
-	// Cut says of a consumer's topics that they have removed records which may be of the window.
+	// Cut is set if a consumer's topics have removed records that may belong to the window.
 	Cut bool
 	// Deleted rows are among the events; they were compared by the ledger.
 	Deleted int64
@@ -121,24 +120,24 @@ type Report struct {
 	Rowless  int64
 	// LeftOut are outbox tables that were not compared, so that the window cannot be proven.
 	LeftOut tables.Set
-	// Mended are wrong records that are still in the topics, and for which a replay has published a right copy.
+	// Mended are wrong records that are still in the topics, and for which a replay has published a correct copy.
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.
 	Apart []string
-	// Orderless are events in Kafka whose order is not compared: nothing tells it, or they have no key.
+	// Orderless are events in Kafka whose order is not compared: it is unknown, or they have no key.
 	Orderless int64
 	// Trusted are the replays that count because the operator says so.
 	Trusted []string
 	Settled []Settled
 	Counts  map[Kind]int64
-	// Findings are named up to a limit for each kind; of late events the first of each aggregate, and of
-	// those that a replay mends the oldest.
+	// Findings are listed up to a limit for each kind; of late events the first of each aggregate, and of
+	// those that a replay repairs the oldest.
 	Findings []Finding
 	// LateAggregates have late events.
 	LateAggregates int64
-	// Replay are the ids of the events that a replay mends, the oldest first, at most MostReplayed.
+	// Replay are the ids of the events that a replay repairs, the oldest first, at most MostReplayed.
 	Replay []string
-	// Overwrite says that some of these events are to be the last of their keys in compacted topics.
+	// Overwrite is set if some of these events are to be the last of their keys in compacted topics.
 	Overwrite bool
 	// HistoryEnd is the From that leaves out the rows which another relay may have published, or nil if none is a finding.
 	HistoryEnd *time.Time
@@ -146,15 +145,15 @@ type Report struct {
 	Other map[string]int64
 }
 
-// MostReplayed are as many as a command line takes.
+// MostReplayed is the number of ids that fit on a command line.
 const MostReplayed = 1000
 
-// Replays says whether a replay mends findings of the kind.
+// Replays reports whether a replay repairs findings of the kind.
 func (k Kind) Replays() bool {
 	return k == Missing || k == Changed || k == WrongKey || k == WrongTopic
 }
 
-// Wrong says whether there is more than late events.
+// Wrong reports whether there are findings other than late events.
 func (r *Report) Wrong() bool {
 	_, late := r.Counts[Late]
 	return len(r.Counts) > 1 || len(r.Counts) == 1 && !late

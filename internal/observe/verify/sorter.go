@@ -14,7 +14,7 @@ import (
 
 const entrySize = int(unsafe.Sizeof(entry{}))
 
-// raw are the bytes of entries, as they lie in memory. Only this process reads them again.
+// raw returns the memory of entries as bytes. Only this process reads them again.
 func raw(list []entry) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(list))), len(list)*entrySize)
 }
@@ -47,13 +47,13 @@ func (a rank) compare(b rank) int {
 	return 0
 }
 
-// order of entries.
+// order defines how a sorter ranks entries.
 type order func(*entry) rank
 
 func byID(e *entry) rank    { return rank{hash: e.id, rest: uint64(e.at)} }
 func byPlace(e *entry) rank { return rank{hash: uint64(e.at)} }
 
-// byKey gives a key's records in its own partition, then those in others, and then its absent events, the newest first.
+// byKey ranks first a key's records in its own partition, then those in others, and then its absent events, the newest first.
 func byKey(e *entry) rank {
 	switch {
 	case e.is(absent):
@@ -64,8 +64,7 @@ func byKey(e *entry) rank {
 	return rank{hash: e.key, rest: uint64(e.at)}
 }
 
-// sorter orders entries. So many are held in memory, the others are in a temporary file that
-// has no name any more.
+// sorter is an external merge sort. It keeps one chunk of entries in memory, and the rest in an unlinked temporary file.
 type sorter struct {
 	dir  string
 	by   order
@@ -80,7 +79,7 @@ type sorter struct {
 }
 
 const (
-	chunkEntries = 1 << 16 // 3.7 MB: the processor's cache has much of it
+	chunkEntries = 1 << 16 // 3.7 MB: much of it fits in the CPU cache
 	blockEntries = 1 << 10 // are written and read at once
 	readEntries  = 1 << 16 // a reader has about so many in memory, of all runs together
 )
@@ -91,10 +90,10 @@ func newSorter(dir string, by order) *sorter {
 	return &sorter{dir: dir, by: by, most: chunkEntries}
 }
 
-// next adds an empty entry, which the caller fills in at once. That is faster than to copy one that was just made.
+// next adds an empty entry, which the caller fills in at once. That is faster than copying one.
 func (s *sorter) next() (*entry, error) {
 	if s.chunk == nil {
-		s.chunk = make([]entry, 0, s.most) // the system gives what is used of it
+		s.chunk = make([]entry, 0, s.most) // only the used pages take memory
 	}
 	if len(s.chunk) == s.most {
 		if err := s.spill(); err != nil {
@@ -116,7 +115,7 @@ func (s *sorter) add(list ...entry) error {
 	return nil
 }
 
-// sort leaves the chunk as it is, and gives the order of its entries. The first bits of the hashes
+// sort leaves the chunk as it is, and returns the order of its entries. The first bits of the hashes
 // bring them nearly to their places.
 func (s *sorter) sort() []rank {
 	const first = 16
@@ -175,7 +174,7 @@ func (s *sorter) spill() error {
 			return &problem.Error{Text: "cannot write temporary files for the comparison: " + err.Error(), HintText: roomHint}
 		}
 		s.file = f
-		_ = os.Remove(f.Name()) // it is there until it is closed
+		_ = os.Remove(f.Name()) // it stays usable until it is closed
 	}
 	s.runs = append(s.runs, int64(len(sorted)*entrySize))
 	block := make([]entry, 0, blockEntries)
@@ -192,7 +191,7 @@ func (s *sorter) spill() error {
 	return nil
 }
 
-// finish frees memory before something else needs it.
+// finish makes the entries readable, and frees the memory used for sorting.
 func (s *sorter) finish() error {
 	if len(s.runs) > 0 && len(s.chunk) > 0 {
 		if err := s.spill(); err != nil {
@@ -239,7 +238,7 @@ func (s *sorter) drain(visit func(*entry) error) error {
 	return err
 }
 
-// reader gives the entries of a finished sorter in their order. It can be made again.
+// reader merges the runs of a finished sorter. A sorter can be read more than once.
 type reader struct {
 	by   order
 	heap []*run // the first has the next entry
@@ -276,7 +275,7 @@ func (s *sorter) reader() (*reader, error) {
 	return r, nil
 }
 
-// fill reads on where nothing is left in memory.
+// fill reads the next block when the current one is used up.
 func (r *run) fill() error {
 	if len(r.next) > 0 || r.file == nil {
 		return nil
@@ -302,7 +301,7 @@ func (r *reader) down(i int) {
 	}
 }
 
-// peek is the next entry; nil at the end.
+// peek returns the next entry, or nil at the end.
 func (r *reader) peek() *entry {
 	if len(r.heap) == 0 {
 		return nil
