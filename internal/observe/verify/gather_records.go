@@ -18,7 +18,7 @@ const (
 // eachRecord calls visit with the evidence on each suspect record, which it gathers in batches.
 func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*recordEvidence)) error {
 	cursor := recordCursor{kafka: g.opt.Kafka}
-	var batch []*recordEvidence
+	var batch []recordEvidence
 	var bytes int
 	var done int64
 	err := records.drain(func(suspect *entry) error {
@@ -28,11 +28,11 @@ func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*
 		if err != nil {
 			return err
 		}
-		e := &recordEvidence{entry: *suspect, vanished: rec == nil}
-		if e.vanished {
-			visit(e)
+		if rec == nil {
+			visit(&recordEvidence{vanished: true})
 			return nil
 		}
+		e := recordEvidence{entry: *suspect}
 		g.describe(&e.finding, at, rec)
 		if e.is(unloggedReplay) {
 			name := header(rec, dedup.ReplayHeader)
@@ -42,7 +42,8 @@ func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*
 		bytes += len(e.finding.ID) + len(e.finding.Key)
 		if len(batch) == recordBatchSize || bytes > recordBatchBytes {
 			err = g.lookUp(ctx, batch, visit)
-			batch, bytes = nil, 0
+			clear(batch)
+			batch, bytes = batch[:0], 0
 			g.opt.Show("records looked up", done, records.count)
 		}
 		return err
@@ -54,7 +55,7 @@ func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*
 }
 
 // lookUp adds what the database knows about a batch of records, and visits each.
-func (g *gatherer) lookUp(ctx context.Context, batch []*recordEvidence, visit func(*recordEvidence)) error {
+func (g *gatherer) lookUp(ctx context.Context, batch []recordEvidence, visit func(*recordEvidence)) error {
 	ids := make([]string, len(batch))
 	for i, e := range batch {
 		ids[i] = e.finding.ID
@@ -74,7 +75,8 @@ func (g *gatherer) lookUp(ctx context.Context, batch []*recordEvidence, visit fu
 	if err != nil {
 		return err
 	}
-	for _, e := range batch {
+	for i := range batch {
+		e := &batch[i]
 		certain, noted := notes[g.inv.records.position(e.at)]
 		e.kafkaOnly = certain
 		e.maybeKafkaOnly = noted && !certain
@@ -147,6 +149,7 @@ func (c *recordCursor) fetch(ctx context.Context, at position) (_ *dedup.Record,
 		c.rest = c.rest[1:]
 	}
 	if len(c.rest) == 0 {
+		c.rest = nil // an empty slice would keep the previous response in memory during the fetch
 		c.rest, err = c.kafka.ScanAt(ctx, at.Partition, at.offset)
 	}
 	if err != nil || len(c.rest) == 0 || c.rest[0].Offset != at.offset {
