@@ -119,7 +119,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "status before init", args: []string{"status"},
 			want: result{
-				3, "Not publishing: the replication slot is missing\nMissing: none detected\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
+				3, "Not publishing: the replication slot is missing\nMissing: unknown\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
 					"postgres  failing  version N, primary\n" +
 					"relay  not running  no instance responded at :8642\n" +
 					"kafka  not checked  no brokers are configured here\n" +

@@ -207,12 +207,21 @@ const droppedSQL = `
 select at, operator, command, reason from walpost.operator_log
  where slot = $1 and command = 'walpost slot drop' and at >= $2 and not starts_with(outcome, $3) order by id desc limit 1`
 
+// hadTablesSQL finds evidence of dropped tables: a running relay has claimed its checkpoint ($1), or the function of the
+// quarantine's triggers remains.
+const hadTablesSQL = `
+select $1 or exists (select from pg_proc p join pg_namespace n on n.oid = pronamespace where nspname = 'walpost' and proname = 'keep_unpublished')`
+
 // queryStore reads walpost's tables, which may be missing or unreadable.
 func (g *Gatherer) queryStore(ctx context.Context, each *source.Queries) {
 	conn, f := each.Conn, each.Facts
 	each.Run("walpost's tables", func() (err error) {
 		f.Schema, err = checkpoint.ReadSchema(ctx, conn)
-		return err
+		if f.NoTables = err == nil && f.Schema.Version == 0; !f.NoTables {
+			return err
+		}
+		claimant, _ := pg.Holder(ctx, conn, pg.ClaimLock+f.Name) // a server may refuse to list locks
+		return conn.QueryRow(ctx, hadTablesSQL, claimant != "").Scan(&f.HadTables)
 	})
 	each.Run(health.OfGaps, func() (err error) {
 		f.Gaps, f.GapsDenied, err = OpenGaps(ctx, conn, f.Name)

@@ -55,6 +55,8 @@ type Facts struct {
 
 	Clone         error // the database may be a clone
 	Schema        checkpoint.Schema
+	NoTables      bool // walpost's tables do not exist
+	HadTables     bool // they were dropped
 	Gaps          []checkpoint.Gap
 	Exposed       map[int64]Exposure            // by gap
 	GapsDenied    error                         // the role cannot read the gaps

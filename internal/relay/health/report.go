@@ -205,7 +205,7 @@ func (f *Facts) missing() string {
 	switch {
 	case len(parts) > 0:
 		return strings.Join(parts, "; ")
-	case f.Unknown(OfGaps), f.GapsDenied != nil:
+	case f.Unknown(OfGaps), f.GapsDenied != nil, f.NoTables:
 		return "unknown"
 	case f.Quarantine != nil && f.Quarantine.Events > 0:
 		return "none detected; the quarantine contains " + Plural(f.Quarantine.Events, "event")
