@@ -1,10 +1,13 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -31,6 +34,9 @@ func TestAdviceWhileDebeziumStreams(t *testing.T) {
 	const takeover = "walpost debezium takeover connector.json --worker worker.properties"
 	dropping := filesOf("slot.drop.on.stop", "true")
 	expectNext(takeover, filesOf(), "--wait=1m", "--dsn", r.cfg.ConnString())
+	ownerFile := filepath.Join(t.TempDir(), "owner")
+	must.OK(t, os.WriteFile(ownerFile, []byte(r.cfg.ConnString()), 0o600))
+	expectNext(takeover, filesOf(), "--dsn-file", ownerFile)
 	expectNext(takeover+" --slot copied", filesOf(), "--slot=copied")
 	expectNext(takeover+" --plan", dropping)
 	expectNext(takeover+" --slot copied", dropping, "--slot=copied")

@@ -37,10 +37,10 @@ func (a *app) planCommands(cmd *cobra.Command, cfg *config.Config, f takeoverFla
 	}
 }
 
-// takeoverAfterInit returns the takeover that has init's settings.
+// takeoverAfterInit returns the takeover that has init's settings, except its login, which is the owner's.
 func (a *app) takeoverAfterInit(cmd *cobra.Command, cfg *config.Config) string {
 	next := "walpost debezium takeover " + shell.Quote(config.Mask(cfg.Debezium.Config, false))
-	next += repeatFlags(cmd, cmd.Root().PersistentFlags()) + a.selectionFlags(cmd, cfg, cfg.Postgres.Slot)
+	next += repeatFlags(cmd, cmd.Root().PersistentFlags(), "dsn-file") + a.selectionFlags(cmd, cfg, cfg.Postgres.Slot)
 	if cmd.Flags().Changed("snapshot") {
 		next += " --snapshot " + cfg.Postgres.Snapshot
 	}
@@ -74,9 +74,9 @@ func (a *app) selectionFlags(cmd *cobra.Command, cfg *config.Config, slot string
 }
 
 // repeatFlags returns the flags of cmd's command line that are in accepted and hold no secret, quoted for a shell.
-func repeatFlags(cmd *cobra.Command, accepted *pflag.FlagSet) (text string) {
+func repeatFlags(cmd *cobra.Command, accepted *pflag.FlagSet, except ...string) (text string) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if accepted.Lookup(f.Name) == nil || slices.Contains(unrepeatedFlags, f.Name) || config.FlagHasSecret(f) {
+		if accepted.Lookup(f.Name) == nil || slices.Contains(unrepeatedFlags, f.Name) || slices.Contains(except, f.Name) || config.FlagHasSecret(f) {
 			return
 		}
 		for _, value := range config.FlagValues(f) {
