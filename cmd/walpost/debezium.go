@@ -99,6 +99,11 @@ func (a *app) connectorSources(cmd *cobra.Command, file string) (config.Sources,
 }
 
 func (a *app) convert(cmd *cobra.Command, file string) error {
+	for _, flag := range []string{"slot", "publication", "table", "snapshot"} {
+		if cmd.Flags().Changed(flag) {
+			return cli.UsageError("convert writes the connector's own settings, and cannot apply --"+flag, "omit the flag, and edit the converted file")
+		}
+	}
 	spec, report, d, err := a.readConnector(cmd, file)
 	if err != nil {
 		return err
