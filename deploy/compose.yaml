@@ -14,7 +14,6 @@
 name: walpost
 
 x-walpost: &walpost
-  image: walpost
   build: ..
   environment:
     WALPOST_DSN: postgres://postgres:walpost@postgres:5432/shop?sslmode=disable

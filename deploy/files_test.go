@@ -72,6 +72,7 @@ type selector struct {
 
 type pod struct {
 	RestartPolicy                 string `yaml:"restartPolicy"`
+	ServiceAccountName            string `yaml:"serviceAccountName"`
 	AutomountServiceAccountToken  *bool  `yaml:"automountServiceAccountToken"`
 	EnableServiceLinks            *bool  `yaml:"enableServiceLinks"`
 	TerminationGracePeriodSeconds int    `yaml:"terminationGracePeriodSeconds"`
@@ -382,6 +383,16 @@ func TestService(t *testing.T) {
 	line := replace(t, replace(t, env[1], "/run/credentials/%n", dir), "/etc/walpost/walpost.yaml", config)
 	p := newProgram(t, strings.Fields(line)...)
 	p.must("config", "validate")
+
+	// With a Kafka login, the service needs only systemd's copy of the password, and a command only the original.
+	etc := t.TempDir()
+	withLogin := regexp.MustCompile(`(?m)^#(  (tls|sasl):)`).ReplaceAllString(read(t, config), "$1")
+	validate := []string{"config", "validate", "--config", tempFile(t, replace(t, withLogin, "/etc/walpost", etc))}
+	variable := regexp.MustCompile(`WALPOST_KAFKA_\S+`).FindString(unit)
+	write(t, filepath.Join(dir, "kafka"), "secret")
+	newProgram(t, append(strings.Fields(line), replace(t, variable, "/run/credentials/%n", dir))...).must(validate...)
+	must.OK(t, os.Rename(filepath.Join(dir, "kafka"), filepath.Join(etc, "kafka")))
+	p.must(validate...)
 
 	analyze := testkit.NeedTool(t, "systemd-analyze")
 	copied := filepath.Join(dir, "walpost.service")

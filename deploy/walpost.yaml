@@ -4,9 +4,9 @@
 kafka:
   brokers: [localhost:9092]
 
-# Kafka with TLS and a password:
+# Kafka with TLS and a password. Only root reads the password's file, so also enable the unit's two lines for Kafka.
 #  tls: {enabled: true}
-#  sasl: {mechanism: SCRAM-SHA-512, username: walpost, password_file: /run/credentials/walpost.service/kafka}
+#  sasl: {mechanism: SCRAM-SHA-512, username: walpost, password_file: /etc/walpost/kafka}
 
 # The replication slot that "walpost init" created, if it is not named walpost.
 # postgres: {slot: shop}

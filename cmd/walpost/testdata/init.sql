@@ -155,7 +155,7 @@ update walpost.checkpoint c set published_before = coalesce(published_before, ne
 
 -- An administrator creates the relay's role. On a managed service, grant the provider's
 -- replication role instead of REPLICATION.
---   create role walpost_relay login replication connection limit 10 password '...';
+--   create role walpost_relay login replication connection limit 20 password '...';
 -- A role with REPLICATION can read every table in the cluster through its own slot, and drop
 -- any slot: protect this password like a superuser's. Give the role one line in pg_hba.conf,
 -- and set sslmode=verify-full for the relay, so that only this server receives the password.

@@ -154,7 +154,7 @@ const (
   create role walpost_relay login password '...';`
 	slotRoleComment = `An administrator creates the relay's role. On a managed service, grant the provider's
 replication role instead of REPLICATION.
-  create role walpost_relay login replication connection limit %d password '...';
+  create role walpost_relay login replication connection limit 20 password '...';
 A role with REPLICATION can read every table in the cluster through its own slot, and drop
 any slot: protect this password like a superuser's. Give the role one line in pg_hba.conf,
 and set sslmode=verify-full for the relay, so that only this server receives the password.`
@@ -162,15 +162,13 @@ and set sslmode=verify-full for the relay, so that only this server receives the
 
 // rolesComment describes the roles that a script leaves to an administrator.
 func (d Desired) rolesComment() string {
-	comment := fmt.Sprintf(slotRoleComment, 10)
+	comment := slotRoleComment
 	switch {
 	case d.polls():
 		comment = pollingRoleComment
 	case d.Source == Messages:
 		comment += "\nEvery role that can connect may write events, until a superuser revokes EXECUTE on the" +
 			"\nfunctions pg_logical_emit_message from PUBLIC."
-	case d.snapshots():
-		comment = fmt.Sprintf(slotRoleComment, 12)
 	}
 	comment += "\nA role that runs pg_dump needs to read the schema walpost: see docs/production.md."
 	if len(d.grantees()) == 0 {
