@@ -25,7 +25,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: .ci/publish-tag "$GITHUB_REF_NAME" "$REGISTRY"
         env:

@@ -5,7 +5,7 @@ runs:
   steps:
     - uses: actions/setup-go@v6
       with: {go-version: "1.26", check-latest: true}
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with: {init-shell: none}
     - run: .ci/setup
       shell: bash
