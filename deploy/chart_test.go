@@ -164,6 +164,36 @@ func TestChartOverrides(t *testing.T) {
 	}
 }
 
+var checkJob = regexp.MustCompile(`r-\w+-check`)
+
+// TestChartCheckHook checks when the hook exists, and whose identity it has. TestCluster covers its lookups.
+func TestChartCheckHook(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	helm := newHelm(t)
+	render := func(flag string) string {
+		return helm.must("template", "r", "helm", "--values", allValues, "--is-upgrade", "--set=argoCD.enabled=false", flag)
+	}
+	for _, flag := range []string{
+		"--is-upgrade=false", "--set=hooks=false", "--set=argoCD.enabled=true", "--set=defaults.init.enabled=false", "--set=defaults.check.enabled=false",
+	} {
+		if checkJob.MatchString(render(flag)) {
+			t.Errorf("there is a check with %s", flag)
+		}
+	}
+	objects := parse(t, render("--set=defaults.check=null")) // as after --reuse-values from a chart without the value
+	if slices.ContainsFunc(objects.pod(t, "Job r-shop-check").Volumes, func(v volume) bool { return v.Name == "owner" }) {
+		t.Error("the check mounts the owner's Secret")
+	}
+	if account := objects.pod(t, "Job r-shop-check").ServiceAccountName; account != "r-shop" {
+		t.Errorf("the check has the account %q, want the relay's", account)
+	}
+	m := objects["Job r-shop-check"].Spec.Template.Metadata
+	if m.Labels["azure.workload.identity/use"] != "true" || m.Annotations["linkerd.io/inject"] != "disabled" {
+		t.Errorf("the check needs the relay's cloud role and no sidecar, but has %+v", m)
+	}
+}
+
 func TestChartRefuses(t *testing.T) {
 	tier.Long(t, tier.Builds)
 	t.Parallel()

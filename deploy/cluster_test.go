@@ -55,8 +55,8 @@ func release(t *testing.T, helm, kubectl client, args ...string) {
 		select {
 		case err := <-done:
 			must.OK(t, err)
-			if jobs != 2 {
-				t.Fatalf("helm %s ran %d Jobs, want 2", args[0], jobs)
+			if want := map[string]int{"install": 2, "upgrade": 4}[args[0]]; jobs != want {
+				t.Fatalf("helm %s ran %d Jobs, want %d", args[0], jobs, want)
 			}
 			return
 		case <-time.After(500 * time.Millisecond):
@@ -93,9 +93,20 @@ func TestCluster(t *testing.T) {
 	checksum := func() string {
 		return kubectl.must("get", "deploy/r-shop", "-o", "jsonpath={.spec.template.metadata.annotations.checksum/config}")
 	}
+	for change, want := range map[[2]string]string{
+		{"- name: legacy", "- name: added"}:  "r-shop-check",
+		{`{name: "null"}`, "{name: absent}"}: "r-shop-check",
+		{"role/walpost", "role/other"}:       "r-legacy-check",
+	} {
+		out := helm.must("upgrade", "r", "helm", "--dry-run=server", "--set", "argoCD.enabled=false",
+			"--values", tempFile(t, replace(t, read(t, allValues), change[0], change[1])))
+		if got := strings.Join(checkJob.FindAllString(out, -1), " "); got != want {
+			t.Errorf("with %s, the checks are %q, want only %s", change[1], got, want)
+		}
+	}
 	before := checksum()
 	changed := replace(t, read(t, allValues), "  - name: shop\n", "  - name: shop\n    replicas: 1\n")
-	release(t, helm, kubectl, "upgrade", "r", "helm", "--values", tempFile(t, changed), "--set", "defaults.config.log.level=debug,commonLabels.team=other")
+	release(t, helm, kubectl, "upgrade", "r", "helm", "--values", tempFile(t, changed), "--set", "defaults.config.log.level=debug,commonLabels.team=other,argoCD.enabled=false")
 	if checksum() == before {
 		t.Error("a changed configuration does not restart the relays")
 	}

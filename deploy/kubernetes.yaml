@@ -139,7 +139,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "walpost-init-95862cea"
+  name: "walpost-init-9cd19d10"
   labels:
     app.kubernetes.io/instance: walpost
     app.kubernetes.io/name: walpost

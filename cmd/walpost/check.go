@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,11 +11,13 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/check"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newCheckCommand(a *app) *cobra.Command {
+	var beforeUpgrade bool
 	cmd := &cobra.Command{
 		Use:   "check [flags]",
 		Short: "Check PostgreSQL, Kafka and the schema registry",
@@ -28,18 +31,26 @@ relay. It exits with 3 if a line fails.`,
   walpost check --config /etc/walpost.yaml -o json
   walpost check --debezium connector.json --worker connect-distributed.properties`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.check(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			err := a.check(cmd, beforeUpgrade)
+			if err != nil && beforeUpgrade {
+				a.Note("to upgrade without this check, set the Helm chart's value defaults.check.enabled=false")
+			}
+			return err
+		},
 	}
+	cmd.Flags().BoolVar(&beforeUpgrade, "before-upgrade", slices.Contains(a.Environ, config.BeforeUpgradeEnv+"=true"),
+		"only warn of single unroutable rows, and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
 	addRelayFlags(cmd)
 	return cmd
 }
 
-func (a *app) check(cmd *cobra.Command) error {
+func (a *app) check(cmd *cobra.Command, beforeUpgrade bool) error {
 	cfg, err := a.load(cmd, everything)
 	if err != nil {
 		return err
 	}
-	opt := check.Options{Config: cfg, ReadFile: a.ReadFile}
+	opt := check.Options{Config: cfg, ReadFile: a.ReadFile, BeforeUpgrade: beforeUpgrade}
 	if a.Connector != nil {
 		opt.Connector = new(a.StartOptions(cfg, nil, zap.NewNop()))
 	}

@@ -45,7 +45,7 @@ defaults:
     args: []
     # The Job fails after this time, also if its pod still waits for a Secret or an image.
     activeDeadlineSeconds: 600
-    # For init's pod only, merged over podLabels and podAnnotations below. An injected sidecar that never exits
+    # For the hooks' pods only, merged over podLabels and podAnnotations below. An injected sidecar that never exits
     # blocks the install, so turn it off here, for example with the label sidecar.istio.io/inject: "false".
     podLabels: {}
     podAnnotations: {}
@@ -53,6 +53,11 @@ defaults:
     serviceAccount:
       name: ""
       annotations: {}
+
+  # "walpost check" runs before each upgrade, after init, as the relay. If it fails, the running relays stay.
+  # It needs init.enabled, and has init's deadline, pod labels and pod annotations.
+  check:
+    enabled: true
 
   # One relay streams and the others are standbys. With 1, a rollout stops the relay first.
   replicas: 2
@@ -76,7 +81,7 @@ defaults:
     # For a cloud role, such as eks.amazonaws.com/role-arn.
     annotations: {}
 
-  # These go into the pods of both the relay and init, in Kubernetes' own format.
+  # These go into the pods of both the relay and the hooks, in Kubernetes' own format.
   env: []
   envFrom: []
   volumes: []
@@ -129,5 +134,5 @@ argoCD:
   enabled: false
   syncWave: 1
 
-# Set to false to render for "kubectl apply": init is then an ordinary Job.
+# Set to false to render for "kubectl apply": init is then an ordinary Job, and there is no check.
 hooks: true

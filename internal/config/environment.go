@@ -16,6 +16,9 @@ const envPrefix = "WALPOST_"
 // ConsumerDSNEnv is the variable from which "walpost locate" takes the database of a consumer.
 const ConsumerDSNEnv = "WALPOST_CONSUMER_DSN"
 
+// BeforeUpgradeEnv is the variable that stands for "walpost check --before-upgrade".
+const BeforeUpgradeEnv = "WALPOST_BEFORE_UPGRADE"
+
 // environment maps the names of all variables, also of empty ones, to their cleaned values.
 func environment(list []string) map[string]string {
 	env := make(map[string]string, len(list))
@@ -101,7 +104,7 @@ func (l *loader) warnUnusedEnv(options []Option) {
 			known = append(known, o.envNames("_FILE")...)
 		}
 	}
-	known = append(known, FileEnv, ConsumerDSNEnv)
+	known = append(known, FileEnv, ConsumerDSNEnv, BeforeUpgradeEnv)
 	for _, name := range slices.Sorted(maps.Keys(l.env)) {
 		if !strings.HasPrefix(strings.ToUpper(name), envPrefix) || slices.Contains(known, name) || l.file.refersTo(name) ||
 			serviceVariable.MatchString(name+"="+l.env[name]) || testVariable.MatchString(name) {

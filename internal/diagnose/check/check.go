@@ -26,6 +26,8 @@ type Options struct {
 	ReadFile func(path string) ([]byte, error)
 	// Connector is how a relay would start the Debezium configuration; nil without one. Run adds the connection.
 	Connector *debezium.Options
+	// BeforeUpgrade makes warnings of single unroutable rows, and of a slot that another program holds.
+	BeforeUpgrade bool
 }
 
 // Run checks PostgreSQL, Kafka and the schema registry concurrently. It returns an error only for an invalid configuration.
@@ -61,7 +63,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
 			Create: cfg.Topics.Create, BrokerCreates: brokerCreates, Placement: samplePlacement(ctx, kafka, cfg, &cluster),
 			Partitions: cfg.Topics.Partitions, ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,
-			Lossy: cfg.Topics.Lossy,
+			Lossy: cfg.Topics.Lossy, StrayRows: db.topics.strayRows, Refused: db.topics.refused,
 		})
 	}
 	postgres.Wait()

@@ -43,6 +43,8 @@ type database struct {
 	conn    *pgx.Conn
 	facts   health.CheckPostgresFacts
 
+	beforeUpgrade bool
+
 	tables     []slot.Table
 	unselected error // a selected table is not published
 	info       *slot.Info
@@ -58,7 +60,7 @@ func newDatabase(opt Options) (*database, error) {
 		return nil, err
 	}
 	at.ConnectTimeout = cmp.Or(at.ConnectTimeout, connectTimeout)
-	d := &database{cfg: cfg, source: source.Of(cfg), hosts: pg.NewHosts(at, cfg.Postgres.Slot, application)}
+	d := &database{cfg: cfg, source: source.Of(cfg), hosts: pg.NewHosts(at, cfg.Postgres.Slot, application), beforeUpgrade: opt.BeforeUpgrade}
 	d.facts = d.source.NewCheckFacts()
 	d.facts.Now = time.Now()
 	allow, err := route.NewAllow(cfg.Topics.Allow)
@@ -93,7 +95,7 @@ func (d *database) gather(ctx context.Context) {
 		d.facts.Connection = pg.Describe(err)
 		return
 	}
-	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkOtherReaders, d.checkSource, d.checkOlderRows, d.checkGuards, d.sampleTopics} {
+	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkOtherReaders, d.checkSource, d.checkOlderRows, d.checkGuards, d.sampleTopics, d.excuseStrayRows} {
 		if step(ctx); d.conn.IsClosed() {
 			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
 			return

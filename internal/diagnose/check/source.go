@@ -167,7 +167,7 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 	if printer := slot.OnlyPrinted(info); printer != nil {
 		o.Warnings = append(o.Warnings, printer)
 	}
-	if stranger := slot.Stranger(info); stranger != nil && d.outbox.Predecessor != nil { // normal before a takeover
+	if stranger := slot.Stranger(info); stranger != nil && (d.outbox.Predecessor != nil || d.beforeUpgrade) { // normal before a takeover
 		o.Warnings = append(o.Warnings, stranger)
 	} else if stranger != nil && err == nil {
 		o.Err = stranger

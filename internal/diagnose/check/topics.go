@@ -28,6 +28,8 @@ type topics struct {
 	matches    func(string) bool // whether the routing can produce a name; may be nil
 	sampled    bool              // false if the outbox could not be read
 	allow      route.Allow
+	strayRows  bool     // notAllowed only warns
+	refused    []string // their faults only warn
 }
 
 func (t *topics) add(name string) {

@@ -26,6 +26,8 @@ type CheckKafkaFacts struct {
 	Sampled                bool     // the outbox could be read for its topics, or did not need to be
 	NotAllowed             []string // topics of outbox rows that topics.allow excludes
 	Lossy                  []string // topics.lossy
+	StrayRows              bool     // NotAllowed concerns single rows, and only warns
+	Refused                []string // topics whose events the running relay has quarantined; their faults only warn
 
 	Placement map[string]*placement.Sample // by topic; nil for a topic that could not be read
 
@@ -158,10 +160,17 @@ func (c *kafkaCheck) optionalACL(code string, access kafkafacts.Access, operatio
 	}
 }
 
+func failUnless(excused bool) Severity {
+	if excused {
+		return Warn
+	}
+	return Fail
+}
+
 func (c *kafkaCheck) topics() {
 	switch item := c.item("topics", ""); {
 	case len(c.NotAllowed) > 0:
-		item.add(Fail, "the outbox has rows for topics that topics.allow excludes: "+strings.Join(c.NotAllowed, ", "), "add them to topics.allow, or correct the routing")
+		item.add(failUnless(c.StrayRows), "the outbox has rows for topics that topics.allow excludes: "+strings.Join(c.NotAllowed, ", "), "add them to topics.allow, or correct the routing")
 	case !c.Sampled:
 		item.skip()
 	case len(c.Topics) == 0:
@@ -171,11 +180,8 @@ func (c *kafkaCheck) topics() {
 	default:
 		item.pass("the routing leads to %s", Plural(len(c.Topics), "topic"))
 	}
-	failure := Fail
-	if c.Matched { // these may belong to another application
-		failure = Warn
-	}
 	for _, t := range c.Topics {
+		failure := failUnless(c.Matched || slices.Contains(c.Refused, t.Name)) // a matched topic may belong to another application
 		c.topicACL(t, failure)
 		switch item := c.item("topic", t.Name).by(kafkaAdministrator); {
 		case t.Hidden:
@@ -183,7 +189,7 @@ func (c *kafkaCheck) topics() {
 		case t.Err != nil:
 			item.problem(failure, t.Err)
 		case t.Missing:
-			c.missingTopic(item, t)
+			c.missingTopic(item, t, failure)
 		default:
 			c.existingTopic(item, t, failure)
 			c.partitioner(t.Name)
@@ -238,7 +244,7 @@ func (c *kafkaCheck) topicACL(t kafkafacts.Topic, failure Severity) {
 	item.add(worst.severity, fmt.Sprintf("%s denied%s, so %s", strings.Join(operations(), ", "), deniedOn(worst.access), worst.consequence), c.allow(resource, operations()...))
 }
 
-func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic) {
+func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic, failure Severity) {
 	create := c.tool("kafka-topics") + " --create --topic " + shell.Quote(t.Name)
 	if c.Partitions > 0 {
 		create += " --partitions " + strconv.Itoa(c.Partitions)
@@ -256,7 +262,7 @@ func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic) {
 	case c.Create:
 		item.pass("the topic does not exist yet; topics.create is set")
 	case !c.BrokerCreates || c.AutoCreate == "false":
-		item.add(Fail, "the topic does not exist", create)
+		item.add(failure, "the topic does not exist", create)
 	case c.AutoCreate == "true":
 		item.add(Warn, "the topic does not exist; the broker will create it with default settings if the ACLs allow that", create)
 	default:

@@ -1,0 +1,40 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// TestCheckBeforeUpgrade checks that stray rows and quarantined events pass the chart's hook, and that a harmful configuration does not.
+func TestCheckBeforeUpgrade(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	o := newOutbox(t, 0)
+	order, absent := o.createTopic("order"), o.topic("absent")
+	c := &checker{outbox: o, args: o.flags()}
+	expect := func(key string, want health.Severity, flags ...string) {
+		t.Helper()
+		plain, _ := c.lines(flags...)
+		hook, _ := c.lines(append(flags, "--before-upgrade")...)
+		if plain[key].Severity != health.Fail || hook[key].Severity != want {
+			t.Errorf("%s with %q: %q, and %q before an upgrade; want fail and %s", key, flags, plain[key].Severity, hook[key].Severity, want)
+		}
+	}
+	o.insertMany("not a topic", 1, 1, 1)
+	expect("routing", health.Fail) // no relay has used this template, and it routes no row
+	o.insertMany("order", 2, 5, 1)
+	o.insertMany("absent", 7, 1, 1)
+	expect("topic "+absent, health.Fail)
+
+	r := o.start("--quarantine-topic-missing-after", "1s")
+	o.awaitQuarantined("topic", 1)
+	o.awaitConfirmed()
+	r.stop()
+	expect("routing", health.Warn)
+	expect("topic "+absent, health.Warn)
+	expect("topics", health.Warn, "--topics-allow", order)
+	expect("topics", health.Fail, "--topics-allow", absent)
+	o.must("check", "--before-upgrade")
+}
