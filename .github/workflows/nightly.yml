@@ -39,6 +39,7 @@ jobs:
       - run: .ci/run long "$SHARD"
         env:
           SHARD: ${{ matrix.shard }}
+          WALPOST_TEST_WITHOUT: kubernetes # the runner has no cluster
 
   seeds:
     runs-on: ubuntu-24.04

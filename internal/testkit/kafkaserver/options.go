@@ -40,6 +40,8 @@ type Options struct {
 	// Advertised is what the plain listener says that its address is; "" is the truth. To
 	// mend it, set advertised.listeners with Cluster.Configure.
 	Advertised string
+	// SASLTLSHost is the host that the SASL_SSL listener advertises with its port; "" is loopback.
+	SASLTLSHost string
 	// Throughput lets the JVM compile all the way and gives it more memory: for
 	// benchmarks. It starts more slowly.
 	Throughput bool
@@ -64,6 +66,8 @@ func (c *Cluster) properties(b *broker) string {
 		switch {
 		case l == plaintext && c.opts.Advertised != "":
 			advertised = append(advertised, string(l)+"://"+c.opts.Advertised)
+		case l == saslTLS && c.opts.SASLTLSHost != "":
+			advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l, c.opts.SASLTLSHost, b.ports[l].Number))
 		case l == c.opts.proxied():
 			advertised = append(advertised, string(l)+"://"+b.proxy.Addr())
 		case l != controller:
