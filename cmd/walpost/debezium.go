@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 )
@@ -101,7 +102,7 @@ func (a *app) connectorSources(cmd *cobra.Command, file string) (config.Sources,
 func (a *app) convert(cmd *cobra.Command, file string) error {
 	for _, flag := range []string{"slot", "publication", "table", "snapshot"} {
 		if cmd.Flags().Changed(flag) {
-			return cli.UsageError("convert writes the connector's own settings, and cannot apply --"+flag, "omit the flag, and edit the converted file")
+			a.Warn("convert writes the connector's own settings, and ignores --"+flag, problem.Plain("edit the converted file"))
 		}
 	}
 	spec, report, d, err := a.readConnector(cmd, file)
