@@ -122,6 +122,9 @@ func TestQuarantineRestored(t *testing.T) {
 	o.insertLarge("doc", "a", 3, 10)
 	o.awaitQuarantined("behind", 1)
 	o.awaitConfirmed()
+	testkit.Await(t, "the checkpoint to pass the entries", func() bool { // a restore to an earlier moment is a gap
+		return query[bool](o, `select lsn > (select max(commit_lsn) from walpost.quarantine) from walpost.checkpoint`)
+	})
 	snapshot, err := server.Snapshot(t.Context())
 	must.OK(t, err)
 	alterTopic(t, o.brokers, name, "max.message.bytes", "20000000")
