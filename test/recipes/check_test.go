@@ -10,7 +10,7 @@ import (
 func TestFixFromCheck(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, "check.md", "Checking an installation")
+	page := manual.Read(t, "reference/check-and-verify.md", "walpost check")
 	s := newShop(t, options{})
 	s.psql(ownerRole, `revoke update on walpost.checkpoint from walpost_relay`)
 	check := page.Inline("walpost check")
