@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -137,20 +138,11 @@ func checkRelays(t *testing.T, binary, version string) {
 	testkit.CreateTopic(t, brokers, topic, 1)
 	env := []string{"WALPOST_DSN=" + dsn, "WALPOST_BROKERS=" + strings.Join(brokers, ",")}
 	runIn(t, dir, nil, append(append([]string{"env", "-i"}, env...), binary, "init", "--create-table")...)
-	log := filepath.Join(dir, "log")
-	relay, err := proc.Start(proc.Spec{
-		Path: binary, Args: []string{"run", "--admin-listen", "127.0.0.1:0"}, Env: env, Dir: dir, Log: log, DeathSignal: syscall.SIGKILL,
-	})
-	must.OK(t, err)
+	relay := relaytest.Start(t, proc.Spec{Path: binary, Args: []string{"run", "--admin-listen", "127.0.0.1:0"}, Env: env, Dir: dir})
 	defer relay.End(syscall.SIGKILL)
 	testkit.ExecOn(t, testkit.Connect(t, dsn), `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		values (gen_random_uuid(), $1, '42', 'OrderPlaced', '{"amount": 100}', now())`, name)
-	testkit.Await(t, "the event in Kafka", func() bool {
-		if !relay.Running() {
-			t.Fatalf("the relay exited:\n%s", proc.Tail(log, 20))
-		}
-		return len(testkit.ReadAll(t, brokers, topic)) > 0
-	})
+	relay.Await("the event in Kafka", func() bool { return len(testkit.ReadAll(t, brokers, topic)) > 0 })
 	if got := testkit.ReadAll(t, brokers, topic); len(got) != 1 || string(got[0].Key) != "42" || string(got[0].Value) != `{"amount": 100}` {
 		t.Errorf("records: %+v", got)
 	}

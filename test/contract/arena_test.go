@@ -128,7 +128,7 @@ func (a *arena) walpost(args ...string) *process {
 	a.t.Helper()
 	all := append([]string{program(a.t, "./cmd/walpost")}, args...)
 	all = append(all, a.source...)
-	return startProcess(a.t, nil, append(all, "--brokers", strings.Join(a.brokers, ","))...)
+	return startWalpost(a.t, append(all, "--brokers", strings.Join(a.brokers, ","))...)
 }
 
 // start starts the example.

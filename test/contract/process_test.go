@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 )
 
 // patience is how long one command may take.
@@ -28,15 +29,29 @@ type process struct {
 
 func (p *process) output() string { return p.out.String() }
 
+// spec describes a command whose output the process collects.
+func (p *process) spec(env, args []string) proc.Spec {
+	return proc.Spec{
+		Path: args[0], Args: args[1:], Env: append(os.Environ(), env...), Dir: ".",
+		Stdout: &p.out, Line: func(line string) { _, _ = fmt.Fprintln(&p.out, line) },
+		User: proc.Self(), DeathSignal: syscall.SIGKILL,
+	}
+}
+
+// startWalpost is startProcess for walpost, whose log is checked when the test ends.
+func startWalpost(t *testing.T, args ...string) *process {
+	t.Helper()
+	p := &process{t: t, what: strings.Join(args, " ")}
+	p.Process = relaytest.Start(t, p.spec(nil, args)).Process
+	return p
+}
+
 // startProcess starts a command that is killed when the test ends.
 func startProcess(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, what: strings.Join(args, " ")}
 	var err error
-	p.Process, err = proc.Start(proc.Spec{
-		Path: args[0], Args: args[1:], Env: append(os.Environ(), env...), Dir: ".", Stdout: &p.out, Line: func(line string) { fmt.Fprintln(&p.out, line) },
-		User: proc.Self(), DeathSignal: syscall.SIGKILL,
-	})
+	p.Process, err = proc.Start(p.spec(env, args))
 	must.OK(t, err)
 	t.Cleanup(p.kill)
 	return p

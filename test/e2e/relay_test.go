@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -19,16 +18,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
-	"github.com/walpost/walpost/internal/testkit/runner"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 )
 
-// relay is a running "walpost run".
+// relay is a running "walpost run", with the assertions of this package.
 type relay struct {
-	*runner.Relay
+	*relaytest.Relay
 	t *testing.T
-
-	mu  sync.Mutex
-	log []string
 }
 
 // start runs the relay with more flags; a later flag wins. It is killed when
@@ -54,45 +50,25 @@ func (o *outbox) startArgs(out io.Writer, args ...string) *relay {
 
 func (o *outbox) startCommand(path string, out io.Writer, env []string, args ...string) *relay {
 	o.t.Helper()
-	r := &relay{t: o.t}
-	var err error
-	r.Relay, err = runner.Start(proc.Spec{Path: path, Args: args, Env: append(os.Environ(), env...), Dir: ".", Stdout: out, Line: func(line string) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.log = append(r.log, plain(line, args))
-	}})
-	must.OK(o.t, err)
+	r := &relay{t: o.t, Relay: relaytest.Start(o.t, proc.Spec{Path: path, Args: args, Env: append(os.Environ(), env...), Dir: ".", Stdout: out})}
 	o.t.Cleanup(func() {
 		r.End(syscall.SIGKILL)
-		if o.t.Failed() {
-			o.t.Logf("log of the relay:\n%s", r.logText())
-		}
-		for line := range strings.Lines(r.logText()) { // whatever a test does to a relay, it says what to do
+		for line := range strings.Lines(r.Log()) { // whatever a test does to a relay, it says what to do
 			if strings.Contains(line, `"hint":""`) {
 				o.t.Errorf("an empty hint: %s", line)
 			}
-			if strings.Contains(line, `,"key":`) && !strings.Contains(line, `"level":"debug"`) {
-				o.t.Errorf("the key of an event: %s", line)
-			}
-		}
-		if strings.Contains(r.logText(), "WARNING: DATA RACE") || strings.Contains(r.logText(), "panic:") {
-			o.t.Errorf("data race or panic in the relay:\n%s", r.logText())
 		}
 	})
 	return r
 }
 
-func (r *relay) logText() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return strings.Join(r.log, "\n")
-}
+// logText returns the log without the flags that hints repeat.
+func (r *relay) logText() string { return plain(r.Log(), r.Args) }
 
 // wait waits for the end and returns the exit code, -1 after a signal.
 func (r *relay) wait() int {
 	r.t.Helper()
-	testkit.Await(r.t, "end of the relay", func() bool { return !r.Running() })
-	return r.State().ExitCode()
+	return r.AwaitExit()
 }
 
 func (r *relay) signal(s syscall.Signal) {
@@ -139,10 +115,7 @@ func (r *relay) status() (s admin.Status, ok bool) {
 func (r *relay) await(what string, cond func(s admin.Status) bool) admin.Status {
 	r.t.Helper()
 	var last admin.Status
-	testkit.Await(r.t, what, func() bool {
-		if !r.Running() {
-			r.t.Fatalf("the relay has ended (%v) while waiting for: %s", r.State(), what)
-		}
+	r.Await(what, func() bool {
 		s, ok := r.status()
 		last = s
 		return ok && cond(s)
@@ -341,9 +314,8 @@ func (r *relay) wantExit(code int, words, hint string) {
 	if got := r.wait(); got != code {
 		r.t.Errorf("exit code %d, want %d", got, code)
 	}
-	r.mu.Lock()
-	last := r.log[max(len(r.log)-2, 0):]
-	r.mu.Unlock()
+	lines := strings.Split(r.logText(), "\n")
+	last := lines[max(len(lines)-2, 0):]
 	if len(last) < 2 || !strings.HasPrefix(last[0], "error: ") || !strings.Contains(last[0], words) ||
 		!strings.HasPrefix(last[1], "hint: ") || !strings.Contains(last[1], hint) {
 		r.t.Errorf("last lines are %q, want an error with %q and a hint with %q", last, words, hint)

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -41,13 +40,8 @@ func TestHugeLengths(t *testing.T) {
 			r.start()
 		}
 		r.event("order", "a", 10)
-		testkit.Await(t, "a word of the answer to "+key.Name(), func() bool {
-			select {
-			case <-r.relay.Done():
-				t.Fatalf("the relay has ended: %v", r.relay.State())
-			default:
-			}
-			return strings.Contains(r.log.String(), "sent a malformed response") && strings.Contains(r.log.String(), "response to "+key.Name())
+		r.relay.Await("a word of the answer to "+key.Name(), func() bool {
+			return strings.Contains(r.relay.Log(), "sent a malformed response") && strings.Contains(r.relay.Log(), "response to "+key.Name())
 		})
 		right.Store(true)
 		r.arrived("order", i+1)

@@ -90,7 +90,7 @@ func TestPlantedTrigger(t *testing.T) {
 	r.event("order", "a", 10)
 	r.start()
 	testkit.Await(t, "the relay says it", func() bool {
-		return strings.Contains(r.log.String(), "function planted.spring() belongs to role "+intruder)
+		return strings.Contains(r.relay.Log(), "function planted.spring() belongs to role "+intruder)
 	})
 	if sprung() {
 		t.Error("a planted function has run")

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -40,9 +41,8 @@ type rig struct {
 	file      string // of a Debezium connector; empty: there is none
 	template  string // of the topics; empty: the name and the aggregate type
 	more      []string
-	relay     *runner.Relay
-	container string // in which the relay runs; empty: in none
-	log       testkit.Output
+	relay     *relaytest.Relay // the one that was started last
+	container string           // in which the relay runs; empty: in none
 }
 
 func newRig(t *testing.T, flags ...string) *rig {
@@ -122,17 +122,7 @@ func (r *rig) event(aggregateType, aggregateID string, size int) {
 func (r *rig) start(flags ...string) {
 	r.t.Helper()
 	args := append(append([]string{"run"}, r.flags()...), "--admin-listen", "127.0.0.1:0", "--log-format", "json")
-	relay, err := runner.Start(r.limited(proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
-		_, _ = fmt.Fprintln(&r.log, line)
-	}}))
-	must.OK(r.t, err)
-	r.relay = relay
-	r.t.Cleanup(func() {
-		relay.End(syscall.SIGKILL)
-		if r.t.Failed() {
-			r.t.Logf("log of the relay:\n%s", &r.log)
-		}
-	})
+	r.relay = relaytest.Start(r.t, r.limited(proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: "."}))
 }
 
 // stop ends the relay, and demands that it never took more memory than it may.
@@ -172,7 +162,7 @@ func (r *rig) peak() int64 {
 // said waits until the log has a text.
 func (r *rig) said(text string) {
 	r.t.Helper()
-	testkit.Await(r.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.log.String(), text) })
+	testkit.Await(r.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.relay.Log(), text) })
 }
 
 // arrived waits until so many records of an aggregate type are there, and gives them.
@@ -180,12 +170,7 @@ func (r *rig) arrived(aggregateType string, n int) []topic.Record {
 	r.t.Helper()
 	name := r.name + "." + aggregateType
 	var records []topic.Record
-	testkit.Await(r.t, fmt.Sprintf("%d records in %s", n, name), func() bool {
-		select {
-		case <-r.relay.Done():
-			r.t.Fatalf("the relay has ended: %v", r.relay.State())
-		default:
-		}
+	r.relay.Await(fmt.Sprintf("%d records in %s", n, name), func() bool {
 		if have, err := topic.Count(r.t.Context(), r.brokers, name); err != nil || have < int64(n) {
 			return false
 		}

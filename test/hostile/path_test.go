@@ -98,7 +98,7 @@ func TestPlantedFunctions(t *testing.T) {
 	r.must("recover", "--plan")
 	var sprung bool
 	if err := r.db.QueryRow(t.Context(), "select is_called from public.traps").Scan(&sprung); err != nil || sprung {
-		t.Errorf("traps have run: %t, %v; the relay's log:\n%s", sprung, err, r.log.String())
+		t.Errorf("traps have run: %t, %v; the relay's log:\n%s", sprung, err, r.relay.Log())
 	}
 }
 

@@ -268,7 +268,7 @@ func TestPassingAnUnprintableRow(t *testing.T) {
 	r.exec(`commit`)
 	var hint []string
 	testkit.Await(t, "the hint", func() bool {
-		hint = regexp.MustCompile(`walpost (slot advance [^"\\]*--leave-gap)`).FindStringSubmatch(r.log.String())
+		hint = regexp.MustCompile(`walpost (slot advance [^"\\]*--leave-gap)`).FindStringSubmatch(r.relay.Log())
 		return hint != nil
 	})
 	r.stop()

@@ -33,7 +33,7 @@ func TestEndlessRows(t *testing.T) {
 		r.dsn = "postgres://relay@" + strings.Join(hosts, ",") + "/app?sslmode=disable"
 		r.start()
 		testkit.Await(t, "a word of the answer to "+question, func() bool {
-			return r.peak() > most || strings.Contains(r.log.String(), "more data during connection startup")
+			return r.peak() > most || strings.Contains(r.relay.Log(), "more data during connection startup")
 		})
 		r.measure()
 		r.kill()
@@ -92,7 +92,7 @@ func TestFalseServerGetsNoPassword(t *testing.T) {
 		}
 		r.said("can read the password in --dsn")
 		r.kill()
-		if given.Load() != test.given || strings.Contains(r.log.String(), password) {
+		if given.Load() != test.given || strings.Contains(r.relay.Log(), password) {
 			t.Errorf("%s, %T: the password was given: %t; or it is in the log", test.options, test.question, given.Load())
 		}
 	}

@@ -44,7 +44,7 @@ func TestEscapesReachNoTerminal(t *testing.T) {
 	}
 	r.said("owned")
 	r.stop()
-	printed["the log"] = r.log.String()
+	printed["the log"] = r.relay.Log()
 	for where, text := range printed {
 		if strings.ContainsAny(text, commands) {
 			t.Errorf("%s commands the terminal: %q", where, text)

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
-	"github.com/walpost/walpost/internal/testkit/runner"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -56,7 +56,7 @@ type shop struct {
 	env      map[string]string // the configuration of later commands and relays
 	dir      string            // their working directory
 
-	relay    *runner.Relay // the one that was started last
+	relay    *relaytest.Relay // the one that was started last
 	app      *application
 	consumer *consumer
 }

@@ -56,17 +56,17 @@ func (s *site) handOverPolling(binary versionChange, kind pollingKind) {
 
 	r := s.start(binary.first, flags...)
 	s.write(1, checkpointed)
-	s.await(r, "Kafka has the first orders", func() bool { return topic.Has(t.Context(), s.brokers, s.name, checkpointed) })
+	r.Await("Kafka has the first orders", func() bool { return topic.Has(t.Context(), s.brokers, s.name, checkpointed) })
 	s.writeWithInvoice(checkpointed+1, consumed)
 	s.writeWithInvoice(consumed+1, published)
-	s.await(r, "both invoices are quarantined", func() bool { return s.holds("count(*) = 2 from walpost.quarantine") })
+	r.Await("both invoices are quarantined", func() bool { return s.holds("count(*) = 2 from walpost.quarantine") })
 	s.write(published+1, written)
 	r.End(syscall.SIGKILL)
 
 	s.writeWithInvoice(written+1, total)
 	testkit.CreateTopic(t, s.brokers, s.invoiceTopic(), 1)
 	r = s.start(binary.second, flags...)
-	s.await(r, "the relay is ready, and Kafka has all events", func() bool {
+	r.Await("the relay is ready, and Kafka has all events", func() bool {
 		status, err := r.Status(t.Context())
 		return err == nil && status.Ready && s.holds("bool_and(state = 'published') from walpost.quarantine") &&
 			topic.Has(t.Context(), s.brokers, s.name, total) && topic.Has(t.Context(), s.brokers, s.invoiceTopic(), 3)
@@ -118,7 +118,7 @@ func (s *site) handOverBacklog(binary versionChange, kind pollingKind) {
 	testkit.ExecOn(t, s.db, insertGated, events, beforeGate)
 
 	r := s.start(binary.first, kind.flags...)
-	s.await(r, "Kafka has a part of the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, beforeKill) })
+	r.Await("Kafka has a part of the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, beforeKill) })
 	r.End(syscall.SIGKILL)
 	if got := len(s.inKafka()); got > beforeGate {
 		t.Fatalf("the relay passed the gate, and published %d events", got)
@@ -126,7 +126,7 @@ func (s *site) handOverBacklog(binary versionChange, kind pollingKind) {
 	s.exec("select pg_advisory_unlock(1)")
 
 	r = s.start(binary.second, kind.flags...)
-	s.await(r, "Kafka has the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, events) })
+	r.Await("Kafka has the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, events) })
 	r.End(syscall.SIGTERM)
 	wantOnceInOrder(t, "Kafka", s.inKafka(), events)
 }

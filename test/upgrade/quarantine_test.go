@@ -46,10 +46,10 @@ func TestFromBinariesDuringRelease(t *testing.T) {
 				s.write(quarantined+1, quarantined+10) // these must not overtake the entries
 				r := s.start(binary.second, s.invoiceFlags()...)
 				s.awaitCheckpoint(r)
-				s.await(r, "the quarantine is empty", func() bool { return s.hasOpenEntries(0) })
+				r.Await("the quarantine is empty", func() bool { return s.hasOpenEntries(0) })
 				s.write(quarantined+11, quarantined+20)
 				s.awaitCheckpoint(r)
-				s.await(r, "the quarantine is empty again", func() bool { return s.hasOpenEntries(0) })
+				r.Await("the quarantine is empty again", func() bool { return s.hasOpenEntries(0) })
 				wantOnceInOrder(t, "Kafka", s.inKafka(), quarantined+20)
 			})
 		}
@@ -68,11 +68,11 @@ func (s *site) killDuringRelease(binary string, point killPoint) {
 	s.must(binary, s.owner, "init", "--create-table")
 	r := s.start(binary, append(s.invoiceFlags(), "--quarantine-topic-missing-after", "1s")...)
 	s.writeWithInvoice(1, quarantined)
-	s.await(r, "the events are in quarantine", func() bool { return s.hasOpenEntries(quarantined) })
+	r.Await("the events are in quarantine", func() bool { return s.hasOpenEntries(quarantined) })
 
 	s.exec(fmt.Sprintf(pauseRelease, point.pauseAt))
 	testkit.CreateTopic(s.t, s.brokers, s.name, 2)
-	s.await(r, "the release is paused", func() bool { return s.holds("count(*) > 0 " + sessions + " and wait_event = 'advisory'") })
+	r.Await("the release is paused", func() bool { return s.holds("count(*) > 0 " + sessions + " and wait_event = 'advisory'") })
 	r.End(syscall.SIGKILL)
 	if !point.commits {
 		s.exec("select pg_terminate_backend(pid, 60000) " + sessions)

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
-	"github.com/walpost/walpost/internal/testkit/runner"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -121,13 +121,11 @@ func (s *site) interruptReplay(walpost string, order replayOrder) {
 	testkit.CreateTopic(s.t, s.brokers, s.name, 1)
 	r := s.start(walpost)
 	s.awaitCheckpoint(r)
-	replay, err := runner.Start(proc.Spec{
-		Path: walpost, Env: s.env(s.admin), Line: func(line string) { s.t.Log(line) },
+	replay := relaytest.Start(s.t, proc.Spec{
+		Path: walpost, Env: s.env(s.admin),
 		Args: append([]string{"replay", "--aggregate", "order", "--to-topic", s.replayTopic(), "--rate", "5", "--wait", "1m"}, order.flags...),
 	})
-	must.OK(s.t, err)
-	defer replay.End(syscall.SIGKILL)
-	s.await(r, "the replay has begun", func() bool { return !replay.Running() || topic.Has(s.t.Context(), s.brokers, s.replayTopic(), 3) })
+	r.Await("the replay has begun", func() bool { return !replay.Running() || topic.Has(s.t.Context(), s.brokers, s.replayTopic(), 3) })
 	replay.End(syscall.SIGINT)
 	r.End(syscall.SIGTERM)
 }

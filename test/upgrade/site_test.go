@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/outbox"
@@ -95,41 +96,12 @@ func (s *site) status() runner.Result {
 	return result
 }
 
-// relay is a running "walpost run".
-type relay struct {
-	*runner.Relay
-	log testkit.Output
-}
-
 // start starts a relay, which is killed when the test ends. It confirms rarely, so that the slot
 // usually sends published events again after a kill.
-func (s *site) start(binary string, flags ...string) *relay {
+func (s *site) start(binary string, flags ...string) *relaytest.Relay {
 	s.t.Helper()
-	r := &relay{}
-	var err error
-	r.Relay, err = runner.Start(proc.Spec{
-		Path: binary, Args: append([]string{"run", "--admin-listen", "127.0.0.1:0", "--confirm-interval", "10s"}, flags...), Env: s.env(s.relay),
-		Line: func(line string) { _, _ = fmt.Fprintln(&r.log, line) },
-	})
-	must.OK(s.t, err)
-	s.t.Cleanup(func() {
-		r.End(syscall.SIGKILL)
-		if s.t.Failed() {
-			s.t.Logf("log of %s:\n%s", binary, &r.log)
-		}
-	})
-	return r
-}
-
-// await waits for a condition while a relay runs.
-func (s *site) await(r *relay, what string, condition func() bool) {
-	s.t.Helper()
-	testkit.Await(s.t, what, func() bool {
-		if !r.Running() {
-			s.t.Fatalf("the relay exited before %s", what)
-		}
-		return condition()
-	})
+	args := append([]string{"run", "--admin-listen", "127.0.0.1:0", "--confirm-interval", "10s"}, flags...)
+	return relaytest.Start(s.t, proc.Spec{Path: binary, Args: args, Env: s.env(s.relay)})
 }
 
 func (s *site) walEnd() (lsn string) {
@@ -138,24 +110,24 @@ func (s *site) walEnd() (lsn string) {
 }
 
 // awaitCheckpoint waits until the checkpoint covers all events that are written.
-func (s *site) awaitCheckpoint(r *relay) {
+func (s *site) awaitCheckpoint(r *relaytest.Relay) {
 	s.t.Helper()
 	end := s.walEnd()
 	// Without new events, a relay saves its position only after 1 MB of WAL.
 	s.exec("create table filler as select repeat('x', 1000) from generate_series(1, 1500); drop table filler")
-	s.await(r, "the checkpoint covers all events", func() bool { return s.holds("exists (select from walpost.checkpoint where lsn >= '" + end + "')") })
+	r.Await("the checkpoint covers all events", func() bool { return s.holds("exists (select from walpost.checkpoint where lsn >= '" + end + "')") })
 }
 
 // killInFlight writes the events from..to, and kills the relay when Kafka has them and the
 // checkpoint does not.
-func (s *site) killInFlight(r *relay, from, to int, write func(from, to int)) {
+func (s *site) killInFlight(r *relaytest.Relay, from, to int, write func(from, to int)) {
 	s.t.Helper()
 	s.awaitCheckpoint(r)
 	lock, err := testkit.Connect(s.t, s.admin).Begin(s.t.Context())
 	must.OK(s.t, err)
 	testkit.ExecOn(s.t, lock, "lock table walpost.checkpoint in share mode")
 	write(from, to)
-	s.await(r, "Kafka has the events", func() bool { return topic.Has(s.t.Context(), s.brokers, s.name, to) })
+	r.Await("Kafka has the events", func() bool { return topic.Has(s.t.Context(), s.brokers, s.name, to) })
 	r.End(syscall.SIGKILL)
 	s.exec("select pg_terminate_backend(pid, 60000) from pg_stat_activity where datname = current_database() and application_name like 'walpost/%'")
 	must.OK(s.t, lock.Rollback(s.t.Context()))

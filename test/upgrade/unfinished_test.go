@@ -71,7 +71,7 @@ func (s *site) writeWithInvoice(from, to int) {
 func (s *site) handOver(first, second string, flags []string, unfinished string) {
 	t := s.t
 	r := s.start(first, flags...)
-	s.await(r, "Kafka has the orders", func() bool { return topic.Has(t.Context(), s.brokers, s.name, written) })
+	r.Await("Kafka has the orders", func() bool { return topic.Has(t.Context(), s.brokers, s.name, written) })
 	r.End(syscall.SIGKILL)
 	if !s.holds(unfinished) {
 		t.Fatal("the first relay has left no unfinished work")
@@ -80,7 +80,7 @@ func (s *site) handOver(first, second string, flags []string, unfinished string)
 	s.write(written+1, total)
 	testkit.CreateTopic(t, s.brokers, s.invoiceTopic(), 1)
 	r = s.start(second, flags...)
-	s.await(r, "the work is finished, and no gap is open", func() bool {
+	r.Await("the work is finished, and no gap is open", func() bool {
 		status, err := r.Status(t.Context())
 		return err == nil && status.Ready && !s.holds(unfinished)
 	})

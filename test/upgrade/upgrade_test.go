@@ -20,6 +20,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 )
@@ -112,9 +113,9 @@ func TestRelayBeforeInit(t *testing.T) {
 	s.restore(releases[0])
 	r := s.start(today(t))
 	confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
-	s.await(r, "the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
+	r.Await("the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
 	s.wantOutdated()
-	if log := r.log.String(); !strings.Contains(log, "have version 1") || !strings.Contains(log, "walpost init") {
+	if log := r.Log(); !strings.Contains(log, "have version 1") || !strings.Contains(log, "walpost init") {
 		t.Error("the relay does not report the version and the command")
 	}
 	s.must(today(t), s.owner, "init")
@@ -128,10 +129,10 @@ func (s *site) wantOutdated() {
 	}
 }
 
-func (s *site) awaitHealthy(r *relay) {
+func (s *site) awaitHealthy(r *relaytest.Relay) {
 	s.t.Helper()
 	s.awaitCheckpoint(r)
-	s.await(r, "the relay is ready with its checkpoint", func() bool {
+	r.Await("the relay is ready with its checkpoint", func() bool {
 		status, err := r.Status(s.t.Context())
 		if len(status.Gaps) > 0 {
 			s.t.Fatalf("gaps: %+v", status.Gaps)
@@ -145,7 +146,7 @@ func (s *site) awaitHealthy(r *relay) {
 
 // carryOn continues with the relay and the library of this checkout. Only a relay that may not
 // alter outdated tables needs a step by hand.
-func (s *site) carryOn(old release, least bool) *relay {
+func (s *site) carryOn(old release, least bool) *relaytest.Relay {
 	t, ctx := s.t, s.t.Context()
 	if old.outdated {
 		s.wantOutdated()
