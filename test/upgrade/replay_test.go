@@ -18,8 +18,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// replayedBy are the releases whose unfinished replays are in testdata, as COMMIT.replay-ORDER.json.
-var replayedBy = []release{{commit: "370c253e"}, {commit: "2f246b02"}, {commit: "9ad92851"}, lastRelease}
+// replayedBy are the releases whose unfinished replays must resume. Their dumps are testdata/COMMIT.replay-ORDER.json.
+var replayedBy = []release{{commit: "370c253e", noDump: true}, {commit: "2f246b02"}, {commit: "9ad92851", noDump: true}, lastRelease}
 
 // replayOrder is one way in which a replay sorts rows. A stored place includes a digest of the order.
 type replayOrder struct {
@@ -47,7 +47,7 @@ func TestFromDumpsOfReplays(t *testing.T) {
 	t.Parallel()
 	for _, old := range replayedBy {
 		for _, order := range replayOrders {
-			if order.settings != nil {
+			if old.noDump || order.settings != nil {
 				continue
 			}
 			t.Run(old.commit+"/"+order.name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestFromBinariesDuringReplays(t *testing.T) {
 				t.Run(order.name, func(t *testing.T) {
 					s := newReplaySite(t, walpost, order)
 					s.interruptReplay(walpost, order)
-					if *update && order.settings == nil {
+					if *update && !old.noDump && order.settings == nil {
 						s.dumpReplay(old.replayFile(order))
 					}
 					s.wantReplayResumed(order)

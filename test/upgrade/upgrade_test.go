@@ -5,7 +5,8 @@
 //
 //	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'Test(FromBinaries|StoredState)/COMMIT' -update
 //
-// With -update, the tests that call restoreFixture write their own files too.
+// With -update, the tests that call restoreFixture write their own files too. Keep a new file only
+// if it differs from the others in more than times and ids.
 package upgrade
 
 import (
@@ -32,6 +33,7 @@ type release struct {
 	commit   string
 	outdated bool // the relay's tables need an upgrade
 	grants   bool // init has --grant-relay
+	noDump   bool // its dump would equal the next release's, except for times and ids
 }
 
 var releases = []release{
@@ -39,7 +41,7 @@ var releases = []release{
 	{commit: "855be634"},
 	{commit: "514e3bdd", grants: true},
 	{commit: "fdacea36", grants: true},
-	{commit: "370c253e", grants: true},
+	{commit: "370c253e", grants: true, noDump: true},
 	{commit: "2f246b02", grants: true},
 	{commit: "9ad92851", grants: true},
 	lastRelease,
@@ -68,6 +70,9 @@ func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
 func TestFromDumps(t *testing.T) {
 	t.Parallel()
 	for _, old := range releases {
+		if old.noDump {
+			continue
+		}
 		t.Run(old.commit, func(t *testing.T) {
 			t.Parallel()
 			fromDump := func(t *testing.T, least bool) {
@@ -92,7 +97,7 @@ func TestFromBinaries(t *testing.T) {
 		s := newSite(t, least)
 		walpost, app := old.build(t, programs)
 		s.runOld(old, walpost, app)
-		if *update && least {
+		if *update && least && !old.noDump {
 			s.dump(old)
 		}
 		r := s.carryOn(old, least)
