@@ -14,23 +14,18 @@ import (
 )
 
 var (
-	lifeEvents = flag.Int("life-events", 0, "events of TestLifeOfTheTable; 0 leaves it out")
+	lifeEvents = flag.Int("life-events", 3_600_000, "events of TestLifeOfTheTable")
 	lifeRate   = flag.Int("life-rate", 5000, "and how many are committed in a second; cleanup has to keep up with that")
 )
 
 // TestLifeOfTheTable: rows are written and deleted all the time, the slot is dropped in the
 // middle of it, and one command mends that. Afterwards it is proven that nothing is missing,
-// and the table has grown only while no slot was there. It takes 13 minutes, and is run by hand:
-//
-//	go test ./test/e2e -run TestLifeOfTheTable -v -timeout 30m -life-events 3600000
+// and the table has grown only while no slot was there. It takes 13 minutes, so it has a shard of its own.
 func TestLifeOfTheTable(t *testing.T) {
-	tier.Long(t, tier.Limits)
+	tier.Long(t, tier.Soak)
 	t.Parallel()
 	const aggregates = 1000
 	events := *lifeEvents
-	if events == 0 {
-		t.Skip("takes minutes: run with -life-events 3600000")
-	}
 	o, _ := privateOutbox(t, pgserver.Options{Major: kafkaMajor, Settings: map[string]string{"autovacuum_naptime": "1s", "max_wal_size": "4GB"}})
 	o.exec(`alter table ` + o.table + ` set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 50000, autovacuum_vacuum_cost_delay = 0)`)
 	o.createTopic("order")

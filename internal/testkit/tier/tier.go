@@ -34,6 +34,7 @@ const (
 	Builds     Shard = "builds"     // the image, a release, mutants and the test kit's own servers
 	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
 	Recipes    Shard = "recipes"    // the procedures of the manual, taken from their pages
+	Soak       Shard = "soak"       // millions of events with cleanup, and a lost slot among them
 )
 
 // Long skips the test unless tier 2 is enabled.
