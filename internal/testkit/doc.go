@@ -27,6 +27,8 @@
 // binaries; WALPOST_TEST_LOG is a file to which the servers that were used are
 // appended, because go test shows no output of packages that pass.
 //
+// A test starts the relay with package relaytest, which checks its log for races, panics and keys.
+//
 // The parts below can be used without a *testing.T: pgserver, kafkaserver, topic,
 // proxy, tap (reads along in replication sessions), runner (the relay's process), judge (what
 // has arrived) and tool (the main function of a program). Package must is for tests that need
