@@ -111,6 +111,7 @@ type Kafka struct {
 	retries   retryQueue
 	holds     holdSet
 	created   int    // topics that the sink has created
+	probed    int    // topics that TopicUsable has added since the last metadata refresh began
 	acked     uint64 // records
 	lastAck   time.Time
 

@@ -14,6 +14,11 @@ import (
 // keptMissing is how many missing topics stay known while no record waits for them.
 const keptMissing = 250
 
+// maxProbed is how many unknown topics TopicUsable may add to one metadata refresh. The others are added when the caller
+// checks them again. Missing topics are forgotten only after a refresh, and each topic makes it longer, so without a limit
+// a slow broker would let the whole quarantine's topics pile up.
+const maxProbed = 1000
+
 // shortly is how long a topic may be unknown that was made a moment ago.
 const shortly = isolation.NewTopicGrace
 

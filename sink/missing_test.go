@@ -2,8 +2,11 @@ package sink
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 )
 
 // TestI2LongTopicIsHeldByItsHash: a predecessor has left records of a topic with a long name, and of a key in another one.
@@ -19,4 +22,18 @@ func TestI2LongTopicIsHeldByItsHash(t *testing.T) {
 	if !q.holds(&Record{Topic: whole}) || !q.holds(&Record{Topic: partly, Key: []byte("k")}) || q.holds(&Record{Topic: partly}) {
 		t.Error("other records are held than those of the groups")
 	}
+}
+
+// TestProbedTopicsAreLimited checks that topics do not pile up before a metadata refresh, and that one beyond the limit is found later.
+func TestProbedTopicsAreLimited(t *testing.T) { virtual(t, testProbedTopicsAreLimited) }
+func testProbedTopicsAreLimited(t *testing.T) {
+	r := newRig(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), func(*Options) {})
+	for i := range maxProbed {
+		r.TopicUsable(fmt.Sprint("missing", i))
+	}
+	if r.TopicUsable("t") || len(r.topics) != maxProbed {
+		t.Errorf("the sink keeps %d topics before its first refresh, want %d", len(r.topics), maxProbed)
+	}
+	r.start(t)
+	r.until(t, "the topic that exists", func() bool { return r.TopicUsable("t") })
 }

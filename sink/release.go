@@ -153,7 +153,10 @@ func (k *Kafka) TopicUsable(name string) bool {
 	defer k.mu.Unlock()
 	t := k.topics[name]
 	if t == nil { // nothing has come for it since the start
-		k.topics[name] = k.newTopic(name)
+		if k.probed < maxProbed {
+			k.probed++
+			k.topics[name] = k.newTopic(name)
+		}
 		k.askMetadata()
 		return false
 	}

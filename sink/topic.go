@@ -155,7 +155,7 @@ func (k *Kafka) watchMetadata(ctx context.Context) error {
 // counts.
 func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error) {
 	k.mu.Lock()
-	k.beat = time.Now()
+	k.beat, k.probed = time.Now(), 0
 	names, stuck := k.lookahead.topicsToLookUp(k.topics), k.isStuck()
 	k.mu.Unlock()
 	if stuck {
