@@ -178,14 +178,17 @@ type bench struct {
 	pool *pool
 }
 
+// migrated is a database with the library's tables. Copying it costs much less than migrating a new one.
+var migrated = testkit.Template{Fill: func(ctx context.Context, conn *pgx.Conn) error {
+	_, err := Migrate(ctx, conn, MigrateOptions{})
+	return err
+}}
+
 func setup(t testing.TB) *bench {
 	t.Helper()
 	pg := testkit.Postgres(t, 0)
-	b := &bench{TB: t, ctx: t.Context(), pg: pg, dsn: pg.NewDB(t)}
+	b := &bench{TB: t, ctx: t.Context(), pg: pg, dsn: migrated.NewDB(t)}
 	b.pool = newPool(t, b.dsn)
-	if _, err := Migrate(b.ctx, b.pool, MigrateOptions{}); err != nil {
-		t.Fatal(err)
-	}
 	b.exec(`create table effects (consumer text, event_id uuid, aggregate_id text, version bigint, n bigint generated always as identity)`)
 	return b
 }

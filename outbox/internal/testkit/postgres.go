@@ -45,27 +45,38 @@ func (p *PG) DSNAs(database, user, password string) string {
 // NewDB makes a database for the test, and gives its connection string.
 func (p *PG) NewDB(t testing.TB) string {
 	t.Helper()
+	return p.copyDatabase(t, "template1")
+}
+
+// copyDatabase creates a database from a template, drops it when the test ends, and returns its connection string.
+func (p *PG) copyDatabase(t testing.TB, template string) string {
+	t.Helper()
 	name := Unique("test")
-	if err := p.createDatabase(t.Context(), name); err != nil {
+	if err := p.createDatabase(t.Context(), name, template); err != nil {
 		t.Fatalf("create the test's database: %v", err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		conn, err := pgx.Connect(ctx, p.dsn)
-		if err == nil {
-			defer conn.Close(ctx)
-			_, err = conn.Exec(ctx, "drop database "+name+" with (force)")
-		}
-		if err != nil {
+		if err := p.dropDatabase(name); err != nil {
 			t.Errorf("drop the test's database: %v", err)
 		}
 	})
 	return p.DSN(name)
 }
 
+func (p *PG) dropDatabase(name string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	conn, err := pgx.Connect(ctx, p.dsn)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	_, err = conn.Exec(ctx, "drop database "+name+" with (force)")
+	return err
+}
+
 // createDatabase copies the template's files if the server runs without fsync, where that is the cheaper strategy.
-func (p *PG) createDatabase(ctx context.Context, name string) error {
+func (p *PG) createDatabase(ctx context.Context, name, template string) error {
 	conn, err := pgx.Connect(ctx, p.dsn)
 	if err != nil {
 		return err
@@ -76,7 +87,7 @@ func (p *PG) createDatabase(ctx context.Context, name string) error {
 	if err := conn.QueryRow(ctx, copyFilesSQL).Scan(&copyFiles); err != nil {
 		return err
 	}
-	create := "create database " + name
+	create := "create database " + name + " template " + template
 	if copyFiles {
 		create += " strategy file_copy"
 	}

@@ -20,7 +20,9 @@ var servers = struct {
 	mu      sync.Mutex
 	main    bool // Main runs, and will stop them
 	started map[string]*server
-}{started: map[string]*server{}}
+
+	templates map[string]*PG // the server of each template database, by name
+}{started: map[string]*server{}, templates: map[string]*PG{}}
 
 type server struct {
 	once    sync.Once
@@ -35,6 +37,12 @@ func Main(m *testing.M) {
 	servers.main = true
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // tests fail on purpose
 	code := m.Run()
+	for name, server := range servers.templates {
+		if err := server.dropDatabase(name); err != nil {
+			_, _ = fmt.Fprintf(os.Stderr, "testkit: drop %s: %v\n", name, err)
+			code = max(code, 1)
+		}
+	}
 	for what, s := range servers.started {
 		if s.cmd == nil {
 			continue
