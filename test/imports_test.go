@@ -164,7 +164,7 @@ var mayImport = map[string][]string{
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
 		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
 		"internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source", "internal/source/setup",
-		"internal/source/topology", "slot",
+		"internal/source/topology", "sink", "slot",
 	},
 	"internal/diagnose/page": {
 		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
