@@ -40,11 +40,6 @@ type kind struct {
 	measure func(context.Context) ([]time.Duration, error)
 }
 
-func (k *kind) run(ctx context.Context) ([]string, []time.Duration, error) {
-	took, err := k.measure(ctx)
-	return k.names, took, err
-}
-
 func (b *consumerBench) kinds() []kind {
 	return []kind{
 		{[]string{workPlain}, func(ctx context.Context) ([]time.Duration, error) { return b.plain(ctx, 1) }},

@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"io"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,66 +11,50 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// Emitted compares rows of the outbox table with logical messages: how many times as much a row
-// takes.
-type Emitted struct {
-	One  *Stat `json:"time_of_transactions_with_one_event"`
-	Many *Stat `json:"time_of_1000_events_in_one_transaction"`
-	WAL  *Stat `json:"wal_of_1000_events"`
-	// Bytes of WAL of one message.
-	Bytes float64 `json:"wal_bytes_per_message"`
-}
+var (
+	colBulkMicros = col("bulk_us_per_event", "µs/event in bulk", 1)
+	colBulkRatio  = rangedCol("bulk_ratio", "ratio in bulk")
+	colWALBytes   = col("wal_bytes_per_event", "WAL bytes/event", 0)
+	colWALRatio   = rangedCol("wal_ratio", "ratio of WAL")
+)
 
-// compareMessages writes the same events in both ways, in turn.
-func compareMessages(ctx context.Context, conn *pgx.Conn, rounds int) (*Emitted, error) {
-	var writers [2]*outbox.Writer
-	for i, opt := range []outbox.WriterOptions{{}, {Messages: true}} {
-		var err error
-		if writers[i], err = outbox.NewWriter(opt); err != nil {
+// compareMessages writes the same events as rows and as logical messages, in turn.
+func compareMessages(ctx context.Context, conn *pgx.Conn, rounds int) (*Sheet, error) {
+	const many = 1000
+	sheet := newSheet("a row against a logical message, alone and among 1,000", colEventMicros, colRatio, colBulkMicros, colBulkRatio, colWALBytes, colWALRatio)
+	err := sheet.alternate(rounds, []string{"row", "message"}, func(form string) (values, error) {
+		writer, err := outbox.NewWriter(outbox.WriterOptions{Messages: form == "message"})
+		if err != nil {
 			return nil, err
 		}
+		single, _, singleErr := timeWrites(ctx, conn, writer, perRound, 1)
+		bulk, wal, bulkErr := timeWrites(ctx, conn, writer, many, many)
+		return values{colEventMicros: single, colBulkMicros: bulk, colWALBytes: wal}, cmp.Or(singleErr, bulkErr)
+	})
+	if err != nil {
+		return nil, err
 	}
-	const many = 1000
-	var one, all, wal, bytes []float64
-	for round := range rounds + 1 {
-		var single, together, grown [2]float64
-		for i := range writers {
-			hint := (i + round) % len(writers)
-			write := func(events []*outbox.Event) error {
-				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return writers[hint].Write(ctx, tx, events...) })
-			}
-			events := outgoing(perRound + many)
-			began := time.Now()
-			for n := range perRound {
-				if err := write(events[n : n+1]); err != nil {
-					return nil, err
-				}
-			}
-			single[hint] = time.Since(began).Seconds()
-			var before string
-			if err := conn.QueryRow(ctx, `select pg_current_wal_insert_lsn()::text`).Scan(&before); err != nil {
-				return nil, err
-			}
-			began = time.Now()
-			if err := write(events[perRound:]); err != nil {
-				return nil, err
-			}
-			together[hint] = time.Since(began).Seconds()
-			if err := conn.QueryRow(ctx, `select (pg_current_wal_insert_lsn() - $1::pg_lsn)::float8`, before).Scan(&grown[hint]); err != nil {
-				return nil, err
-			}
-		}
-		if round > 0 { // the first one warms up
-			one, all = append(one, single[0]/single[1]), append(all, together[0]/together[1])
-			wal, bytes = append(wal, grown[0]/grown[1]), append(bytes, grown[1]/many)
-		}
+	for of, into := range map[column]column{colEventMicros: colRatio, colBulkMicros: colBulkRatio, colWALBytes: colWALRatio} {
+		sheet.relate("", "row", "message", of, into)
 	}
-	return &Emitted{stat(one), stat(all), stat(wal), *median(stat(bytes))}, nil
+	return sheet, nil
 }
 
-func (e *Emitted) print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "\napplication: a row against a logical message: %s times the time alone (%s to %s), %s times among 1000 (%s to %s), %s times the WAL; %s bytes of WAL for a message\n",
-		number(e.One.Median, 2), number(e.One.Min, 2), number(e.One.Max, 2), number(e.Many.Median, 1), number(e.Many.Min, 1), number(e.Many.Max, 1),
-		number(e.WAL.Median, 1), number(e.Bytes, 0))
-	return err
+// timeWrites writes n events, and returns the microseconds and the bytes of WAL for each.
+func timeWrites(ctx context.Context, conn *pgx.Conn, writer *outbox.Writer, n, perTx int) (micros, wal float64, err error) {
+	const position = `select (pg_current_wal_insert_lsn() - '0/0')::float8`
+	var before, after float64
+	if err := conn.QueryRow(ctx, position).Scan(&before); err != nil {
+		return 0, 0, err
+	}
+	events := outgoing(n)
+	began := time.Now()
+	for some := range slices.Chunk(events, perTx) {
+		if err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return writer.Write(ctx, tx, some...) }); err != nil {
+			return 0, 0, err
+		}
+	}
+	micros = time.Since(began).Seconds() * 1e6 / float64(n)
+	err = conn.QueryRow(ctx, position).Scan(&after)
+	return micros, (after - before) / float64(n), err
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -11,47 +10,25 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// Guards is what "walpost require-event" costs the server.
-type Guards struct {
-	// Plain and Guarded are the backend's CPU time for a transaction of one update and one event.
-	Plain   *Stat `json:"us_without_guard"`
-	Guarded *Stat `json:"us_with_guard"`
-	// Ratio is Guarded divided by Plain in the same round.
-	Ratio *Stat `json:"guarded_vs_plain"`
-	// Bytes is the growth of the backend's memory while a million updated rows await the commit.
-	Bytes int64 `json:"bytes_per_million_rows"`
-}
+var colPending = col("backend_mb", "backend MB", 0)
 
-// compareGuards alternates between two tables, each with a default outbox of its own. Commits do not wait for the disk.
-func compareGuards(ctx context.Context, conn *pgx.Conn, rounds int) (*Guards, error) {
-	tables := []string{"plain", "guarded"}
-	if err := createGuardTables(ctx, conn, tables); err != nil {
-		return nil, err
+// benchRequireEvent alternates between two tables, each with a default outbox of its own. Commits do not wait for the disk.
+func benchRequireEvent(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	if err := createGuardTables(ctx, r.sql, []string{"plain", "guarded"}); err != nil {
+		return nil, nil, err
 	}
-	var plain, guarded, ratios []float64
-	for round := range rounds + 1 {
-		micros := map[string]float64{}
-		for i := range tables {
-			table := tables[(i+round)%len(tables)]
-			total, err := backendMicros(conn, func() error { return updateWithEvents(ctx, conn, table) })
-			if err != nil {
-				return nil, err
-			}
-			micros[table] = total / perRound
-		}
-		if round > 0 { // the first one warms up
-			plain = append(plain, micros["plain"])
-			guarded = append(guarded, micros["guarded"])
-			ratios = append(ratios, micros["guarded"]/micros["plain"])
-		}
+	sheets, floors, err := r.compareServerCPU(ctx, "plain", "guarded", 1.2, func(table string) error { return updateWithEvents(ctx, r.sql, table) })
+	if err != nil {
+		return nil, nil, err
 	}
-	bytes, err := measurePendingRows(ctx, conn)
-	return &Guards{stat(plain), stat(guarded), stat(ratios), bytes}, err
+	bytes, err := measurePendingRows(ctx, r.sql)
+	pending := newSheet("memory until the commit", colPending)
+	pending.add("", "a million updated rows", values{colPending: float64(bytes) / 1e6})
+	return append(sheets, pending), floors, err
 }
 
 func createGuardTables(ctx context.Context, conn *pgx.Conn, tables []string) error {
 	statements := []string{
-		`set synchronous_commit = off`,
 		`create unlogged table million as select 'new' as status, 0 as total from generate_series(1, 1000000)`,
 	}
 	for _, table := range tables {
@@ -99,7 +76,7 @@ func updateWithEvents(ctx context.Context, conn *pgx.Conn, table string) error {
 	return nil
 }
 
-// measurePendingRows returns Guards.Bytes.
+// measurePendingRows returns the growth of the backend's memory while a million updated rows await the commit.
 func measurePendingRows(ctx context.Context, conn *pgx.Conn) (int64, error) {
 	const allocated = `select sum(total_bytes)::bigint from pg_backend_memory_contexts`
 	var before, after int64
@@ -114,20 +91,4 @@ func measurePendingRows(ctx context.Context, conn *pgx.Conn) (int64, error) {
 	}
 	_, err := conn.Exec(ctx, `rollback`)
 	return after - before, err
-}
-
-// floor returns the bound on the guard's cost, without a value if g is nil.
-func (g *Guards) floor() Floor {
-	f := Floor{Name: "server CPU of a transaction with require-event against without", Limit: 1.2}
-	if g != nil {
-		f.Value = median(g.Ratio)
-	}
-	return f
-}
-
-func (g *Guards) print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "application: server CPU with require-event: %s µs against %s µs, %s times (%s to %s); %s MB for a million changed rows\n",
-		number(g.Guarded.Median, 0), number(g.Plain.Median, 0),
-		number(g.Ratio.Median, 2), number(g.Ratio.Min, 2), number(g.Ratio.Max, 2), number(float64(g.Bytes)/1e6, 0))
-	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 
 // countTrips counts the round trips of each thing, when its statements have been
 // prepared on the connection.
-func countTrips(ctx context.Context, conn *pgx.Conn, count *trips) ([]Trips, error) {
+func countTrips(ctx context.Context, conn *pgx.Conn, count *trips) (*Sheet, error) {
 	writer, err := outbox.NewWriter(outbox.WriterOptions{})
 	if err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func countTrips(ctx context.Context, conn *pgx.Conn, count *trips) ([]Trips, err
 		return process(ctx, b.both, last, false)
 	}
 	again := func() error { return process(ctx, b.both, last, true) }
-	var list []Trips
+	sheet := newSheet("round trips with prepared statements", colTrips)
 	for _, thing := range []struct {
 		name        string
 		before, run func() error
@@ -73,9 +74,9 @@ func countTrips(ctx context.Context, conn *pgx.Conn, count *trips) ([]Trips, err
 		if n = n[1:]; slices.Min(n) != slices.Max(n) {
 			return nil, errors.New(thing.name + ": the number of round trips changes")
 		}
-		list = append(list, Trips{thing.name, n[0]})
+		sheet.add("", thing.name, values{colTrips: float64(n[0])})
 	}
-	return list, nil
+	return sheet, nil
 }
 
 func outgoing(n int) []*outbox.Event {
@@ -91,7 +92,7 @@ func outgoing(n int) []*outbox.Event {
 
 // compareCopy writes so many events in one transaction, each with a Write of its
 // own and all with Copy.
-func compareCopy(ctx context.Context, conn *pgx.Conn, rounds int) (*Stat, error) {
+func compareCopy(ctx context.Context, conn *pgx.Conn, rounds int) (*Sheet, error) {
 	writer, err := outbox.NewWriter(outbox.WriterOptions{})
 	if err != nil {
 		return nil, err
@@ -108,22 +109,12 @@ func compareCopy(ctx context.Context, conn *pgx.Conn, rounds int) (*Stat, error)
 		_, err := writer.Copy(ctx, tx, slices.Values(events))
 		return err
 	}
-	var ratios []float64
-	for round := range rounds + 1 {
-		ways := []func(pgx.Tx, []*outbox.Event) error{single, whole}
-		var took [2]time.Duration
-		for i := range ways {
-			hint := (i + round) % len(ways)
-			events := outgoing(copied)
-			began := time.Now()
-			if err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return ways[hint](tx, events) }); err != nil {
-				return nil, err
-			}
-			took[hint] = time.Since(began)
-		}
-		if round > 0 { // the first one warms up
-			ratios = append(ratios, took[0].Seconds()/took[1].Seconds())
-		}
-	}
-	return stat(ratios), nil
+	ways := map[string]func(pgx.Tx, []*outbox.Event) error{"Write": single, "Copy": whole}
+	sheet := newSheet(fmt.Sprint(copied, " events in one transaction"), colEventMicros, colRatio)
+	return sheet, sheet.alternate(rounds, []string{"Write", "Copy"}, func(way string) (values, error) {
+		events := outgoing(copied)
+		began := time.Now()
+		err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return ways[way](tx, events) })
+		return values{colEventMicros: time.Since(began).Seconds() * 1e6 / copied}, err
+	})
 }

@@ -1,10 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
+
+const rowsPerTx = 100
+
+// dropChecksSQL drops the outbox's check constraints. They are most of the cost of a single insert, and leave no trace in the WAL.
+const dropChecksSQL = `
+do $$ declare c name; begin
+  for c in select conname from pg_constraint where conrelid = 'outbox_events'::regclass and contype = 'c' loop
+    execute format('alter table outbox_events drop constraint %I', c);
+  end loop;
+end $$`
 
 // createFill makes the procedure that writes a backlog: rows of 10,000
 // aggregates with about 300 bytes of jsonb text, perTx of them in a transaction.
@@ -37,9 +50,9 @@ func (r *rig) fillWith(ctx context.Context, p point) (end string, err error) {
 	start := time.Now()
 	// The call commits inside, so it must not run in a transaction of ours.
 	err = r.exec(ctx,
-		"set synchronous_commit = off",
+		"set synchronous_commit = off; set plan_cache_mode = force_generic_plan", // or each insert is planned again
 		fmt.Sprintf("call fill(%d, %d, %d, %d, %d, %d)", p.rows, p.perTx, p.aggregates, p.payload, p.types, p.schemas),
-		"reset synchronous_commit",
+		"reset synchronous_commit; reset plan_cache_mode",
 		"checkpoint")
 	if err != nil {
 		return "", err
@@ -60,49 +73,62 @@ type phase struct {
 	consumers []string
 }
 
-// order rotates, so that no reader always comes first.
-func (p *phase) order(round int) []string {
-	k := round % len(p.consumers)
-	return append(append([]string{}, p.consumers[k:]...), p.consumers[:k]...)
+// copyBacklogSlot creates a slot that has the whole backlog before it.
+func (r *rig) copyBacklogSlot(ctx context.Context, name string) error {
+	_, err := r.sql.Exec(ctx, "select pg_copy_logical_replication_slot($1, $2)", backlogSlot, name)
+	return err
 }
 
-// backlog makes the slots, then the rows, and lets each reader drain them.
-func (r *rig) backlog(ctx context.Context, p phase) ([]Drain, error) {
-	slotOf := func(round int, consumer string) string {
-		for i, c := range p.consumers {
-			if c == consumer {
-				return fmt.Sprintf("bench_%s_%d_%d", p.name, round, i)
-			}
-		}
-		return ""
+// writeBacklog replaces the backlog of backlogSlot, and returns the WAL position after it.
+func (r *rig) writeBacklog(ctx context.Context, rows, perTx int) (end string, err error) {
+	if err := errors.Join(r.dropSlots(ctx, backlogSlot), r.createSlot(ctx, backlogSlot)); err != nil {
+		return "", err
 	}
-	var slots []string
-	for round := range p.rounds {
-		for _, consumer := range p.consumers {
-			name := slotOf(round, consumer)
-			if err := r.createSlot(ctx, name); err != nil {
-				return nil, err
-			}
-			slots = append(slots, name)
-		}
+	return r.fill(ctx, rows, perTx)
+}
+
+// forgetRelays deletes the checkpoints of earlier relays, which the next one would examine at its start.
+func (r *rig) forgetRelays(ctx context.Context) error {
+	return r.exec(ctx, "truncate walpost.checkpoint, walpost.checkpoint_offset")
+}
+
+// drainCopy drains the backlog as a first start, from a copy of its slot.
+func (r *rig) drainCopy(ctx context.Context, j job) (Drain, error) {
+	if err := errors.Join(r.forgetRelays(ctx), r.copyBacklogSlot(ctx, j.slot)); err != nil {
+		return Drain{}, err
 	}
-	end, err := r.fill(ctx, p.rows, p.perTx)
+	segments := tcpSegments()
+	d, err := r.drain(ctx, j)
 	if err != nil {
-		return nil, err
+		return d, fmt.Errorf("%s: %w", j.consumer, err)
 	}
-	var drains []Drain
+	d.Segments = tcpSegments() - segments
+	r.say("%s: %s: %s rows/s, CPU %.1f µs/event", j.slot, j.consumer, number(d.wholeRate(), 0), d.cpuMicros())
+	return d, r.dropSlots(ctx, j.slot)
+}
+
+// backlog writes the rows, and lets the consumers drain them in turns. After an error, the sheet has the complete rounds.
+func (r *rig) backlog(ctx context.Context, p phase) (*Sheet, error) {
+	sheet := newSheet(fmt.Sprintf("%s: %s rows, %d per transaction", p.name, number(float64(p.rows), 0), p.perTx),
+		colWholeRate, colOfLimit, colCPU, colMemory, colAnonymous, colFirst, colRate, colLead, colOfOther, colCPUOfOther, colCPURatio, colSenderMicros, colAllocs, colPerRequest, colSegments)
+	end, err := r.writeBacklog(ctx, p.rows, p.perTx)
+	if err != nil {
+		return sheet, err
+	}
 	for round := range p.rounds {
-		for _, consumer := range p.order(round) {
-			segments := tcpSegments()
-			d, err := r.drain(ctx, job{phase: p.name, consumer: consumer, slot: slotOf(round, consumer), rows: p.rows, round: round, end: end})
-			if err != nil {
-				return nil, fmt.Errorf("%s, %s: %w", p.name, consumer, err)
+		var drains []Drain
+		for _, consumer := range turns(round, p.consumers) {
+			if isDebezium(consumer) && p.rounds-round > cmp.Or(r.opt.debeziumRounds, p.rounds) {
+				continue
 			}
-			d.Segments = tcpSegments() - segments
+			slot := fmt.Sprintf("bench_%s_%d_%d", p.name, round, slices.Index(p.consumers, consumer))
+			d, err := r.drainCopy(ctx, job{consumer: consumer, slot: slot, rows: p.rows, end: end})
+			if err != nil {
+				return sheet, err
+			}
 			drains = append(drains, d)
-			r.say("%s: %s: %s rows/s, CPU %.2f s", p.name, consumer, number(d.rate(), 0), d.CPU)
 		}
+		sheet.addDrains(drains)
 	}
-	// The WAL goes with them.
-	return drains, r.dropSlots(ctx, slots...)
+	return sheet, r.dropSlots(ctx, backlogSlot)
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"encoding/xml"
 	"errors"
 	"io"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -66,229 +66,100 @@ func TestStat(t *testing.T) {
 	}
 }
 
-// drainOf is a drain of 1,000 rows that took a second from first to last.
-func drainOf(phase, consumer string, round int, seconds float64) Drain {
-	start := time.Unix(1_700_000_000, 0)
-	first := start.Add(100 * time.Millisecond)
+// drainOf is a drain of 1,000 rows that takes so many seconds, a tenth of them to start.
+func drainOf(consumer string, seconds float64) Drain {
+	start, took := time.Unix(1_700_000_000, 0), time.Duration(seconds*float64(time.Second))
 	return Drain{
-		Phase: phase, Consumer: consumer, Round: round, Rows: 1000,
-		Start: start, First: first, Last: first.Add(time.Duration(seconds * float64(time.Second))),
+		Consumer: consumer, Rows: 1000, Start: start, First: start.Add(took / 10), Last: start.Add(took),
 		CPU: 0.005, WalSender: 0.008, Peak: memory{40e6, 15e6}, Mallocs: 500, Requests: 10, Segments: nan(),
 	}
 }
 
-func TestSummarizeComparesWithinARound(t *testing.T) {
-	t.Parallel()
-	rows := summarize([]Drain{
-		drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byDiscard, 0, 2), // 1.1 s against 2.1
-		drainOf(phaseBacklog, byDiscard, 1, 5), drainOf(phaseBacklog, byReceiver, 1, 4), // 4.1 against 5.1
-		drainOf(phaseBig, byKafka, 0, 1), // nothing to compare with
-	})
-	if len(rows) != 3 {
-		t.Fatalf("got %d rows, want 3", len(rows))
-	}
-	got := rows[1]
-	want := Row{
-		Phase: phaseBacklog, Consumer: byDiscard, Rows: 1000, Runs: 2,
-		Rate: &Stat{200, 350, 500}, Ratio: &Stat{1.1 / 2.1, (1.1/2.1 + 4.1/5.1) / 2, 4.1 / 5.1},
-		CPUMicros: &Stat{5, 5, 5}, SendMicros: &Stat{8, 8, 8}, PeakRSSMB: &Stat{40, 40, 40}, AnonMB: &Stat{15, 15, 15},
-		Allocs: &Stat{0.5, 0.5, 0.5}, PerRequest: &Stat{100, 100, 100}, FirstMillis: &Stat{100, 100, 100},
-	}
-	if math.Round(got.WholeRate.Max) != 476 { // 1,000 in 2.1 s
-		t.Errorf("whole rate: got %v", got.WholeRate)
-	}
-	got.WholeRate = nil
-	if diff := cmp.Diff(want, got, cmp.Comparer(func(a, b float64) bool { return math.Abs(a-b) < 1e-6 })); diff != "" {
-		t.Errorf("row (-want +got):\n%s", diff)
-	}
-	if rows[2].Ratio != nil {
-		t.Errorf("ratio without a limit: got %v, want none", rows[2].Ratio)
-	}
+func sheetOf(round ...Drain) *Sheet {
+	sheet := newSheet("title", colWholeRate, colOfLimit, colCPU, colSegments)
+	sheet.addDrains(round)
+	return sheet
+}
+
+func reportOf(scenario string, round ...Drain) *Report {
+	return &Report{Format: reportFormat, Results: []Result{{Scenario: scenario, Sheets: []*Sheet{sheetOf(round...)}}}}
 }
 
 func TestLimitIsTheFastestReaderOfEachRound(t *testing.T) {
 	t.Parallel()
-	var drains []Drain
-	for round, fastest := range allReaders {
-		for _, reader := range allReaders {
-			seconds := 3.9
-			if reader == fastest {
-				seconds = 0.9
-			}
-			drains = append(drains, drainOf(phaseBacklog, reader, round, seconds))
+	sheet := newSheet("")
+	for round := range allReaders {
+		slowdown := float64(round + 1)
+		drains := []Drain{drainOf(byKafka, 2*slowdown), drainOf(byText, slowdown/2)}
+		for i, reader := range turns(round, allReaders) {
+			drains = append(drains, drainOf(reader, float64(i+1)*slowdown))
 		}
-		drains = append(drains, drainOf(phaseBacklog, byKafka, round, 1.9))
+		sheet.addDrains(drains)
 	}
-	if got := newReport(Machine{}, drains, nil, nil).row(phaseBacklog, byKafka).Ratio; *got != (Stat{0.5, 0.5, 0.5}) {
+	if got := sheet.stat("", byKafka, colOfLimit); *got != (Stat{0.5, 0.5, 0.5}) {
 		t.Errorf("ratios %v, want 0.5 in every round", *got)
 	}
 }
 
-func TestFloors(t *testing.T) {
+func TestPrintedResultHasRangesRoundsAndOnlyItsFloors(t *testing.T) {
 	t.Parallel()
-	good := func() []Drain {
-		return []Drain{
-			drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byDiscard, 0, 1),
-			drainOf(phaseBacklog, byKafka, 0, 1), drainOf(phaseBig, byKafka, 0, 1),
-			drainOf(phaseSingle, byReceiver, 0, 1), drainOf(phaseSingle, byKafka, 0, 1),
-		}
-	}
-	for _, tt := range []struct {
-		name   string
-		spoil  func([]Drain, *Latency, *Crash)
-		missed string
-	}{
-		{"all hold", func([]Drain, *Latency, *Crash) {}, ""},
-		{"discarding sink slow", func(d []Drain, _ *Latency, _ *Crash) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2.5) },
-			"discarding sink against fastest reader, backlog"},
-		{"CPU", func(d []Drain, _ *Latency, _ *Crash) { d[2].CPU = 0.0121 }, "CPU per event into Kafka, backlog"},
-		{"memory", func(d []Drain, _ *Latency, _ *Crash) { d[3].Peak.resident = 80.1e6 }, "peak RSS, one large transaction"},
-		{"latency", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = 20.1 }, "latency p99"},
-		{"latency unknown", func(_ []Drain, l *Latency, _ *Crash) { l.P99 = nan() }, "latency p99"},
-		{"protection costs", func(_ []Drain, _ *Latency, c *Crash) { c.Steady.CPURatio.Median = 1.04 }, "CPU with crash protection against without, steady load"},
-		{"protection costs at full speed", func(_ []Drain, _ *Latency, c *Crash) { c.Backlog.CPURatio.Median = 1.04 }, "CPU with crash protection against without, backlog"},
-		{"protection delays", func(_ []Drain, _ *Latency, c *Crash) { c.Steady.P99Ratio.Median = 1.26 }, "latency p99 with crash protection against without"},
-		{"start slow", func(_ []Drain, _ *Latency, c *Crash) { c.Starts[1].Seconds = 2.1 }, "slowest start after kill -9, small transactions, 100,000 records of tail"},
-		{"a duplicate", func(_ []Drain, _ *Latency, c *Crash) { c.Starts[0].Duplicates = 1 }, "duplicates after kill -9"},
-		{"at the bounds", func(d []Drain, l *Latency, _ *Crash) { d[2].CPU, d[3].Peak.resident, l.P99 = 0.012, 80e6, 20 }, ""},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			drains, latency := good(), &Latency{P99: 5}
-			crash := &Crash{
-				Steady:  newCost(10, measured{"on": {102}, "off": {100}}, measured{"on": {5}, "off": {5}}),
-				Backlog: newCost(10, measured{"on": {11, 10, 20}, "off": {10, 10, 20}}, nil),
-				Starts:  []Restart{{Kind: behindCheckpoint, Seconds: 1}, {Kind: behindCheckpoint, Seconds: 1.5}, {Kind: inTransaction, Seconds: 9}},
-			}
-			tt.spoil(drains, latency, crash)
-			var missed []string
-			for _, f := range newReport(Machine{}, drains, latency, crash).Floors {
-				if f.Value == nil {
-					t.Errorf("floor %q has no value", f.Name)
-				}
-				if f.missed() {
-					missed = append(missed, f.Name)
-				}
-			}
-			if got := strings.Join(missed, "; "); got != tt.missed {
-				t.Errorf("missed: got %q, want %q", got, tt.missed)
-			}
-		})
-	}
-	for _, f := range newReport(Machine{}, nil, nil, nil).Floors {
-		if f.Value != nil || f.missed() {
-			t.Errorf("floor %q without measurements: value %v, missed %v", f.Name, f.Value, f.missed())
-		}
-	}
-}
+	sheet := sheetOf(drainOf(byReader, 1), drainOf(byKafka, 2))
+	sheet.addDrains([]Drain{drainOf(byTuned, 10), drainOf(byKafka, 1), drainOf(byReader, 1)})
+	var out strings.Builder
+	must.OK(t, Result{Scenario: phaseSingle, Sheets: []*Sheet{sheet}, Floors: drainFloors(phaseSingle, sheet)}.print(&out))
+	const want = `## single
 
-func TestReportOfOneRun(t *testing.T) {
-	t.Parallel()
-	m := Machine{CPUs: 2, Model: "CPU", Kernel: "6.1", Go: "go1", Postgres: "PostgreSQL 15", Kafka: "Kafka 4", Receiver: byReceiver, LoadAvg: "0.1"}
-	report := newReport(m, []Drain{drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byKafka, 0, 2)}, nil, nil)
-	var out bytes.Buffer
-	must.OK(t, report.print(&out))
-	const want = `
-PostgreSQL 15, Kafka 4; limit measured with pg_recvlogical
-2 × CPU, Linux 6.1, go1, load 0.1
+title
 
-                                     rows/s  rows/s   whole of  CPU µs/  walsender  peak RSS  anonymous  allocs/  records/  start to first
-backlog        drained by        first–last   whole  the limit    event     µs/row        MB         MB    event   request        event ms
-backlog 1,000  pg_recvlogical         1,000     909       1.00     5.00       8.00      40.0       15.0     0.50       100             100
-backlog 1,000  walpost, Kafka           500     476       0.52     5.00       8.00      40.0       15.0     0.50       100             100
+|                 | rows/s, start included | × fastest reader | CPU µs/event | rounds |
+|-----------------|-----------------------:|-----------------:|-------------:|-------:|
+| bulk reader     |                  1,000 |             1.00 |          5.0 |      2 |
+| walpost, Kafka  |                    750 | 0.75 (0.50–1.00) |          5.0 |      2 |
+| Debezium, tuned |                    100 |             0.10 |          5.0 |      1 |
 
-floor                                                                     value  must be
-discarding sink against fastest reader, backlog                               –   ≥ 0.45  not measured
-CPU per event into Kafka, backlog                                          5.00  ≤ 12 µs            ok
-peak RSS, one large transaction                                               –  ≤ 80 MB  not measured
-latency p99                                                                   –  ≤ 20 ms  not measured
-CPU with crash protection against without, backlog                            –   ≤ 1.03  not measured
-CPU with crash protection against without, steady load                        –   ≤ 1.03  not measured
-latency p99 with crash protection against without                             –   ≤ 1.25  not measured
-slowest start after kill -9, small transactions, 100,000 records of tail      –    ≤ 2 s  not measured
-duplicates after kill -9                                                      –      ≤ 0  not measured
-single rows: rate against fastest reader                                      –    ≥ 0.9  not measured
+| floor                            |            value | must be |        |
+|----------------------------------|-----------------:|--------:|-------:|
+| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) |  ≥ 0.95 | MISSED |
+
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Errorf("report (-want +got):\n%s", diff)
-	}
-}
-
-func TestReportOfSeveralRunsShowsTheSpread(t *testing.T) {
-	t.Parallel()
-	rows := summarize([]Drain{
-		drainOf(phaseSingle, byKafka, 0, 1), drainOf(phaseSingle, byKafka, 1, 2), drainOf(phaseSingle, byKafka, 2, 4),
-	})
-	var found []string
-	for _, row := range drainTable(rows).rows[2:] {
-		found = append(found, row[2]+" "+row[3])
-	}
-	want := []string{"min 250", "median 500", "max 1,000"}
-	if diff := cmp.Diff(want, found); diff != "" {
-		t.Errorf("lines (-want +got):\n%s", diff)
+		t.Errorf("result (-want +got):\n%s", diff)
 	}
 }
 
 func TestCompareLooksAtRatiosAndCounts(t *testing.T) {
 	t.Parallel()
-	of := func(change func([]Drain)) *Report {
-		drains := []Drain{
-			drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byDiscard, 0, 1), drainOf(phaseBacklog, byKafka, 0, 1),
-			drainOf(phaseSingle, byReceiver, 0, 1), drainOf(phaseSingle, byDiscard, 0, 1), drainOf(phaseSingle, byKafka, 0, 1),
-			drainOf(phaseBig, byKafka, 0, 1),
-		}
-		change(drains)
-		return newReport(Machine{}, drains, nil, nil)
-	}
-	baseline := of(func([]Drain) {})
-	for name, tt := range map[string]struct {
-		change func([]Drain)
-		worse  string
-	}{
-		"the same": {func([]Drain) {}, ""},
-		"all three times slower, as on a slower machine": {func(d []Drain) {
-			for i := range d {
-				d[i].First, d[i].Last = d[i].Start.Add(300*time.Millisecond), d[i].Start.Add(3300*time.Millisecond)
-			}
-		}, ""},
-		"the discarding sink fell behind":   {func(d []Drain) { d[1] = drainOf(phaseBacklog, byDiscard, 0, 2) }, "discarding sink / fastest reader"},
-		"Kafka fell behind":                 {func(d []Drain) { d[2] = drainOf(phaseBacklog, byKafka, 0, 2) }, "Kafka / fastest reader"},
-		"an allocation more for each event": {func(d []Drain) { d[2].Mallocs += 1000 }, "allocations per event"},
-		"twice the CPU":                     {func(d []Drain) { d[2].CPU *= 2 }, "CPU µs per event"},
-		"10 MB more":                        {func(d []Drain) { d[6].Peak.resident += 10e6 }, "peak RSS MB; peak RSS MB, one large transaction"},
-		"unknown CPU":                       {func(d []Drain) { d[2].CPU = nan() }, ""},
+	path := filepath.Join(t.TempDir(), "baseline.json")
+	must.OK(t, reportOf(phaseBacklog, drainOf(byReader, 1), drainOf(byKafka, 1)).writeTo(path))
+	baseline, err := readReport(path)
+	must.OK(t, err)
+	for c, spoil := range map[column]func(*Drain){
+		colOfLimit: func(d *Drain) { *d = drainOf(byKafka, 6) },
+		colAllocs:  func(d *Drain) { d.Mallocs += 1000 },
+		colCPU:     func(d *Drain) { d.CPU *= 2 },
+		colMemory:  func(d *Drain) { d.Peak.resident += 10e6 },
 	} {
-		var worse []string
-		for _, c := range compare(baseline, of(tt.change)) {
-			if c.worse() {
-				worse = append(worse, c.name)
-			}
-		}
-		if got := strings.Join(worse, "; "); got != tt.worse {
-			t.Errorf("%s: worse is %q, want %q", name, got, tt.worse)
-		}
+		own := drainOf(byKafka, 3) // a slower machine alone is no regression
+		spoil(&own)
+		expectMissed(t, compare(baseline, reportOf(phaseBacklog, drainOf(byReader, 3), own)).Floors, "backlog, "+byKafka+": "+c.heading)
+	}
+	if compare(baseline, reportOf(phaseBig, drainOf(byKafka, 1))).failure(true) == nil {
+		t.Error("a comparison of nothing passes")
 	}
 }
 
-func TestRatiosToDebezium(t *testing.T) {
+func TestLeadOverDebeziumLeavesOutOnlyItsStart(t *testing.T) {
 	t.Parallel()
-	r := newReport(Machine{}, []Drain{
-		drainOf(phaseBacklog, byKafka, 0, 0.9), // 1 s with its start
-		drainOf(phaseBacklog, byTuned, 0, 4), drainOf(phaseBacklog, byDefault, 0, 5),
-	}, nil, nil)
-	if r.Ratios.Debezium == nil || math.Abs(*r.Ratios.Debezium-4) > 1e-9 || math.Abs(*r.Ratios.DebeziumDefault-5) > 1e-9 {
-		t.Errorf("ratios %v and %v, want 4 and 5", r.Ratios.Debezium, r.Ratios.DebeziumDefault)
-	}
-	if r.Ratios.SingleDebezium != nil {
-		t.Errorf("a ratio of what was not measured: %v", *r.Ratios.SingleDebezium)
+	if got := sheetOf(drainOf(byKafka, 1), drainOf(byTuned, 10)).stat("", byTuned, colLead); math.Abs(got.Median-9) > 1e-9 {
+		t.Errorf("got %v, want 9", got)
 	}
 }
 
 func TestChartIsWellFormed(t *testing.T) {
 	t.Parallel()
-	picture := chart(newReport(Machine{CPUs: 2, Model: "A & B <C>"}, []Drain{
-		drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byKafka, 0, 2), drainOf(phaseSingle, byKafka, 0, 2),
-	}, nil, nil))
+	report := reportOf(phaseSingle, drainOf(byReceiver, 1), drainOf(byKafka, 2.1))
+	report.Machine.Model = "A & B <C>"
+	picture := chart(report)
 	d := xml.NewDecoder(strings.NewReader(picture))
 	bars := 0
 	for {
@@ -330,11 +201,11 @@ func TestNumber(t *testing.T) {
 func TestProcFiles(t *testing.T) {
 	t.Parallel()
 	const stat = "123 (pg) recv) log) S 1 123 123 0 -1 4194560 1 0 0 0 150 50 7 8 20 0 1 0 99 1 1"
-	if got, err := parseCPU(stat); err != nil || got != 2 {
-		t.Errorf("CPU: got %v, %v, want 2 s", got, err)
+	if got, err := parseStat(stat); err != nil || got != (processStat{parent: 1, cpu: 2, childrenCPU: 0.15, started: 0.99}) {
+		t.Errorf("CPU: got %v, %v", got, err)
 	}
-	for _, broken := range []string{"", "1 (x) S 1", "1 (x) S 1 1 1 1 1 1 1 1 1 1 a b"} {
-		if _, err := parseCPU(broken); err == nil {
+	for _, broken := range []string{"", "1 (x) S 1", strings.Replace(stat, "150", "a", 1)} {
+		if _, err := parseStat(broken); err == nil {
 			t.Errorf("CPU of %q: no error", broken)
 		}
 	}
@@ -365,10 +236,9 @@ func TestParseMetric(t *testing.T) {
 
 func TestOrderRotates(t *testing.T) {
 	t.Parallel()
-	p := phase{consumers: []string{"a", "b", "c"}}
 	var got []string
 	for round := range 4 {
-		got = append(got, strings.Join(p.order(round), ""))
+		got = append(got, strings.Join(turns(round, []string{"a", "b", "c"}), ""))
 	}
 	if want := []string{"abc", "bca", "cab", "abc"}; !slices.Equal(got, want) {
 		t.Errorf("orders: got %v, want %v", got, want)
@@ -382,26 +252,9 @@ func TestFlags(t *testing.T) {
 	if want := []string{phaseSingle, phaseLatency}; !slices.Equal(opt.only, want) || opt.latency != 5*time.Second || !slices.Equal(opt.rates, []int{500, 20000}) {
 		t.Errorf("got %v", opt)
 	}
-	for _, wrong := range [][]string{{"-only", "all"}, {"-runs", "0"}, {"-events", "150"}, {"-latency", "-1s"}, {"-rate", "0"}, {"-rate", "1500"}, {"-rate", "10,10"}, {"-rate", ""}, {"more"}, {"-x"}, {"-against", "nobody"}, {"-from", "x"}, {"-other", "no-such-file", "-repeat", "2"}, {"-other", "/bin/sh"}} {
+	for _, wrong := range [][]string{{"-only", "all"}, {"-runs", "0"}, {"-events", "150"}, {"-latency", "-1s"}, {"-rate", "0"}, {"-rate", "1500"}, {"-page", "-far"}, {"-files"}, {"-binary", "/bin/sh", "-profile", "x"}, {"-rate", ""}, {"more"}, {"-x"}, {"-against", "nobody"}, {"-from", "x"}, {"-other", "no-such-file", "-repeat", "2"}, {"-other", "/bin/sh"}} {
 		if _, err := parse(wrong, io.Discard); err == nil {
 			t.Errorf("%v: no error", wrong)
-		}
-	}
-}
-
-// TestBaselineWithoutLimit checks that rates are also compared with a baseline whose only reader was pg_recvlogical.
-func TestBaselineWithoutLimit(t *testing.T) {
-	t.Parallel()
-	one := new(1.0)
-	baseline := &Report{Ratios: Ratios{DiscardToReceiver: one, KafkaToReceiver: one, SingleDiscardToReceiver: one, SingleKafkaToReceiver: one}}
-	for seconds, want := range map[float64]int{1: 0, 3: 4} {
-		var drains []Drain
-		for _, phase := range []string{phaseBacklog, phaseSingle} {
-			drains = append(drains, drainOf(phase, byReceiver, 0, 1), drainOf(phase, byDiscard, 0, seconds), drainOf(phase, byKafka, 0, seconds))
-		}
-		worse := slices.DeleteFunc(compare(baseline, newReport(Machine{}, drains, nil, nil)), func(c comparison) bool { return !c.worse() })
-		if len(worse) != want {
-			t.Errorf("drains of %v s: %d rates are worse, want %d", seconds, len(worse), want)
 		}
 	}
 }

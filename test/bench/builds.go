@@ -3,11 +3,14 @@ package main
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/walpost/walpost/internal/testkit"
 )
 
 // Build identifies measured code: the checkout by its commit, or a given binary by its name and checksum.
@@ -18,19 +21,10 @@ type Build struct {
 	SHA256   string `json:"sha256,omitempty"`
 }
 
-// describeBuilds identifies the measured build and that of -other, if the results are to be stored.
+// describeBuilds identifies the measured build and that of -other. With -binary, the commit is that of the benchmark and its readers.
 func describeBuilds(ctx context.Context, opt options) (own, other Build, err error) {
-	if opt.json == "" {
-		return own, other, nil
-	}
-	if opt.binary != "" {
-		own, err = describeBinary(opt.binary)
-	} else {
-		own, err = describeCheckout(ctx, ".")
-	}
-	if err == nil && opt.other != "" {
-		other, err = describeBinary(opt.other)
-	}
+	own, err = describeCheckout(ctx, ".")
+	err = errors.Join(err, own.addBinary(opt.binary), other.addBinary(opt.other))
 	return own, other, err
 }
 
@@ -47,7 +41,35 @@ func describeCheckout(ctx context.Context, dir string) (Build, error) {
 	return Build{Commit: strings.TrimSpace(string(commit)), Modified: len(changes) > 0}, nil
 }
 
-func describeBinary(path string) (Build, error) {
+func (b *Build) addBinary(path string) error {
+	if path == "" {
+		return nil
+	}
 	binary, err := os.ReadFile(path)
-	return Build{Binary: filepath.Base(path), SHA256: fmt.Sprintf("%x", sha256.Sum256(binary))}, err
+	b.Binary, b.SHA256 = filepath.Base(path), fmt.Sprintf("%x", sha256.Sum256(binary))
+	return err
+}
+
+// programs are the paths of walpost, of the binary of -other, and of ./discard and ./loop.
+type programs struct{ walpost, other, discard, loop string }
+
+// buildPrograms builds what the entries need. It sets no compiler flag, so that it reuses the packages that "go run" has compiled.
+func buildPrograms(ctx context.Context, dir string, opt options, entries []entry) (programs, error) {
+	var needs need
+	for _, e := range entries {
+		needs |= e.needs
+	}
+	p := programs{walpost: opt.binary, other: opt.other}
+	flags, err := overlay(ctx, dir, opt.profiles)
+	if err == nil && needs.has(needWalpost) && p.walpost == "" {
+		p.walpost = filepath.Join(dir, "walpost")
+		err = testkit.BuildFor(ctx, p.walpost, "cmd/walpost", append(flags, "-ldflags=-s -w")...)
+	}
+	if err == nil && needs.has(needReaders) {
+		p.discard, err = testkit.BuildIn(ctx, dir, "test/bench/discard")
+	}
+	if err == nil && needs.has(needLoop) {
+		p.loop, err = testkit.BuildIn(ctx, dir, "test/bench/loop")
+	}
+	return p, err
 }

@@ -31,16 +31,15 @@ const (
 )
 
 var (
-	colSeconds       = column{"seconds", "seconds", 2}
-	colSenderSeconds = column{"walsender_cpu_seconds", "walsender CPU s", 2}
-	colFirst         = column{"first_event_ms", "first event ms", 0}
-	colMax           = column{"max_ms", "max ms", 0}
+	colSeconds       = col("seconds", "seconds", 2)
+	colSenderSeconds = col("walsender_cpu_seconds", "walsender CPU s", 2)
+	colFirst         = col("first_event_ms", "first event ms", 0)
+	colMax           = col("max_ms", "max ms", 0)
 )
 
 // busyBench is a run of -busy.
 type busyBench struct {
 	*rig
-	opt     options
 	pgbench string
 
 	latencies, costs, catchUps, large *Sheet
@@ -53,9 +52,9 @@ type liveRelay struct {
 	written int64  // events so far
 }
 
-func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
+func benchBusy(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	b := &busyBench{
-		rig: r, opt: opt, pgbench: filepath.Join(filepath.Dir(r.receiver), "pgbench"),
+		rig: r, pgbench: filepath.Join(filepath.Dir(r.receiver), "pgbench"),
 		latencies: newSheet(fmt.Sprintf("commit to append, at %d events/s beside %s pgbench transactions/s", busyRate, number(pgbenchRate, 0)), colP50, colP99, colMax),
 		costs: newSheet("cost to the primary; CPU in percent of one core",
 			colSeconds, colAllWAL, colOutboxShare, colSenderCPU, colBackendCPU, colSpill, colStatements, colOwnWAL, colMemory, colAnonymous),
@@ -63,38 +62,47 @@ func (r *rig) busy(ctx context.Context, opt options) (*Report, error) {
 		large: newSheet(fmt.Sprintf("commit to append, at %d events/s beside one update of another table; streaming is on unless stated", busyRate),
 			colSeconds, colAllWAL, colP50, colP99, colMax, colSenderSeconds, colSpill, colMemory, colAnonymous),
 	}
-	if err := b.exec(ctx, "create extension pg_stat_statements", "create role "+relayRole+" login superuser"); err != nil {
-		return nil, err
+	err := b.measure(ctx)
+	sheets := []*Sheet{b.latencies, b.costs, b.catchUps, b.large}
+	if err != nil {
+		return sheets, nil, err
 	}
-	if opt.wants(partIdle) {
+	catchUp := Floor{Name: "time to catch up against fastest reader", Limit: 1.1, Value: b.catchUps.stat(catchUpCase, byKafka, colOfLimit)}
+	return sheets, floorsOfParts(append(b.largeFloors(), catchUp), sheets), nil
+}
+
+func (b *busyBench) measure(ctx context.Context) error {
+	if err := b.exec(ctx, "create extension pg_stat_statements", "create role "+relayRole+" login superuser"); err != nil {
+		return err
+	}
+	if b.opt.wants(partIdle) {
 		// One long window, because some of the relay's jobs run only twice a minute.
 		err := b.withLiveRelay(ctx, "busy_idle", func(live *liveRelay) error {
 			if err := retry.Wait(ctx, settleTime); err != nil {
 				return err
 			}
-			return b.measureCost(ctx, "idle", live, func() error { return retry.Wait(ctx, 3*opt.latency) })
+			return b.measureCost(ctx, "idle", live, func() error { return retry.Wait(ctx, 3*b.opt.latency) })
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := b.createTables(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	for round := range opt.runs {
-		if opt.wants(phaseLatency) || opt.wants(phaseBacklog) {
+	for round := range b.opt.runs {
+		if b.opt.wants(phaseLatency) || b.opt.wants(phaseBacklog) {
 			if err := b.runRound(ctx, round); err != nil {
-				return nil, err
+				return err
 			}
 		}
-		if opt.wants(partLarge) {
+		if b.opt.wants(partLarge) {
 			if err := b.compareLarge(ctx, round); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	floors := []Floor{{Name: "time to catch up against fastest reader", Limit: 1.1, Value: b.catchUps.median(catchUpCase, byKafka, colOfLimit)}}
-	return sheetReport(append(floors, b.largeFloors()...), b.latencies, b.costs, b.catchUps, b.large), nil
+	return nil
 }
 
 func (b *busyBench) createTables(ctx context.Context) error {
@@ -212,7 +220,7 @@ func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error
 	}
 	seconds := map[string]float64{}
 	fastest := math.Inf(1)
-	for _, consumer := range (&phase{consumers: append(b.readers(), byKafka)}).order(round) {
+	for _, consumer := range turns(round, append(b.readers(), byKafka)) {
 		if err := b.copyBacklogSlot(ctx, j.slot); err != nil {
 			return err
 		}
@@ -238,7 +246,7 @@ func (b *busyBench) measureCatchUp(ctx context.Context, round, events int) error
 		b.catchUps.add(catchUpCase, consumer, values{colSeconds: seconds[consumer], colFirst: d.firstMillis(), colSenderSeconds: d.WalSender, colSpill: used.spill / 1e6}.withMemory(d.Peak))
 		b.say("catching up: %s: %.2f s", consumer, seconds[consumer])
 	}
-	b.catchUps.add(catchUpCase, byKafka, values{colOfLimit: seconds[byKafka] / fastest, colOfReceiver: seconds[byKafka] / seconds[byReceiver]})
+	b.catchUps.add(catchUpCase, byKafka, values{colOfLimit: seconds[byKafka] / fastest})
 	return nil
 }
 

@@ -8,13 +8,13 @@ import (
 )
 
 var (
-	colAllWAL      = column{"wal_mb", "all WAL MB", 2}
-	colOutboxShare = column{"outbox_percent_of_wal", "outbox %", 1}
-	colSenderCPU   = column{"walsender_cpu_percent", "walsender CPU", 1}
-	colBackendCPU  = column{"backend_cpu_percent", "queries' CPU", 1}
-	colSpill       = column{"spill_mb", "spilled MB", 0}
-	colStatements  = column{"statements_per_s", "statements/s", 1}
-	colOwnWAL      = column{"own_wal_bytes_per_s", "own WAL B/s", 0}
+	colAllWAL      = col("wal_mb", "all WAL MB", 2)
+	colOutboxShare = col("outbox_percent_of_wal", "outbox %", 1)
+	colSenderCPU   = col("walsender_cpu_percent", "walsender CPU", 1)
+	colBackendCPU  = col("backend_cpu_percent", "queries' CPU", 1)
+	colSpill       = col("spill_mb", "spilled MB", 0)
+	colStatements  = col("statements_per_s", "statements/s", 1)
+	colOwnWAL      = col("own_wal_bytes_per_s", "own WAL B/s", 0)
 )
 
 // usage is a reading of the server's counters. The WAL of statements excludes commit records.

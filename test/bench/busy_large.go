@@ -42,7 +42,7 @@ func (t largeTrial) statements(tableRows int) string {
 func (b *busyBench) compareLarge(ctx context.Context, round int) error {
 	rows := b.opt.big
 	trials := []largeTrial{{byKafka, rows * 3 / 10}, {byKafka, rows}, {byProtocol1, rows}, {byFallback, rows}}
-	if b.opt.debezium {
+	if b.opt.debezium || b.opt.tuned {
 		trials = append(trials, largeTrial{byTuned, rows})
 	}
 	for i, trial := range append(trials, largeTrial{byKafka, 3 * rows}) {
@@ -142,10 +142,10 @@ func watchCPU(ctx context.Context, pid int) (stop func() float64) {
 
 // largeFloors compares streaming with protocol 1.
 func (b *busyBench) largeFloors() []Floor {
-	size := largeTrial{rows: b.opt.big}.size()
-	wait := Floor{Name: "worst wait with streaming against without", Limit: 0.2}
-	if on, off := b.large.median(size, byKafka, colMax), b.large.median(size, byProtocol1, colMax); on != nil && off != nil {
-		wait.Value = new(*on / *off)
+	if !b.opt.wants(partLarge) {
+		return nil
 	}
-	return []Floor{wait, {Name: "spill with streaming", Limit: 0, Unit: " MB", Value: b.large.median(size, byKafka, colSpill)}}
+	size := largeTrial{rows: b.opt.big}.size()
+	wait := Floor{Name: "worst wait with streaming against without", Limit: 0.2, Value: stat(b.large.ratios(size, byKafka, byProtocol1, colMax))}
+	return []Floor{wait, {Name: "spill with streaming", Limit: 0, Unit: " MB", Value: b.large.stat(size, byKafka, colSpill)}}
 }

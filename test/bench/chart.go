@@ -19,20 +19,20 @@ type panel struct {
 	bars  []bar
 }
 
-// panels takes what the README shows out of a report: medians of the backlog.
+// panels returns the medians of the scenario backlog, or else those of single.
 func panels(r *Report) []panel {
 	list := []panel{
 		{title: "rows/s, from the start of the process to the last row"},
 		{title: "CPU of the relay, µs per event"},
 		{title: "peak resident memory, MB"},
 	}
-	for i := range r.Rows {
-		row := &r.Rows[i]
-		if row.Phase != phaseBacklog {
-			continue
-		}
-		for at, s := range []*Stat{row.WholeRate, row.CPUMicros, row.PeakRSSMB} {
-			if s != nil {
+	rows := r.sheet(phaseBacklog).Rows
+	if len(rows) == 0 {
+		rows = r.sheet(phaseSingle).Rows
+	}
+	for _, row := range rows {
+		for at, c := range []column{colWholeRate, colCPU, colMemory} {
+			if s := row.Values[c.key]; s != nil {
 				list[at].bars = append(list[at].bars, bar{row.Consumer, s.Median, strings.HasPrefix(row.Consumer, "walpost")})
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/testkit/registry"
@@ -85,45 +84,4 @@ func (r *rig) startConnector(ctx context.Context, j job, topicName string, more 
 		return nil, err
 	}
 	return r.launch(ctx, topicName, []string{"--debezium", file, "--brokers", strings.Join(r.cluster.Addr(), ",")})
-}
-
-// formatFloors returns the goals of a row that used a connector file or CloudEvents.
-func formatFloors(row Row) []Floor {
-	name := row.Consumer
-	if row.Phase == phaseSingle {
-		name = "single rows, " + name
-	}
-	rate := Floor{Name: name + ": rate against fastest reader", Least: true, Limit: 0.55, Value: median(row.Ratio)}
-	cpu := Floor{Name: name + ": CPU against own routing", Limit: 1.3, Value: median(row.CPURatio)}
-	allocs := Floor{Name: name + ": allocations per event", Limit: 1, Value: median(row.Allocs)}
-	peak := Floor{Name: name + ": peak RSS", Limit: 50, Unit: " MB", Value: median(row.PeakRSSMB)}
-	if row.Consumer == byCloudEvents {
-		return []Floor{rate}
-	}
-	i := slices.IndexFunc(formats, func(f format) bool { return f.walpost == row.Consumer })
-	if i < 0 {
-		return nil
-	}
-	if formats[i].expanded {
-		cpu.Limit = 2.5
-		allocs.Limit = 3
-	}
-	if row.Phase == phaseSingle && row.Consumer == byText {
-		rate.Limit = 0.8
-	}
-	return []Floor{rate, cpu, allocs, peak}
-}
-
-// formatTable has one line of medians for each row. Rates include the start.
-func formatTable(rows []Row) *table {
-	t := &table{left: 2}
-	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "anonymous", "first event", "walsender", "TCP segments/")
-	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "MB", "ms", "µs/row", "row")
-	for _, row := range rows {
-		cell := func(s *Stat, digits int) string { return optional(median(s), digits) }
-		t.add(row.Phase+" "+number(float64(row.Rows), 0), row.Consumer, number(float64(row.Runs), 0), cell(row.WholeRate, 0), cell(row.Ratio, 2),
-			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.AnonMB, 1), cell(row.FirstMillis, 0),
-			cell(row.SendMicros, 2), cell(row.Segments, 2))
-	}
-	return t
 }

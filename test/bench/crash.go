@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -17,59 +15,11 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// Crash is what it costs to send nothing twice after a crash, and how long a
-// start after one takes.
-//
-// Only taking its rights away switches the protection off: "off" is a
-// role without a right on the checkpoint tables, and a slot whose transactional
-// id Kafka denies. Both log in the same way at the same listener.
-type Crash struct {
-	Steady  Cost      `json:"steady"`  // at the rate of the latency phase
-	Backlog Cost      `json:"backlog"` // as fast as it goes
-	Starts  []Restart `json:"starts"`
-}
-
-// Cost compares two relays, of which one has all protection and one has none.
-// The ratios are those within a repetition: what else the machine does changes
-// from one to the next.
-type Cost struct {
-	Repetitions int   `json:"repetitions"`
-	Events      int   `json:"events"`    // of each repetition
-	CPUOn       *Stat `json:"cpu_us_on"` // per event
-	CPUOff      *Stat `json:"cpu_us_off"`
-	CPURatio    *Stat `json:"cpu_ratio"`
-	P99On       *Stat `json:"p99_ms_on"` // null if it was not measured
-	P99Off      *Stat `json:"p99_ms_off"`
-	P99Ratio    *Stat `json:"p99_ratio"`
-}
-
-// measured is a value of each repetition, by side.
-type measured map[string][]float64
-
-func (m measured) ratio() *Stat {
-	var ratios []float64
-	for i := range min(len(m["on"]), len(m["off"])) {
-		ratios = append(ratios, m["on"][i]/m["off"][i])
-	}
-	return stat(ratios)
-}
-
-func newCost(events int, cpu, p99 measured) Cost {
-	return Cost{
-		Repetitions: len(cpu["on"]), Events: events,
-		CPUOn: stat(cpu["on"]), CPUOff: stat(cpu["off"]), CPURatio: cpu.ratio(),
-		P99On: stat(p99["on"]), P99Off: stat(p99["off"]), P99Ratio: p99.ratio(),
-	}
-}
-
-// Restart is one start after a kill -9.
-type Restart struct {
-	Kind       string  `json:"kind"`
-	Tail       int     `json:"tail_records"` // after the checkpoint, all of them delivered
-	Partitions int     `json:"partitions"`
-	Seconds    float64 `json:"seconds"` // from the start of the process to the first new event
-	Duplicates int     `json:"duplicates"`
-}
+var (
+	colCPUOfOff = rangedCol("cpu_against_off", "CPU × off")
+	colP99OfOff = rangedCol("p99_against_off", "p99 × off")
+	colTail     = col("tail_records", "records after the checkpoint", 0)
+)
 
 const (
 	crashRounds     = 6
@@ -81,55 +31,6 @@ const (
 	crashPartitions = 48
 )
 
-// slowest start of those that do not wait for PostgreSQL to decode a large
-// transaction again, and all duplicates of all starts.
-func (c *Crash) slowest() (seconds, duplicates float64) {
-	for _, s := range c.Starts {
-		if s.Kind == behindCheckpoint {
-			seconds = max(seconds, s.Seconds)
-		}
-		duplicates += float64(s.Duplicates)
-	}
-	return seconds, duplicates
-}
-
-func (c *Crash) print(w io.Writer) error {
-	if _, err := fmt.Fprintf(w, "\nprotection against duplicates of a crash, on against off (the rights for it denied); %d repetitions, both at the same time over the same rows\n",
-		c.Steady.Repetitions); err != nil {
-		return err
-	}
-	t := table{left: 1}
-	t.add("medians", "events", "CPU µs/event on", "off", "ratio", "from", "to", "p99 ms on", "off", "ratio", "from", "to")
-	for _, row := range []struct {
-		name string
-		cost *Cost
-	}{{fmt.Sprintf("%s events/s", number(latencyRate, 0)), &c.Steady}, {"backlog", &c.Backlog}} {
-		cells := []string{row.name, number(float64(row.cost.Events), 0)}
-		for _, v := range []struct {
-			on, off, ratio *Stat
-		}{{row.cost.CPUOn, row.cost.CPUOff, row.cost.CPURatio}, {row.cost.P99On, row.cost.P99Off, row.cost.P99Ratio}} {
-			ratio := v.ratio
-			if ratio == nil {
-				ratio = &Stat{nan(), nan(), nan()}
-			}
-			cells = append(cells, optional(median(v.on), 1), optional(median(v.off), 1), number(ratio.Median, 3), number(ratio.Min, 2), number(ratio.Max, 2))
-		}
-		t.add(cells...)
-	}
-	if err := t.print(w); err != nil {
-		return err
-	}
-	if _, err := fmt.Fprint(w, "\nstart after kill -9: in small transactions with the checkpoint behind, or in the middle of a large one, all of which comes again from PostgreSQL\n"); err != nil {
-		return err
-	}
-	t = table{left: 1}
-	t.add("killed in", "tail records", "partitions", "start to first new event s", "duplicates")
-	for _, s := range c.Starts {
-		t.add(s.Kind, number(float64(s.Tail), 0), number(float64(s.Partitions), 0), number(s.Seconds, 2), number(float64(s.Duplicates), 0))
-	}
-	return t.print(w)
-}
-
 // sides are on and off.
 var sides = [2]string{"on", "off"}
 
@@ -137,34 +38,39 @@ var sides = [2]string{"on", "off"}
 type crashRig struct {
 	*rig
 	login []string
+	costs *Sheet
 }
 
-func (r *rig) crash(ctx context.Context) (result *Crash, err error) {
-	inner, end, err := r.onKafka(ctx, kafkaserver.Options{Throughput: true, SASL: true, Authorizer: true, Log: r.say})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, end()) }()
-	c := &crashRig{rig: inner}
-	if err := c.grant(ctx); err != nil {
-		return nil, err
-	}
-	result = &Crash{}
-	if err := c.steady(ctx, &result.Steady); err != nil {
-		return nil, fmt.Errorf("steady load: %w", err)
-	}
-	if err := c.full(ctx, &result.Backlog); err != nil {
-		return nil, fmt.Errorf("backlog: %w", err)
+// benchCrash measures what the protection against duplicates costs, and how long a start after a crash takes.
+// The side "off" has no right on the checkpoint tables, and Kafka denies its transactional id.
+func benchCrash(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	costs := newSheet("protection against duplicates on and off, at the same time over the same rows", colCPU, colCPUOfOff, colP99, colP99OfOff)
+	starts := newSheet(fmt.Sprintf("from the start after kill -9 to the first new event, with %d partitions", crashPartitions), colSeconds, colTail, colDuplicates)
+	sheets := []*Sheet{costs, starts}
+	c := &crashRig{rig: r, costs: costs}
+	if err := inOrder(c.grant, c.steady, c.full)(ctx); err != nil {
+		return sheets, nil, err
 	}
 	for n := range 2 * crashStarts {
-		s, err := c.restart(ctx, []string{behindCheckpoint, inTransaction}[n%2], n)
+		kind := []string{behindCheckpoint, inTransaction}[n%2]
+		v, err := c.restart(ctx, kind, n)
 		if err != nil {
-			return nil, fmt.Errorf("start: %w", err)
+			return sheets, nil, fmt.Errorf("start: %w", err)
 		}
-		result.Starts = append(result.Starts, s)
-		c.say("crash: %s, %s records of tail, %.2f s to the first new event, %d duplicates", s.Kind, number(float64(s.Tail), 0), s.Seconds, s.Duplicates)
+		starts.add("", kind, v)
 	}
-	return result, nil
+	return sheets, crashFloors(costs, starts), nil
+}
+
+func crashFloors(costs, starts *Sheet) []Floor {
+	duplicates := starts.stat("", behindCheckpoint, colDuplicates).Max + starts.stat("", inTransaction, colDuplicates).Max
+	return []Floor{
+		{Name: "CPU with crash protection against without, backlog", Limit: 1.03, Value: costs.relate(phaseBacklog, "on", "off", colCPU, colCPUOfOff)},
+		{Name: "CPU with crash protection against without, steady load", Limit: 1.03, Value: costs.relate(partSteady, "on", "off", colCPU, colCPUOfOff)},
+		{Name: "latency p99 with crash protection against without", Limit: 1.25, Value: costs.relate(partSteady, "on", "off", colP99, colP99OfOff)},
+		{Name: "slowest start after kill -9, small transactions", Limit: 2, Unit: " s", Value: highest(starts.stat("", behindCheckpoint, colSeconds))},
+		{Name: "duplicates after kill -9", Limit: 0, Value: once(duplicates)},
+	}
 }
 
 func role(side string) string { return "bench_" + side }
@@ -235,11 +141,7 @@ func (c *crashRig) pair(ctx context.Context, round int, phase string, before fun
 	if err := before(); err != nil {
 		return p, err
 	}
-	order := sides
-	if round%2 == 1 { // no variant always comes first
-		order[0], order[1] = order[1], order[0]
-	}
-	for _, side := range order {
+	for _, side := range turns(round, sides[:]) {
 		w, err := c.relay(ctx, side, p.names[side])
 		if err != nil {
 			return p, err
@@ -302,8 +204,7 @@ func (c *crashRig) end(ctx context.Context, p *pair) error {
 }
 
 // steady compares the two at a fixed rate.
-func (c *crashRig) steady(ctx context.Context, cost *Cost) error {
-	cpu, p99 := measured{}, measured{}
+func (c *crashRig) steady(ctx context.Context) error {
 	for round := range crashRounds {
 		p, err := c.pair(ctx, round, "steady", func() error { return nil })
 		defer p.close()
@@ -338,22 +239,18 @@ func (c *crashRig) steady(ctx context.Context, cost *Cost) error {
 			if err != nil {
 				return err
 			}
-			slices.Sort(waits)
-			cpu[side] = append(cpu[side], (after[side]-before[side])*1e6/float64(len(load.inserts)))
-			p99[side] = append(p99[side], percentile(waits, 99))
+			c.costs.add(partSteady, side, values{colCPU: (after[side] - before[side]) * 1e6 / float64(len(load.inserts)), colP99: p99Of(waits)})
 		}
 		c.say("crash: steady load, repetition %d: CPU %.2f s on, %.2f s off", round+1, after["on"]-before["on"], after["off"]-before["off"])
 		if err := c.end(ctx, p); err != nil {
 			return err
 		}
 	}
-	*cost = newCost(int(crashSteady.Seconds())*latencyRate, cpu, p99)
 	return nil
 }
 
 // full compares the two over a backlog.
-func (c *crashRig) full(ctx context.Context, cost *Cost) error {
-	cpu := measured{}
+func (c *crashRig) full(ctx context.Context) error {
 	for round := range crashRounds {
 		p, err := c.pair(ctx, round, "backlog", func() error {
 			_, err := c.fill(ctx, crashBacklog, rowsPerTx)
@@ -371,13 +268,12 @@ func (c *crashRig) full(ctx context.Context, cost *Cost) error {
 			return err
 		}
 		for _, side := range sides {
-			cpu[side] = append(cpu[side], used[side]*1e6/crashBacklog)
+			c.costs.add(phaseBacklog, side, values{colCPU: used[side] * 1e6 / crashBacklog})
 		}
 		c.say("crash: backlog, repetition %d: CPU %.2f s on, %.2f s off", round+1, used["on"], used["off"])
 		if err := errors.Join(p.check(ctx), c.end(ctx, p)); err != nil {
 			return err
 		}
 	}
-	*cost = newCost(crashBacklog, cpu, nil)
 	return nil
 }

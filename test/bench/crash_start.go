@@ -26,8 +26,8 @@ const (
 
 // restart kills a relay with a long tail, and starts the next one. That
 // has to fence, and to read the tail, before it can send anything new.
-func (c *crashRig) restart(ctx context.Context, kind string, n int) (Restart, error) {
-	s := Restart{Kind: kind, Partitions: crashPartitions}
+func (c *crashRig) restart(ctx context.Context, kind string, n int) (values, error) {
+	s := values{}
 	name := fmt.Sprintf("on_start_%d", n)
 	topicName, err := c.prepare(ctx, name, crashPartitions)
 	if err != nil {
@@ -76,16 +76,16 @@ func (c *crashRig) restart(ctx context.Context, kind string, n int) (Restart, er
 	if err := next.stop(ctx); err != nil {
 		return s, err
 	}
-	if err := c.compare(ctx, topicName, next.start, &s); err != nil {
+	if err := c.compare(ctx, topicName, next.start, s); err != nil {
 		return s, err
 	}
-	s.Tail -= int(from)
+	s[colTail] -= float64(from)
 	return s, errors.Join(c.dropSlots(ctx, "crash_"+name), topic.Delete(ctx, c.cluster.Addr(), topicName))
 }
 
 // compare reads what both relays have written. Which of them wrote a record is
 // told by its epoch: what the first one had sent can arrive after its end.
-func (c *crashRig) compare(ctx context.Context, topicName string, started time.Time, s *Restart) error {
+func (c *crashRig) compare(ctx context.Context, topicName string, started time.Time, s values) error {
 	ids := make(map[string]bool, crashRows)
 	records := map[int16]int{}
 	firsts := map[int16]time.Time{}
@@ -115,9 +115,9 @@ func (c *crashRig) compare(ctx context.Context, topicName string, started time.T
 	if older > newer {
 		older, newer = newer, older
 	}
-	s.Tail = records[older]
-	s.Duplicates = records[older] + records[newer] - len(ids)
-	s.Seconds = firsts[newer].Sub(started).Seconds()
+	s[colTail] = float64(records[older])
+	s[colDuplicates] = float64(records[older] + records[newer] - len(ids))
+	s[colSeconds] = firsts[newer].Sub(started).Seconds()
 	return nil
 }
 

@@ -45,7 +45,7 @@ func (r *rig) connector(slotName, topicName string, more map[string]string) (map
 
 // startDebezium starts a Connect worker with one connector, and notes the version for the report.
 func (r *rig) startDebezium(ctx context.Context, name string, config map[string]string) (*debezium.Process, error) {
-	r.debezium = debeziumVersion
+	r.machine.Debezium = debeziumVersion
 	return debezium.Start(ctx, debezium.Options{
 		Name:      name,
 		Connector: config,
@@ -69,12 +69,14 @@ func (r *rig) drainDebezium(ctx context.Context, j job, d *Drain, more map[strin
 	if err != nil {
 		return err
 	}
-	d.Start = time.Now()
 	p, err := r.startDebezium(ctx, j.slot, config)
 	if err != nil {
 		return err
 	}
 	err = func() error {
+		if d.Start, err = launchTime(p.PID()); err != nil { // after any download of its jars
+			return err
+		}
 		sender := r.watchSender(ctx, j.slot)
 		defer sender.seconds()
 		if d.First, err = r.offsets.await(ctx, name, 1, nil, 3*time.Millisecond); err != nil {
@@ -93,12 +95,5 @@ func (r *rig) drainDebezium(ctx context.Context, j job, d *Drain, more map[strin
 	if err = errors.Join(err, p.Close()); err != nil {
 		return err
 	}
-	n, err := r.offsets.count(ctx, name)
-	if err != nil {
-		return err
-	}
-	if n != int64(j.rows) {
-		return fmt.Errorf("%d records in the topic, want %d", n, j.rows)
-	}
-	return topic.Delete(ctx, r.cluster.Addr(), name)
+	return r.finishTopic(ctx, name, j.rows)
 }

@@ -21,10 +21,10 @@ import (
 
 // job is one drain to do.
 type job struct {
-	phase, consumer, slot string
-	rows, round           int
-	end                   string // WAL position after the backlog
-	dsn                   string // of a reader; empty: the direct connection
+	consumer, slot string
+	rows           int
+	end            string // WAL position after the backlog
+	dsn            string // of a reader; empty: the direct connection
 }
 
 // patience is how long a drain may take.
@@ -33,7 +33,7 @@ const patience = 3 * time.Minute
 func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 	j.dsn = cmp.Or(j.dsn, r.pg.DSN(database))
 	d := Drain{
-		Phase: j.phase, Consumer: j.consumer, Round: j.round, Rows: j.rows,
+		Consumer: j.consumer, Rows: j.rows,
 		CPU: nan(), WalSender: nan(), Peak: memory{nan(), nan()}, Mallocs: nan(), Requests: nan(),
 	}
 	for _, f := range formats {
@@ -52,8 +52,8 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		err = r.drainDiscard(ctx, j, &d, "-reader", "-dsn", r.pg.SocketDSN(database))
 	case byDiscard:
 		var more []string
-		if r.profile != "" {
-			more = []string{"-cpuprofile", r.profile}
+		if r.opt.profile != "" {
+			more = []string{"-cpuprofile", r.opt.profile}
 		}
 		err = r.drainDiscard(ctx, j, &d, more...)
 	case byKafka:
@@ -235,7 +235,7 @@ const partitions = 12
 
 // drainKafka runs the product. When the first and the last record are there is
 // asked of the broker.
-func (r *rig) drainKafka(ctx context.Context, j job, d *Drain, start func(topicName string) (*walpost, error)) error {
+func (r *rig) drainKafka(ctx context.Context, j job, d *Drain, start starter) error {
 	name := "bench." + j.slot
 	if err := r.offsets.create(ctx, topic.Spec{Name: name, Partitions: partitions}); err != nil {
 		return err
@@ -270,12 +270,17 @@ func (r *rig) drainKafka(ctx context.Context, j job, d *Drain, start func(topicN
 	if err := w.stop(ctx); err != nil {
 		return err
 	}
+	return r.finishTopic(ctx, name, j.rows)
+}
+
+// finishTopic checks that a topic has one record for each row, and deletes it.
+func (r *rig) finishTopic(ctx context.Context, name string, rows int) error {
 	n, err := r.offsets.count(ctx, name)
 	if err != nil {
 		return err
 	}
-	if n != int64(j.rows) {
-		return fmt.Errorf("%d records in the topic, want %d", n, j.rows)
+	if n != int64(rows) {
+		return fmt.Errorf("%d records in the topic, want %d", n, rows)
 	}
 	return topic.Delete(ctx, r.cluster.Addr(), name)
 }

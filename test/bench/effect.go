@@ -21,8 +21,8 @@ const (
 )
 
 var (
-	colP50Ratio = column{"p50_against_debezium", "p50 × Debezium", 2}
-	colP99Ratio = column{"p99_against_debezium", "p99 × Debezium", 2}
+	colP50Ratio = rangedCol("p50_against_debezium", "p50 × Debezium")
+	colP99Ratio = rangedCol("p99_against_debezium", "p99 × Debezium")
 )
 
 // effectBench is a run of -effect.
@@ -35,17 +35,17 @@ type effectBench struct {
 	written int // events of all turns
 }
 
-// effect measures the time from an insert to its committed effect, through walpost and through Debezium.
-func (r *rig) effect(ctx context.Context, opt options) (*Report, error) {
+// benchEffect measures the time from an insert to its committed effect, through walpost and through Debezium.
+func benchEffect(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := r.offsets.create(ctx, topic.Spec{Name: effectTopic, Partitions: partitions}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := r.exec(ctx, createEffectsSQL); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	b := &effectBench{rig: r, consumer: newEffectConsumer()}
 	title := fmt.Sprintf("from the insert to the consumer's committed effect, at %d events/s; %d rounds of %v",
-		effectRate, opt.runs, opt.latency)
+		effectRate, r.opt.runs, r.opt.latency)
 	sheet := newSheet(title, colP50, colP99, colP50Ratio, colP99Ratio)
 
 	group, running := errgroup.WithContext(ctx)
@@ -53,21 +53,21 @@ func (r *rig) effect(ctx context.Context, opt options) (*Report, error) {
 	group.Go(func() error { return b.consumer.run(consuming, r.pg.DSN(database), r.cluster.Addr()) })
 	group.Go(func() error {
 		defer stopConsumer()
-		return b.compareRelays(running, opt, sheet)
+		return b.compareRelays(running, sheet)
 	})
 	if err := group.Wait(); err != nil {
-		return nil, err
+		return []*Sheet{sheet}, nil, err
 	}
 	var faults int
 	if err := r.sql.QueryRow(ctx, countFaultyEffectsSQL).Scan(&faults); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &Report{Sheets: []*Sheet{sheet}, Floors: effectFloors(sheet, faults)}, nil
+	return []*Sheet{sheet}, effectFloors(sheet, faults), nil
 }
 
 // compareRelays warms both relays, and adds their alternating rounds to the sheet.
-func (b *effectBench) compareRelays(ctx context.Context, opt options, sheet *Sheet) error {
-	if opt.warmUp > 0 {
+func (b *effectBench) compareRelays(ctx context.Context, sheet *Sheet) error {
+	if b.opt.warmUp > 0 {
 		if _, err := b.measureTurn(ctx, byTuned, 2*latencyWarmUp, latencyRate); err != nil {
 			return fmt.Errorf("warm up Debezium: %w", err)
 		}
@@ -76,11 +76,10 @@ func (b *effectBench) compareRelays(ctx context.Context, opt options, sheet *She
 		}
 		b.say("warmed up")
 	}
-	relays := phase{consumers: []string{byKafka, byTuned}}
-	for round := range opt.runs {
+	for round := range b.opt.runs {
 		measured := map[string]values{}
-		for _, relay := range relays.order(round) {
-			v, err := b.measureTurn(ctx, relay, opt.latency, effectRate)
+		for _, relay := range turns(round, []string{byKafka, byTuned}) {
+			v, err := b.measureTurn(ctx, relay, b.opt.latency, effectRate)
 			if err != nil {
 				return fmt.Errorf("%s: %w", relay, err)
 			}
@@ -176,8 +175,8 @@ func addEffectRound(sheet *Sheet, own, theirs values) {
 
 func effectFloors(sheet *Sheet, faults int) []Floor {
 	return []Floor{
-		{Name: effectCase + ": p50 against tuned Debezium", Limit: 1, Value: sheet.median(effectCase, byKafka, colP50Ratio)},
-		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Value: sheet.median(effectCase, byKafka, colP99Ratio)},
-		{Name: "events without exactly one effect", Limit: 0, Value: new(float64(faults))},
+		{Name: effectCase + ": p50 against tuned Debezium", Limit: 1, Value: sheet.stat(effectCase, byKafka, colP50Ratio)},
+		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Value: sheet.stat(effectCase, byKafka, colP99Ratio)},
+		{Name: "events without exactly one effect", Limit: 0, Value: once(float64(faults))},
 	}
 }

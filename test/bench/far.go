@@ -48,7 +48,6 @@ func (l link) oneWay() time.Duration { return time.Duration(l.rtt) * time.Millis
 // farBench is a run of -far.
 type farBench struct {
 	*rig
-	opt    options
 	relays []string
 	// worker runs all of Debezium's connectors, one at a time, so that its JVM stays warm.
 	worker   *debezium.Process
@@ -58,36 +57,28 @@ type farBench struct {
 	drains, cpu, latencies, starts *Sheet
 }
 
-func (r *rig) far(ctx context.Context, opt options) (report *Report, err error) {
+func benchFar(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	f := &farBench{
-		rig: r, opt: opt, relays: []string{byKafka},
+		rig: r, relays: r.builds(),
 		drains: newSheet(fmt.Sprintf("backlog by round trip, from the first record to the last; with a distant Kafka for %v, at least %d round trips", drainWindow, drainTrips),
-			colRate, colOfLimit, colOfWhole, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory, colAnonymous),
+			colRate, colOfLimit, colCPU, colOfWhole, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory, colAnonymous),
 		cpu:       newSheet("CPU time during these drains, in µs per event", cpuColumns...),
 		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory, colAnonymous),
 		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory, colAnonymous),
 	}
-	if opt.other != "" {
-		f.relays = append(f.relays, byOther)
-	}
-	if opt.debezium {
+	if r.opt.debezium || r.opt.tuned {
 		f.relays = append(f.relays, byTuned)
 	}
-	defer func() {
-		if f.worker != nil {
-			err = errors.Join(err, f.worker.Close())
-		}
-	}()
-	for _, measure := range []func(context.Context) error{f.measureBacklogs, f.measureDistantPostgres, f.measureLatencies, f.measureStarts} {
-		if err := measure(ctx); err != nil {
-			return nil, err
-		}
+	err := inOrder(f.measureBacklogs, f.measureDistantPostgres, f.measureLatencies, f.measureStarts)(ctx)
+	if f.worker != nil {
+		err = errors.Join(err, f.worker.Close())
 	}
-	return sheetReport(f.floors(), f.drains, f.cpu, f.latencies, f.starts), nil
+	sheets := []*Sheet{f.drains, f.cpu, f.latencies, f.starts}
+	return sheets, floorsOfParts(f.floors(), sheets), err
 }
 
 func (f *farBench) floors() []Floor {
-	drain := func(l link, c column) *float64 { return f.drains.median(l.String(), byKafka, c) }
+	drain := func(l link, c column) *Stat { return f.drains.stat(l.String(), byKafka, c) }
 	floors := []Floor{
 		{Name: "backlog at 100 ms against fastest reader", Least: true, Limit: 0.5, Value: drain(link{rtt: 100}, colOfLimit)},
 		{Name: "backlog at 400 ms against what " + limitKey + " allows", Least: true, Limit: 0.8, Value: drain(link{rtt: 400}, colOfAllowed)},
@@ -96,10 +87,10 @@ func (f *farBench) floors() []Floor {
 		{Name: "3 brokers, TLS, SCRAM, zstd against tuned Debezium", Least: true, Limit: 5, Value: drain(secureLink, colOfDebezium)},
 	}
 	for _, l := range f.links(phaseLatency) {
-		floors = append(floors, Floor{Name: "median wait at " + l.String(), Limit: float64(l.rtt)/5 + 2, Unit: " ms", Value: f.latencies.median(l.String(), byKafka, colP50)})
+		floors = append(floors, Floor{Name: "median wait at " + l.String(), Limit: float64(l.rtt)/5 + 2, Unit: " ms", Value: f.latencies.stat(l.String(), byKafka, colP50)})
 	}
 	for _, name := range []string{firstStart, afterKill} {
-		floors = append(floors, Floor{Name: "round trips of the " + name, Limit: 40, Value: f.starts.median(name, byKafka, colRoundTrips)})
+		floors = append(floors, Floor{Name: "round trips of the " + name, Limit: 40, Value: f.starts.stat(name, byKafka, colRoundTrips)})
 	}
 	return floors
 }
@@ -124,11 +115,7 @@ func (f *farBench) setDelay(oneWay time.Duration) {
 func (f *farBench) trial(ctx context.Context, l link, createSlot func(context.Context, string) error, run func(name string) error) error {
 	f.trials++
 	name := fmt.Sprintf("far_%s_%dms_%d", l.part, l.rtt, f.trials)
-	// A relay that found the checkpoints of earlier trials would examine them and scan their topics.
-	if err := f.exec(ctx, "truncate walpost.checkpoint, walpost.checkpoint_offset"); err != nil {
-		return err
-	}
-	if err := errors.Join(createSlot(ctx, name), f.offsets.create(ctx, timedTopic(name, l.partitions))); err != nil {
+	if err := errors.Join(f.forgetRelays(ctx), createSlot(ctx, name), f.offsets.create(ctx, timedTopic(name, l.partitions))); err != nil {
 		return err
 	}
 	if l.part == partPostgres {

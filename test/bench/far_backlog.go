@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 )
@@ -31,31 +29,16 @@ const (
 )
 
 var (
-	colRate       = column{"rows_per_s", "rows/s", 0}
-	colOfReceiver = column{key: "against_pg_recvlogical"}
-	colOfLimit    = column{"against_limit", "× fastest reader", 2}
-	colWholeRate  = column{key: "rows_per_s_whole"}
-	colOfWhole    = column{"against_limit_whole", "… starts included", 2}
-	colOfLoopback = column{"against_loopback", "× own rate at 0 ms", 2}
-	colOfDebezium = column{"against_debezium", "× Debezium", 1}
-	colOfOther    = column{"against_other_build", "× other build", 2}
-	colOfAllowed  = column{"against_in_flight_limit", "× in-flight limit", 2}
+	colRate       = col("rows_per_s", "rows/s, once started", 0)
+	colOfLimit    = rangedCol("against_limit", "× fastest reader")
+	colWholeRate  = col("rows_per_s_whole", "rows/s, start included", 0)
+	colOfWhole    = rangedCol("against_limit_whole", "… starts included")
+	colOfLoopback = rangedCol("against_loopback", "× own rate at 0 ms")
+	colOfDebezium = rangedCol("against_debezium", "× Debezium")
+	colOfOther    = rangedCol("against_other_build", "× other build")
+	colOfAllowed  = rangedCol("against_in_flight_limit", "× in-flight limit")
 	colNamesLimit = column{key: "status_names_limit"}
 )
-
-// copyBacklogSlot creates a slot that has the whole backlog before it.
-func (r *rig) copyBacklogSlot(ctx context.Context, name string) error {
-	_, err := r.sql.Exec(ctx, "select pg_copy_logical_replication_slot($1, $2)", backlogSlot, name)
-	return err
-}
-
-// writeBacklog replaces the backlog of backlogSlot, and returns the WAL position after it.
-func (f *farBench) writeBacklog(ctx context.Context, perTx int) (end string, err error) {
-	if err := errors.Join(f.dropSlots(ctx, backlogSlot), f.createSlot(ctx, backlogSlot)); err != nil {
-		return "", err
-	}
-	return f.fill(ctx, f.opt.events, perTx)
-}
 
 func (f *farBench) measureBacklogs(ctx context.Context) error {
 	links := f.links(phaseBacklog)
@@ -65,7 +48,7 @@ func (f *farBench) measureBacklogs(ctx context.Context) error {
 	if len(links) == 0 && !f.opt.wants(partSecure) {
 		return nil
 	}
-	end, err := f.writeBacklog(ctx, rowsPerTx)
+	end, err := f.writeBacklog(ctx, f.opt.events, rowsPerTx)
 	if err != nil {
 		return err
 	}
@@ -100,31 +83,29 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 			return err
 		}
 	}
-	for range f.opt.runs {
+	for round := range f.opt.runs {
 		var readers readerRates
 		own := map[link]float64{}
 		for i, l := range links {
 			if i == 0 || l.part == partPostgres { // a delay to Kafka does not affect the readers
 				var err error
-				if readers, err = f.measureReaders(ctx, end, l); err != nil {
+				if readers, err = f.measureReaders(ctx, end, l, round); err != nil {
 					return err
 				}
 			}
 			rates := map[string]float64{byTuned: nan(), byOther: nan()}
-			for _, relay := range f.relays {
+			for _, relay := range turns(round, f.relays) {
 				v, err := f.drainOver(ctx, l, relay, l.window())
 				if err != nil {
 					return err
 				}
 				rates[relay] = v[colRate]
 				v[colOfLimit] = v[colRate] / readers.limit
-				v[colOfReceiver] = v[colRate] / readers.receiver
 				if whole, measured := v[colWholeRate]; measured {
 					v[colOfWhole] = whole / readers.wholeLimit
 				}
-				if relay != byTuned {
-					f.cpu.add(l.String(), relay, v.extract(cpuColumns))
-				}
+				v[colCPU] = v[colRelayCPU]
+				f.cpu.add(l.String(), relay, v.extract(cpuColumns))
 				f.drains.add(l.String(), relay, v)
 			}
 			own[l] = rates[byKafka]
@@ -140,9 +121,9 @@ func (f *farBench) drainRounds(ctx context.Context, end string, links ...link) e
 }
 
 // warmBrokers repeats a drain until the brokers' JIT compilers use less than a twentieth of the
-// machine, or for two minutes. Three JVMs on few cores need far more than one backlog for that.
+// machine, or for 40 s per broker. Three JVMs on few cores need far more than one backlog for that.
 func (f *farBench) warmBrokers(ctx context.Context, l link) error {
-	deadline := time.Now().Add(2 * time.Minute)
+	deadline := time.Now().Add(time.Duration(f.cluster.Len()) * 40 * time.Second)
 	for time.Now().Before(deadline) {
 		v, err := f.drainOver(ctx, l, byKafka, warmUpWindow)
 		if err != nil {
@@ -166,12 +147,12 @@ func (l link) window() time.Duration {
 
 // readerRates are the rows per second that the relays are compared with.
 type readerRates struct {
-	limit, receiver float64 // of the fastest reader and of pg_recvlogical, from the first row
-	wholeLimit      float64 // of the fastest reader, from its start
+	limit      float64 // of the fastest reader, from the first row
+	wholeLimit float64 // of the fastest reader, from its start
 }
 
 // measureReaders lets each reader drain the backlog. They reach PostgreSQL as the link's relays do.
-func (f *farBench) measureReaders(ctx context.Context, end string, l link) (rates readerRates, err error) {
+func (f *farBench) measureReaders(ctx context.Context, end string, l link, round int) (rates readerRates, err error) {
 	const name = "far_limit"
 	label := "no Kafka"
 	readers := f.readers()
@@ -180,21 +161,14 @@ func (f *farBench) measureReaders(ctx context.Context, end string, l link) (rate
 		readers = slices.DeleteFunc(readers, func(reader string) bool { return reader == byUnix }) // it would bypass the proxy
 		f.postgres.Delay(l.oneWay())
 	}
-	for _, reader := range readers {
-		if err := f.copyBacklogSlot(ctx, name); err != nil {
+	for _, reader := range turns(round, readers) {
+		d, err := f.drainCopy(ctx, job{consumer: reader, slot: name, rows: f.opt.events, end: end, dsn: f.dsnOver(l)})
+		if err != nil {
 			return rates, err
 		}
-		d, err := f.drain(ctx, job{consumer: reader, slot: name, rows: f.opt.events, end: end, dsn: f.dsnOver(l)})
-		if err = errors.Join(err, f.dropSlots(ctx, name)); err != nil {
-			return rates, err
-		}
-		f.say("backlog, %s: %s: %s rows/s", label, reader, number(d.rate(), 0))
-		f.drains.add(label, reader, values{colRate: d.rate(), colWholeRate: d.wholeRate()}.withMemory(d.Peak))
+		f.drains.add(label, reader, values{colRate: d.rate(), colWholeRate: d.wholeRate(), colCPU: d.cpuMicros()}.withMemory(d.Peak))
 		rates.limit = max(rates.limit, d.rate())
 		rates.wholeLimit = max(rates.wholeLimit, d.wholeRate())
-		if reader == byReceiver {
-			rates.receiver = d.rate()
-		}
 	}
 	return rates, nil
 }
@@ -217,12 +191,12 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 		return nil, err
 	}
 	var skipped int64
-	var cpuBefore values
 	if w == nil {
-		skipped, first, err = f.awaitRampUp(ctx, name, first)
-	} else {
-		cpuBefore, err = f.sampleCPU(ctx, name, w)
+		if skipped, first, err = f.awaitRampUp(ctx, name, first); err != nil {
+			return nil, err
+		}
 	}
+	cpuBefore, err := f.sampleCPU(ctx, name, w)
 	if err != nil {
 		return nil, err
 	}
@@ -244,14 +218,12 @@ func (f *farBench) watchDrain(ctx context.Context, l link, name string, w *walpo
 		elapsed = time.Since(first)
 	}
 	v := values{colRate: float64(records-skipped) / elapsed.Seconds()}
-	if w != nil {
-		cpuAfter, err := f.sampleCPU(ctx, name, w)
-		if err != nil {
-			return nil, err
-		}
-		for _, c := range cpuColumns {
-			v[c] = (cpuAfter[c] - cpuBefore[c]) * 1e6 / float64(records)
-		}
+	cpuAfter, err := f.sampleCPU(ctx, name, w)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range cpuColumns {
+		v[c] = (cpuAfter[c] - cpuBefore[c]) * 1e6 / float64(records-skipped)
 	}
 	if l.part == partPostgres { // the in-flight limit concerns the way to Kafka
 		if w != nil {
@@ -297,12 +269,8 @@ type inFlightLimit struct {
 }
 
 func (l *inFlightLimit) sample(ctx context.Context, w *walpost) error {
-	text, err := w.get(ctx, "/status.json")
+	s, err := w.status(ctx)
 	if err != nil {
-		return err
-	}
-	var s admin.Status
-	if err := json.Unmarshal(text, &s); err != nil {
 		return err
 	}
 	if in := s.InFlight; in.Bytes > in.LimitBytes/2 { // with less, partly filled blocks distort the charge

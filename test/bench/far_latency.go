@@ -18,9 +18,9 @@ func (f *farBench) measureLatencies(ctx context.Context) error {
 			return err
 		}
 	}
-	for range f.opt.runs {
+	for round := range f.opt.runs {
 		for _, l := range links {
-			for _, relay := range f.relays {
+			for _, relay := range turns(round, f.relays) {
 				v, err := f.latencyOver(ctx, l, relay, f.opt.latency)
 				if err != nil {
 					return err

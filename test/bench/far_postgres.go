@@ -21,7 +21,7 @@ func (f *farBench) measureDistantPostgres(ctx context.Context) error {
 		return err
 	}
 	defer f.postgres.Close()
-	end, err := f.writeBacklog(ctx, 1)
+	end, err := f.writeBacklog(ctx, f.opt.events, 1)
 	if err != nil {
 		return err
 	}

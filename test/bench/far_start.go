@@ -26,9 +26,9 @@ const (
 )
 
 var (
-	colMillis     = column{"ms", "ms", 0}
-	colNearMillis = column{"ms_without_delay", "ms without delay", 0}
-	colRoundTrips = column{"round_trips", "round trips", 1}
+	colMillis     = col("ms", "ms", 0)
+	colNearMillis = col("ms_without_delay", "ms without delay", 0)
+	colRoundTrips = col("round_trips", "round trips", 1)
 )
 
 func (f *farBench) measureStarts(ctx context.Context) error {

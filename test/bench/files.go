@@ -19,32 +19,29 @@ alter publication ` + publication + ` set table outbox_events`
 // otherName returns the name of the drain in which the binary of -other runs the file.
 func (f format) otherName() string { return "other build of " + f.walpost }
 
-// files compares the two builds with each connector file, on one table and on 100 partitions.
-func (r *rig) files(ctx context.Context, opt options) (*Report, error) {
+// benchFiles compares the two builds with each connector file, on one table and on 100 partitions.
+func benchFiles(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	var relays []string
 	for _, f := range formats {
 		relays = append(relays, f.walpost, f.otherName())
 	}
-	if opt.warmUp > 0 {
-		if _, err := r.backlog(ctx, phase{"warmup", opt.warmUp, rowsPerTx, 1, []string{byText}}); err != nil {
-			return nil, err
-		}
-	}
-	report := &Report{}
+	means := newMeansSheet()
+	var sheets []*Sheet
+	var floors []Floor
 	for _, layout := range []struct{ name, sql string }{{"table", ""}, {"partitions", partitionOutboxSQL}} {
 		if err := r.exec(ctx, layout.sql); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		drains, err := r.backlog(ctx, phase{layout.name, opt.events, rowsPerTx, opt.runs, relays})
+		drains, err := r.backlog(ctx, phase{layout.name, r.opt.events, rowsPerTx, r.opt.runs, relays})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, f := range formats {
-			paired := pairDrains(drains, layout.name, f.walpost, f.otherName())
-			paired.Phase = fmt.Sprintf("%s, %s", layout.name, f.walpost)
-			report.Other = append(report.Other, paired)
-			report.Floors = append(report.Floors, Floor{Name: paired.Phase + ": CPU against the other build", Limit: 1.05, Value: &paired.CPU.Mean})
+			compareBuilds(drains, means, layout.name, f.walpost, f.otherName())
+			name := fmt.Sprintf("%s, %s: CPU against the other build", layout.name, f.walpost)
+			floors = append(floors, Floor{Name: name, Limit: 1.05, Value: means.stat(layout.name, f.walpost, colCPUMean)})
 		}
+		sheets = append(sheets, drains)
 	}
-	return report, nil
+	return append(sheets, means), floors, nil
 }

@@ -19,39 +19,57 @@ func expectMissed(t *testing.T, floors []Floor, want ...string) {
 	}
 }
 
-func TestHeadlineIsJudgedWithoutConnectorFiles(t *testing.T) {
+func TestDrainFloors(t *testing.T) {
 	t.Parallel()
-	floorsAt := func(ratio float64) []Floor {
-		drains := []Drain{drainOf(phaseSingle, byReader, 0, ratio-0.1), drainOf(phaseSingle, byKafka, 0, 0.9)}
-		return newReport(Machine{}, drains, nil, nil).Floors
+	for _, c := range []struct {
+		phase, consumer string
+		column          column
+		good, bad       float64
+	}{
+		{phaseSingle, byKafka, colOfLimit, 0.95, 0.94},
+		{phaseSingle, byKafka, colOfLimit, 1, nan()},
+		{phaseSingle, byText, colOfLimit, 0.9, 0.89},
+		{phaseSingle, byAvro, colOfLimit, 0.9, 0.89},
+		{phaseSingle, byExpandedJSON, colOfLimit, 0.9, 0.89},
+		{phaseSingle, byExpandedAvro, colOfLimit, 0.9, 0.89},
+		{phaseSingle, byCloudEvents, colOfLimit, 0.55, 0.54},
+		{phaseSingle, byText, colCPURatio, 1.3, 1.31},
+		{phaseSingle, byExpandedJSON, colAllocs, 3, 3.1},
+		{phaseBacklog, byExpandedAvro, colCPURatio, 2.5, 2.51},
+		{phaseBacklog, byAvro, colAllocs, 1, 1.1},
+		{phaseBacklog, byAvro, colMemory, 50, 51},
+		{phaseBacklog, byText, colOfLimit, 0.55, 0.54},
+		{phaseBacklog, byDiscard, colOfLimit, 0.45, 0.44},
+		{phaseBacklog, byKafka, colCPU, 12, 12.1},
+		{phaseBig, byKafka, colMemory, 80, 80.1},
+	} {
+		floorsAt := func(value float64) []Floor {
+			sheet, v := newSheet(""), values{colOfLimit: 1, colCPURatio: 1, colAllocs: 0, colMemory: 40}
+			v[c.column] = value
+			sheet.add("", c.consumer, v)
+			return drainFloors(c.phase, sheet)
+		}
+		expectMissed(t, floorsAt(c.good))
+		expectMissed(t, floorsAt(c.bad), c.consumer+": "+c.column.heading)
 	}
-	expectMissed(t, floorsAt(0.91))
-	expectMissed(t, floorsAt(0.89), "single rows: rate against fastest reader")
 }
 
-func TestEachFormatIsJudgedAloneInEitherPhase(t *testing.T) {
+func TestCrashFloorsTakeTheWorstStart(t *testing.T) {
 	t.Parallel()
-	for phase, prefix := range map[string]string{phaseBacklog: "", phaseSingle: "single rows, "} {
-		for _, format := range append(formatDrainers(false), byCloudEvents) {
-			bad := drainOf(phase, format, 0, 3)
-			bad.CPU *= 3
-			bad.Mallocs *= 7
-			bad.Peak.resident = 51e6
-			name := prefix + format + ": "
-			want := []string{name + "rate against fastest reader"}
-			if format != byCloudEvents {
-				want = append(want, name+"CPU against own routing", name+"allocations per event", name+"peak RSS")
-			}
-			drains := []Drain{drainOf(phase, byReader, 0, 1), drainOf(phase, byKafka, 0, 1), bad}
-			expectMissed(t, newReport(Machine{}, drains, nil, nil).Floors, want...)
+	for excess, want := range []int{0, 5} {
+		sheet, more := newSheet(""), float64(excess)
+		for _, name := range []string{phaseBacklog, partSteady} {
+			sheet.add(name, "off", values{colCPU: 100, colP99: 100})
+			sheet.add(name, "on", values{colCPU: 103 + more, colP99: 125 + more})
+		}
+		for _, worse := range []float64{0, more, 0} {
+			sheet.add("", behindCheckpoint, values{colSeconds: 2 + worse, colDuplicates: 0})
+			sheet.add("", inTransaction, values{colSeconds: 9, colDuplicates: worse})
+		}
+		if missed := slices.DeleteFunc(crashFloors(sheet, sheet), func(f Floor) bool { return !f.missed() }); len(missed) != want {
+			t.Errorf("missed %v, want %d floors", missed, want)
 		}
 	}
-}
-
-func TestLatencyIsJudgedAtLowerRates(t *testing.T) {
-	t.Parallel()
-	report := &Report{Latencies: []*Latency{{Rate: 200, P99: 20}, {Rate: 500, P99: 21}}}
-	expectMissed(t, checkFloors(report), "latency p99 at 500 events/s")
 }
 
 func TestMemoryIsJudgedWithAndWithoutStreaming(t *testing.T) {
@@ -59,6 +77,6 @@ func TestMemoryIsJudgedWithAndWithoutStreaming(t *testing.T) {
 	for _, relay := range []string{byKafka, byProtocol1, byFallback} {
 		sheet := newSheet("")
 		sheet.add("1 GB", relay, values{colMemory: 51})
-		expectMissed(t, sheetReport(nil, sheet).Floors, "peak RSS, highest row")
+		expectMissed(t, floorsOfParts(nil, []*Sheet{sheet}), "peak RSS, highest row")
 	}
 }

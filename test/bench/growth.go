@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -21,17 +20,6 @@ type point struct {
 	types      int // aggregate types, each of which has its topic
 	partitions int // of each topic
 	schemas    int // tenants, each with an outbox table; zero: there is one table
-}
-
-// Growth is what an event costs at a point.
-type Growth struct {
-	Axis      string  `json:"axis"`
-	Rows      int     `json:"rows"`
-	CPUMicros float64 `json:"cpu_us_per_event"`
-	Allocs    float64 `json:"allocs_per_event"`
-	PeakRSSMB float64 `json:"peak_rss_mb"`
-	AnonMB    float64 `json:"peak_anonymous_mb"`
-	Rate      float64 `json:"rows_per_s_whole"`
 }
 
 // points of -growth. The rows are so many that the start does not count.
@@ -56,21 +44,21 @@ func points() []point {
 	return list
 }
 
-// growth drains a backlog at each point, the product alone.
-func (r *rig) growth(ctx context.Context) ([]Growth, error) {
-	var list []Growth
+// benchGrowth lets walpost drain a backlog at each point.
+func benchGrowth(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	sheet := newSheet("unless stated: 100,000 rows of about 300 bytes, 100 per transaction, 10,000 aggregates, one topic of 12 partitions",
+		colWholeRate, colCPU, colAllocs, colMemory, colAnonymous)
 	for i, p := range points() {
-		g, err := r.grow(ctx, fmt.Sprintf("bench_growth_%d", i), p)
+		v, err := r.grow(ctx, fmt.Sprintf("bench_growth_%d", i), p)
 		if err != nil {
-			return nil, fmt.Errorf("growth, %s: %w", p.axis, err)
+			return []*Sheet{sheet}, nil, fmt.Errorf("%s: %w", p.axis, err)
 		}
-		r.say("%s: CPU %.2f µs per event, %.1f MB", p.axis, g.CPUMicros, g.PeakRSSMB)
-		list = append(list, g)
+		sheet.add(p.axis, number(float64(p.rows), 0)+" rows", v)
 	}
-	return list, nil
+	return []*Sheet{sheet}, nil, nil
 }
 
-func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err error) {
+func (r *rig) grow(ctx context.Context, name string, p point) (g values, err error) {
 	var flags []string
 	if p.schemas > 0 {
 		if flags, err = r.createTenants(ctx, name, p.schemas); err != nil {
@@ -124,9 +112,7 @@ func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err err
 			return g, err
 		}
 	}
-	return Growth{
-		Axis: p.axis, Rows: p.rows, CPUMicros: d.cpuMicros(), Allocs: d.allocs(), PeakRSSMB: d.rssMB(), AnonMB: d.anonMB(), Rate: d.wholeRate(),
-	}, r.dropSlots(ctx, name)
+	return d.values(), r.dropSlots(ctx, name)
 }
 
 // createTenants creates the schemas tenant_0 and following, and a publication of their outbox tables. Those of an earlier
@@ -139,16 +125,4 @@ func (r *rig) createTenants(ctx context.Context, name string, schemas int) ([]st
 			fmt.Sprintf("alter publication %s add table tenant_%d.outbox_events", name, i))
 	}
 	return []string{"--publication", name, "--table", "tenant_*.outbox_events"}, r.exec(ctx, statements...)
-}
-
-func printGrowth(w io.Writer, list []Growth) error {
-	if _, err := fmt.Fprintln(w, "\ngrowth: walpost into Kafka; otherwise 100,000 rows, 100 per transaction, 10,000 aggregates, about 300 bytes, one topic of 12 partitions"); err != nil {
-		return err
-	}
-	t := table{}
-	t.add("", "rows drained", "CPU µs/event", "allocs/event", "peak RSS MB", "rows/s")
-	for _, g := range list {
-		t.add(g.Axis, number(float64(g.Rows), 0), number(g.CPUMicros, 2), number(g.Allocs, 2), number(g.PeakRSSMB, 1), number(g.Rate, 0))
-	}
-	return t.print(w)
 }

@@ -25,39 +25,35 @@ const (
 )
 
 var (
-	colPause      = column{"pause_s", "longest wait s", 2}
-	colDuplicates = column{"duplicates", "duplicates", 0}
+	colPause      = rangedCol("pause_s", "longest wait s")
+	colDuplicates = col("duplicates", "duplicates", 0)
 )
 
-// handover measures the longest wait of an event when a standby replaces the active relay, and when Debezium's task restarts.
-func (r *rig) handover(ctx context.Context, opt options) (*Report, error) {
-	sheet := newSheet(fmt.Sprintf("handover at %d events/s; %d rounds", handoverRate, opt.runs), colPause, colDuplicates)
-	builds := phase{consumers: []string{byKafka}}
-	if opt.other != "" {
-		builds.consumers = append(builds.consumers, byOther)
-	}
+// benchHandover measures the longest wait of an event when a standby replaces the active relay, and when Debezium's task restarts.
+func benchHandover(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	sheet := newSheet(fmt.Sprintf("handover at %d events/s; %d rounds", handoverRate, r.opt.runs), colPause, colDuplicates)
 	signals := map[string]syscall.Signal{caseTerm: syscall.SIGTERM, caseKill: syscall.SIGKILL}
-	for round := range opt.runs {
+	for round := range r.opt.runs {
 		for _, name := range []string{caseTerm, caseKill} {
-			for _, build := range builds.order(round) {
-				measured, err := r.replaceRelay(ctx, build, signals[name], interruptionDelay(round, opt.runs))
+			for _, build := range turns(round, r.builds()) {
+				measured, err := r.replaceRelay(ctx, build, signals[name], interruptionDelay(round, r.opt.runs))
 				if err != nil {
-					return nil, fmt.Errorf("%s, %s: %w", name, build, err)
+					return []*Sheet{sheet}, nil, fmt.Errorf("%s, %s: %w", name, build, err)
 				}
 				r.say("round %d: %s, %s: %.2f s", round+1, name, build, measured[colPause])
 				sheet.add(name, build, measured)
 			}
 		}
 	}
-	if err := r.restartTasks(ctx, opt.runs, sheet); err != nil {
-		return nil, fmt.Errorf("%s: %w", caseRestart, err)
+	if err := r.restartTasks(ctx, r.opt.runs, sheet); err != nil {
+		return []*Sheet{sheet}, nil, fmt.Errorf("%s: %w", caseRestart, err)
 	}
 	duplicates := func(name string) float64 { return sheet.row(name, byKafka).Values[colDuplicates.key].Max }
-	return &Report{Sheets: []*Sheet{sheet}, Floors: []Floor{
-		{Name: "longest wait after SIGTERM", Limit: 0.5, Unit: " s", Value: sheet.median(caseTerm, byKafka, colPause)},
-		{Name: "longest wait after SIGKILL", Limit: 1.5, Unit: " s", Value: sheet.median(caseKill, byKafka, colPause)},
-		{Name: "duplicates in a handover", Limit: 0, Value: new(duplicates(caseTerm) + duplicates(caseKill))},
-	}}, nil
+	return []*Sheet{sheet}, []Floor{
+		{Name: "longest wait after SIGTERM", Limit: 0.5, Unit: " s", Value: sheet.stat(caseTerm, byKafka, colPause)},
+		{Name: "longest wait after SIGKILL", Limit: 1.5, Unit: " s", Value: sheet.stat(caseKill, byKafka, colPause)},
+		{Name: "duplicates in a handover", Limit: 0, Value: once(duplicates(caseTerm) + duplicates(caseKill))},
+	}, nil
 }
 
 // interruptionDelay spreads the rounds' interruptions over a second, so that they meet a relay's timers at different points.

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,31 +16,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// Latency is what an event waits between commit and Kafka at a steady rate: of
-// single-row transactions up to 1,000 a second, of 1,000 larger ones above.
-//
-// It begins with the server's commit timestamp, which is taken before the commit
-// record is flushed to disk, and ends with the broker's append time. Both clocks
-// are this machine's. The append time is cut to a millisecond by Kafka; half a
-// millisecond is added, so a single value is right to ± 0.5 ms.
-type Latency struct {
-	Rate       int     `json:"events_per_s"`
-	Seconds    float64 `json:"seconds"`
-	Events     int     `json:"events"`
-	P50        float64 `json:"p50_ms"`
-	P95        float64 `json:"p95_ms"`
-	P99        float64 `json:"p99_ms"`
-	Max        float64 `json:"max_ms"`
-	InsertP50  float64 `json:"insert_p50_ms"` // what the application's own insert took
-	InsertP99  float64 `json:"insert_p99_ms"`
-	Slip       float64 `json:"schedule_slip_max_ms"` // how late the load was at worst
-	CPUPercent float64 `json:"relay_cpu_percent"`    // of one core
-	// ReaderCPU is pg_recvlogical's at the same rate, which only reads; null if there
-	// is none.
-	ReaderCPU *float64 `json:"reader_cpu_percent,omitempty"`
-	PeakRSSMB float64  `json:"peak_rss_mb"`
-	AnonMB    float64  `json:"peak_anonymous_mb"`
-}
+var (
+	colP95       = col("p95_ms", "p95 ms", 1)
+	colInsertP50 = col("insert_p50_ms", "insert p50 ms", 2)
+	colInsertP99 = col("insert_p99_ms", "insert p99 ms", 2)
+	colSlip      = col("schedule_slip_max_ms", "load late by ms", 1)
+	colCore      = col("cpu_percent", "CPU % of a core", 1)
+)
 
 const (
 	latencyRate     = 1000 // events a second, and transactions a second at most
@@ -52,53 +31,40 @@ const (
 	readerTime      = 10 * time.Second
 )
 
-func (l *Latency) print(w io.Writer) error {
-	if _, err := fmt.Fprintf(w, "\nlatency at %s events/s in transactions of %d from %d sessions for %.0f s, server's commit timestamp to broker's append time (same clock, ± 0.5 ms)\n",
-		number(float64(l.Rate), 0), rowsOf(l.Rate), latencySessions, l.Seconds); err != nil {
-		return err
-	}
-	t := table{}
-	t.add("events", "p50 ms", "p95 ms", "p99 ms", "max ms", "insert p50 ms", "insert p99 ms", "load late by ms", "relay CPU % of a core", "pg_recvlogical CPU %", "peak RSS MB")
-	t.add(number(float64(l.Events), 0), number(l.P50, 1), number(l.P95, 1), number(l.P99, 1), number(l.Max, 1),
-		number(l.InsertP50, 1), number(l.InsertP99, 1), number(l.Slip, 1), number(l.CPUPercent, 1), optional(l.ReaderCPU, 1), number(l.PeakRSSMB, 1))
-	return t.print(w)
-}
-
-// parseRates reads a list of rates.
-func parseRates(list string) (rates []int, err error) {
-	for text := range strings.SplitSeq(list, ",") {
-		rate, err := strconv.Atoi(text)
-		if err != nil || rate < 1 || rate > latencyRate && rate%latencyRate != 0 {
-			return nil, fmt.Errorf("%q is not a rate: it is 1 to %d, or a multiple of that", text, latencyRate)
-		}
-		if slices.Contains(rates, rate) {
-			return nil, fmt.Errorf("%d comes twice", rate)
-		}
-		rates = append(rates, rate)
-	}
-	return rates, nil
-}
-
 // rowsOf is how many rows a transaction has at a rate.
 func rowsOf(rate int) int { return max(rate/latencyRate, 1) }
 
-func (r *rig) latency(ctx context.Context, duration time.Duration, rate int) (*Latency, error) {
-	slotName := fmt.Sprintf("bench_latency_%d", rate)
-	topicName := fmt.Sprintf("bench.latency.%d", rate)
-	measured := fmt.Sprintf("Measured%d", rate)
-	if err := r.createSlot(ctx, slotName); err != nil {
-		return nil, err
+// benchLatency measures from the server's commit timestamp, which precedes the flush to disk, to the broker's
+// append time. Kafka truncates that to a millisecond, so half a millisecond is added.
+func benchLatency(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	sheet := newSheet(fmt.Sprintf("commit to append (± 0.5 ms) for %v, at up to %d transactions/s", r.opt.latency, latencyRate),
+		colP50, colP95, colP99, colMax, colInsertP50, colInsertP99, colSlip, colCore, colMemory, colAnonymous)
+	var floors []Floor
+	for _, rate := range r.opt.rates {
+		name, label := fmt.Sprint("bench_latency_", rate), fmt.Sprint(rate, " events/s")
+		if err := r.createSlot(ctx, name); err != nil {
+			return nil, nil, err
+		}
+		v, err := r.steady(ctx, name, rate, func(name string) (*walpost, error) { return r.startWalpost(ctx, name, name) })
+		if err = errors.Join(err, r.dropSlots(ctx, name)); err != nil {
+			return nil, nil, err
+		}
+		sheet.add(label, byKafka, v)
+		if rate <= latencyRate {
+			floors = append(floors, Floor{Name: "latency p99 at " + label, Limit: 20, Unit: " ms", Value: once(v[colP99])})
+		}
+		if r.receiver != "" {
+			if v, err = r.readerCPU(ctx, rate); err != nil {
+				return nil, nil, err
+			}
+			sheet.add(label, byReceiver, v)
+		}
 	}
-	l, err := r.steady(ctx, topicName, measured, duration, rate, func() (*walpost, error) { return r.startWalpost(ctx, slotName, topicName) })
-	if err != nil {
-		return nil, err
-	}
-	if err := r.dropSlots(ctx, slotName); err != nil {
-		return nil, err
-	}
-	l.ReaderCPU, err = r.readerCPU(ctx, rate)
-	return l, err
+	return []*Sheet{sheet}, floors, nil
 }
+
+// starter starts a relay that publishes to a topic.
+type starter func(topicName string) (*walpost, error)
 
 // timedTopic is a topic whose records have the broker's append time.
 func timedTopic(name string, partitions int) topic.Spec {
@@ -106,11 +72,11 @@ func timedTopic(name string, partitions int) topic.Spec {
 }
 
 // steady measures a relay that start makes.
-func (r *rig) steady(ctx context.Context, topicName, measured string, duration time.Duration, rate int, start func() (*walpost, error)) (*Latency, error) {
+func (r *rig) steady(ctx context.Context, topicName string, rate int, start starter) (values, error) {
 	if err := r.offsets.create(ctx, timedTopic(topicName, partitions)); err != nil {
 		return nil, err
 	}
-	w, err := start()
+	w, err := start(topicName)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +90,7 @@ func (r *rig) steady(ctx context.Context, topicName, measured string, duration t
 		return nil, err
 	}
 	begun := time.Now()
-	load, err := r.load(ctx, measured, duration, rate)
+	load, err := r.load(ctx, topicName, r.opt.latency, rate)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +108,7 @@ func (r *rig) steady(ctx context.Context, topicName, measured string, duration t
 	if err := w.stop(ctx); err != nil {
 		return nil, err
 	}
-	waits, err := r.waits(ctx, topicName, measured)
+	waits, err := r.waits(ctx, topicName, topicName)
 	if err != nil {
 		return nil, err
 	}
@@ -151,20 +117,16 @@ func (r *rig) steady(ctx context.Context, topicName, measured string, duration t
 	}
 	slices.Sort(waits)
 	slices.Sort(load.inserts)
-	return &Latency{
-		Rate: rate, Seconds: seconds, Events: len(waits),
-		P50: percentile(waits, 50), P95: percentile(waits, 95), P99: percentile(waits, 99), Max: waits[len(waits)-1],
-		InsertP50: percentile(load.inserts, 50), InsertP99: percentile(load.inserts, 99), Slip: load.slip,
-		CPUPercent: (d.CPU - before) / seconds * 100, PeakRSSMB: d.rssMB(), AnonMB: d.anonMB(),
-	}, nil
+	return values{
+		colP50: percentile(waits, 50), colP95: percentile(waits, 95), colP99: percentile(waits, 99), colMax: percentile(waits, 100),
+		colInsertP50: percentile(load.inserts, 50), colInsertP99: percentile(load.inserts, 99), colSlip: load.slip,
+		colCore: (d.CPU - before) / seconds * 100,
+	}.withMemory(d.Peak), nil
 }
 
 // readerCPU is what pg_recvlogical needs, in percent of a core, to read the same
 // stream and write it to /dev/null: what is left of a relay without Kafka.
-func (r *rig) readerCPU(ctx context.Context, rate int) (*float64, error) {
-	if r.receiver == "" {
-		return nil, nil
-	}
+func (r *rig) readerCPU(ctx context.Context, rate int) (values, error) {
 	slotName := fmt.Sprintf("bench_reader_%d", rate)
 	if err := r.createSlot(ctx, slotName); err != nil {
 		return nil, err
@@ -191,8 +153,7 @@ func (r *rig) readerCPU(ctx context.Context, rate int) (*float64, error) {
 		return nil, errors.Join(err, c.ended())
 	}
 	c.kill()
-	percent := (after - before) / seconds * 100
-	return &percent, r.dropSlots(ctx, slotName)
+	return values{colCore: (after - before) / seconds * 100}, r.dropSlots(ctx, slotName)
 }
 
 // loaded tells how the load went, in milliseconds.

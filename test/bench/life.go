@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"regexp"
@@ -23,25 +22,11 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// Cleanup is what an application notices of published rows that are deleted beside it.
-type Cleanup struct {
-	Rate    int     `json:"events_per_s"`
-	Without *Stat   `json:"insert_p99_ms_without"`
-	With    *Stat   `json:"insert_p99_ms_with"`
-	Ratio   *Stat   `json:"insert_p99_ratio"`              // within each round
-	Working *Stat   `json:"insert_p99_ratio_in_its_turns"` // the same, with the pauses left out of With
-	Deleted int     `json:"deleted_rows"`
-	FirstMB float64 `json:"table_mb_first_round"`
-	LastMB  float64 `json:"table_mb_last_round"`
-}
-
-// Verified is what "walpost verify" needs.
-type Verified struct {
-	Events  int     `json:"events"`
-	Seconds float64 `json:"seconds"`
-	Rate    float64 `json:"events_per_cpu_second"` // of each side
-	RSSMB   float64 `json:"peak_rss_mb"`
-}
+var (
+	colOfPaused = rangedCol("against_paused", "× without")
+	colTableMB  = rangedCol("table_mb", "table MB")
+	colPerCore  = col("events_per_cpu_second", "events per CPU second", 0)
+)
 
 const (
 	cleanupRounds = 3 // at least
@@ -114,65 +99,61 @@ func (r *rig) begin(ctx context.Context, name string) error {
 		r.offsets.create(ctx, topic.Spec{Name: name, Partitions: partitions}))
 }
 
-// cleanup measures the application's inserts with and without it. The rows are two hours old when they are written, so that they may go at once.
+// benchCleanup measures the application's inserts with and without it. The rows are two hours old when they are written, so that they may go at once.
 //
 // The speed of a disk and of a shared processor changes every few seconds, by more than cleanup costs. So one load goes on, and cleanup
 // runs and pauses in short turns. "With" are all inserts: cleanup deletes as many rows as are written meanwhile. "Without" are those of the
 // pauses, in which no vacuum runs either.
-func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
+func benchCleanup(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	const name = "bench_cleanup"
 	// The relay has a role of its own, as in production. An administrator's role also checks the table's owners before each deletion.
 	if err := r.exec(ctx, append([]string{"create role " + name + " login replication", "grant select, delete on outbox_events to " + name}, checkpoint.Grants(name)...)...); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	// Cleanup would keep every row for the relays of earlier phases.
-	if err := r.exec(ctx, "truncate walpost.checkpoint cascade"); err != nil {
-		return nil, err
+	if err := r.forgetRelays(ctx); err != nil { // cleanup would keep every row for them
+		return nil, nil, err
 	}
 	if err := errors.Join(r.begin(ctx, name), r.exec(ctx, "alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	w, err := r.startWalpostAt(ctx, r.pg.DSNAs(database, name, ""), r.cluster.Addr(), name, name,
 		"--retention-published", "1h", "--retention-time-column", "created_at", "--retention-interval", "1s")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer w.close()
-	result := &Cleanup{Rate: cleanupRate}
-	var without, with, ratios, working []float64
+	sheet := newSheet(fmt.Sprintf("cleanup beside %d inserted events/s", cleanupRate), colInsertP99, colOfPaused, colTableMB)
+	rounds := max(r.opt.runs, cleanupRounds)
+	var size float64
 	for round := range rounds + 1 { // the first one warms the servers up
 		paused, running, err := r.loadInTurns(ctx)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if err := r.sql.QueryRow(ctx, "select pg_table_size('outbox_events') / 1e6").Scan(&result.LastMB); err != nil {
-			return nil, err
+		if err := r.sql.QueryRow(ctx, "select pg_table_size('outbox_events') / 1e6").Scan(&size); err != nil {
+			return nil, nil, err
 		}
 		if round == 0 {
-			result.FirstMB = result.LastMB
 			continue
 		}
 		off, all, on := p99Of(paused), p99Of(slices.Concat(paused, running)), p99Of(running)
-		without, with, ratios, working = append(without, off), append(with, all), append(ratios, all/off), append(working, on/off)
+		sheet.add("", "without", values{colInsertP99: off})
+		sheet.add("", "with", values{colInsertP99: all, colOfPaused: all / off, colTableMB: size})
+		sheet.add("", "in its turns alone", values{colInsertP99: on, colOfPaused: on / off})
 		r.say("insert p99 %.2f ms without cleanup, %.2f with it, %.2f in its turns alone", off, all, on)
 	}
 	text, err := w.get(ctx, "/metrics")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	deleted, err := parseMetric(string(text), "walpost_cleanup_deleted_rows_total")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	result.Deleted = int(deleted)
-	if written := (rounds + 1) * int(cleanupTime.Seconds()) * cleanupRate; result.Deleted < written*9/10 {
-		return nil, fmt.Errorf("cleanup has deleted only %d of %d rows", result.Deleted, written)
+	if written := (rounds + 1) * int(cleanupTime.Seconds()) * cleanupRate; int(deleted) < written*9/10 {
+		return nil, nil, fmt.Errorf("cleanup has deleted only %d of %d rows", int(deleted), written)
 	}
-	result.Without, result.With, result.Ratio, result.Working = stat(without), stat(with), stat(ratios), stat(working)
-	if err := w.stop(ctx); err != nil {
-		return nil, err
-	}
-	return result, r.dropSlots(ctx, name)
+	return []*Sheet{sheet}, []Floor{{Name: "insert p99 with cleanup against without", Limit: 1.25, Value: sheet.stat("", "with", colOfPaused)}}, w.stop(ctx)
 }
 
 func p99Of(values []float64) float64 { return percentile(slices.Sorted(slices.Values(values)), 99) }
@@ -229,56 +210,43 @@ func (r *rig) pauseInTurns(ctx context.Context) (pauses []pause, err error) {
 	return pauses, err
 }
 
-// verify compares so many rows with their records, and gives the medians of the rounds.
-func (r *rig) verify(ctx context.Context, rows, rounds int) (*Verified, error) {
+// benchVerify measures how fast "walpost verify" compares rows with their records.
+func benchVerify(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	const name = "bench_verify"
+	rows := r.opt.events
 	if err := r.begin(ctx, name); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if _, err := r.fill(ctx, rows, rowsPerTx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	w, err := r.startWalpost(ctx, name, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer w.close()
 	if _, err := r.offsets.await(ctx, name, int64(rows), w.child, 10*time.Millisecond); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := w.stop(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var seconds, rates, peaks []float64
-	for range rounds {
+	sheet := newSheet(number(float64(rows), 0)+" events on each side", colSeconds, colPerCore, colMemory)
+	for range r.opt.runs {
 		start := time.Now()
 		e, err := r.product(ctx, name, "verify", "--settle", "0s", "-o", "json")
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		took, rate := time.Since(start).Seconds(), float64(rows)/e.cpu.Seconds()
 		var said struct{ Events int }
 		if err := json.Unmarshal(e.out.Bytes(), &said); err != nil || said.Events != rows {
-			return nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
+			return nil, nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
 		}
-		r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, took, rate, e.peak.resident/1e6)
-		seconds, rates, peaks = append(seconds, took), append(rates, rate), append(peaks, e.peak.resident/1e6)
+		sheet.add("", phaseVerify, values{colSeconds: took, colPerCore: rate}.withMemory(e.peak))
 	}
-	return &Verified{Events: rows, Seconds: stat(seconds).Median, Rate: stat(rates).Median, RSSMB: stat(peaks).Max}, r.dropSlots(ctx, name)
-}
-
-func (c *Cleanup) print(w io.Writer) error {
-	if _, err := fmt.Fprintf(w, "\ncleanup beside an application that writes %s events/s\n", number(float64(c.Rate), 0)); err != nil {
-		return err
-	}
-	t := table{}
-	t.add("insert p99 ms without", "with", "ratio", "in its turns alone", "rows deleted", "table MB, first round", "last round")
-	t.add(number(c.Without.Median, 2), number(c.With.Median, 2), number(c.Ratio.Median, 2), number(c.Working.Median, 2), number(float64(c.Deleted), 0), number(c.FirstMB, 0), number(c.LastMB, 0))
-	return t.print(w)
-}
-
-func (v *Verified) print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "\nverify: %s events in %.1f s; %s of each side in a second of one core; peak RSS %.0f MB\n",
-		number(float64(v.Events), 0), v.Seconds, number(v.Rate, 0), v.RSSMB)
-	return err
+	return []*Sheet{sheet}, []Floor{
+		{Name: "events of each side that verify compares in a second of one core", Least: true, Limit: 100_000, Value: sheet.stat("", phaseVerify, colPerCore)},
+		{Name: "peak RSS of verify", Limit: 150, Unit: " MB", Value: highest(sheet.stat("", phaseVerify, colMemory))},
+	}, nil
 }

@@ -13,7 +13,7 @@ var allReaders = []string{byReceiver, byReader, byUnix, byDiscard}
 // readers returns those of allReaders that can take part. A Unix socket has no TLS.
 func (r *rig) readers() []string {
 	return slices.DeleteFunc(slices.Clone(allReaders), func(name string) bool {
-		return name == byReceiver && r.receiver == "" || name == byUnix && r.tls
+		return name == byReceiver && r.receiver == "" || name == byUnix && r.opt.tls
 	})
 }
 

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -27,9 +29,7 @@ const (
 // Drain is one drain of a backlog by one consumer. Numbers that were not
 // measured are NaN.
 type Drain struct {
-	Phase    string
 	Consumer string
-	Round    int // drains of one round are compared with each other
 	Rows     int
 
 	Start, First, Last time.Time // of the process, of the first and last row
@@ -42,14 +42,10 @@ type Drain struct {
 	Segments  float64 // TCP segments on the whole machine
 }
 
-func (d *Drain) rate() float64       { return float64(d.Rows) / d.Last.Sub(d.First).Seconds() }
-func (d *Drain) wholeRate() float64  { return float64(d.Rows) / d.Last.Sub(d.Start).Seconds() }
-func (d *Drain) cpuMicros() float64  { return d.CPU * 1e6 / float64(d.Rows) }
-func (d *Drain) sendMicros() float64 { return d.WalSender * 1e6 / float64(d.Rows) }
-func (d *Drain) allocs() float64     { return d.Mallocs / float64(d.Rows) }
-func (d *Drain) perRequest() float64 { return float64(d.Rows) / d.Requests }
-func (d *Drain) rssMB() float64      { return d.Peak.resident / 1e6 }
-func (d *Drain) anonMB() float64     { return d.Peak.anonymous / 1e6 }
+func (d *Drain) rate() float64      { return float64(d.Rows) / d.Last.Sub(d.First).Seconds() }
+func (d *Drain) wholeRate() float64 { return float64(d.Rows) / d.Last.Sub(d.Start).Seconds() }
+func (d *Drain) cpuMicros() float64 { return d.CPU * 1e6 / float64(d.Rows) }
+
 func (d *Drain) firstMillis() float64 {
 	return float64(d.First.Sub(d.Start)) / float64(time.Millisecond)
 }
@@ -57,81 +53,44 @@ func (d *Drain) firstMillis() float64 {
 // baseline reports whether the drain can be its round's limit.
 func (d *Drain) baseline() bool { return slices.Contains(allReaders, d.Consumer) }
 
-// Row is what all rounds of one consumer in one phase amount to.
-type Row struct {
-	Phase     string `json:"phase"`
-	Consumer  string `json:"consumer"`
-	Rows      int    `json:"rows"`
-	Runs      int    `json:"runs"`
-	Rate      *Stat  `json:"rows_per_s"`       // from the first row to the last
-	WholeRate *Stat  `json:"rows_per_s_whole"` // from the start of the process
-	// Ratio is that of the whole rates. From the first record in Kafka to the
-	// last would flatter: by then the relay holds as many rows as its memory
-	// takes, which have left the walsender before the clock starts.
-	Ratio       *Stat `json:"ratio_to_walsender_limit"`
-	CPUMicros   *Stat `json:"cpu_us_per_event"`
-	CPURatio    *Stat `json:"cpu_to_own_routing,omitempty"`
-	SendMicros  *Stat `json:"walsender_us_per_row"`
-	PeakRSSMB   *Stat `json:"peak_rss_mb"`
-	AnonMB      *Stat `json:"peak_anonymous_mb"`
-	Allocs      *Stat `json:"allocs_per_event"`
-	PerRequest  *Stat `json:"records_per_request"`
-	FirstMillis *Stat `json:"first_event_ms"`
-	Segments    *Stat `json:"tcp_segments_per_row"`
+var (
+	colCPU          = col("cpu_us_per_event", "CPU µs/event", 1)
+	colCPURatio     = rangedCol("cpu_against_own_routing", "CPU × own routing")
+	colSenderMicros = col("walsender_us_per_row", "walsender µs/row", 1)
+	colAllocs       = col("allocs_per_event", "allocs/event", 2)
+	colPerRequest   = col("records_per_request", "records/request", 0)
+	colSegments     = col("tcp_segments_per_row", "TCP segments/row", 2)
+	// colLead is walpost's rate with its start, against Debezium's without.
+	colLead = rangedCol("walpost_against_this", "walpost × this, once started")
+)
+
+// values returns what any drain by walpost measures.
+func (d *Drain) values() values {
+	return values{colWholeRate: d.wholeRate(), colCPU: d.cpuMicros(), colAllocs: d.Mallocs / float64(d.Rows)}.withMemory(d.Peak)
 }
 
-// summarize makes a row of each phase and consumer, in order of appearance.
-func summarize(drains []Drain) []Row {
-	type key struct{ phase, consumer string }
-	type heat struct {
-		phase string
-		round int
-	}
-	var order []key
-	byKey := make(map[key][]*Drain)
-	limits, own := make(map[heat]float64), make(map[heat]float64)
-	for i := range drains {
-		d := &drains[i]
-		k := key{d.Phase, d.Consumer}
-		if byKey[k] == nil {
-			order = append(order, k)
-		}
-		byKey[k] = append(byKey[k], d)
+func isDebezium(consumer string) bool { return strings.HasPrefix(consumer, "Debezium") }
+
+// addDrains records the drains of one round, with their ratios within that round.
+func (s *Sheet) addDrains(round []Drain) {
+	var limit float64
+	var own Drain
+	for _, d := range round {
 		if d.baseline() {
-			limits[heat{d.Phase, d.Round}] = max(limits[heat{d.Phase, d.Round}], d.wholeRate())
-		}
-		if d.Consumer == byKafka {
-			own[heat{d.Phase, d.Round}] = d.cpuMicros()
+			limit = max(limit, d.wholeRate())
+		} else if d.Consumer == byKafka {
+			own = d
 		}
 	}
-	var rows []Row
-	for _, k := range order {
-		group := byKey[k]
-		each := func(f func(*Drain) float64) *Stat {
-			values := make([]float64, len(group))
-			for i, d := range group {
-				values[i] = f(d)
-			}
-			return stat(values)
-		}
-		against := func(base map[heat]float64, f func(*Drain) float64) *Stat {
-			return each(func(d *Drain) float64 {
-				if b := base[heat{d.Phase, d.Round}]; b > 0 {
-					return f(d) / b
-				}
-				return nan()
-			})
-		}
-		rows = append(rows, Row{
-			Phase: k.phase, Consumer: k.consumer, Rows: group[0].Rows, Runs: len(group),
-			Rate: each((*Drain).rate), WholeRate: each((*Drain).wholeRate),
-			Ratio: against(limits, (*Drain).wholeRate), CPURatio: against(own, (*Drain).cpuMicros),
-			CPUMicros: each((*Drain).cpuMicros), SendMicros: each((*Drain).sendMicros),
-			PeakRSSMB: each((*Drain).rssMB), AnonMB: each((*Drain).anonMB),
-			Allocs: each((*Drain).allocs), PerRequest: each((*Drain).perRequest),
-			FirstMillis: each((*Drain).firstMillis),
-			Segments:    each(func(d *Drain) float64 { return d.Segments / float64(d.Rows) }),
+	for _, d := range round {
+		v, rows := d.values(), float64(d.Rows)
+		maps.Copy(v, values{
+			colOfLimit: d.wholeRate() / limit, colCPURatio: d.CPU / own.CPU, colRate: d.rate(), colFirst: d.firstMillis(),
+			colSenderMicros: d.WalSender * 1e6 / rows, colPerRequest: rows / d.Requests, colSegments: d.Segments / rows,
 		})
+		if isDebezium(d.Consumer) {
+			v[colLead] = own.wholeRate() / d.rate()
+		}
+		s.add("", d.Consumer, v)
 	}
-	return rows
 }

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -14,7 +12,7 @@ const byOther = "other build, Kafka"
 // otherBuild returns the rig with the binary of -other, which has no profiler, for one start.
 func (r *rig) otherBuild() *rig {
 	other := *r
-	other.walpost, other.profiles = r.other, ""
+	other.walpost, other.opt.profiles = r.other, ""
 	r.runs++
 	return &other
 }
@@ -42,48 +40,38 @@ func (r *rig) installBuilds() error {
 	return nil
 }
 
-// Paired is this build against the other one in one phase, compared round by round.
-type Paired struct {
-	Phase  string `json:"phase"`
-	Rounds int    `json:"rounds"`
-	Rate   Factor `json:"rows_per_s_whole"`
-	CPU    Factor `json:"cpu_per_event"`
-}
-
-// Factor is the geometric mean of ratios, with its standard error.
-type Factor struct {
-	Mean  float64 `json:"mean"`
-	Error float64 `json:"standard_error"`
-}
-
-// compareBuilds compares the two builds in each phase that has at least two rounds of both.
-func compareBuilds(drains []Drain) (list []Paired) {
-	for _, phase := range phases {
-		if paired := pairDrains(drains, phase, byKafka, byOther); paired.Rounds > 1 {
-			list = append(list, paired)
-		}
+// builds returns the builds that take turns.
+func (r *rig) builds() []string {
+	if r.other == "" {
+		return []string{byKafka}
 	}
-	return list
+	return []string{byKafka, byOther}
 }
 
-// pairDrains compares the drains of two consumers in one phase, round by round.
-func pairDrains(drains []Drain, phase, this, other string) Paired {
-	own := make(map[int]*Drain)
-	for i := range drains {
-		if d := &drains[i]; d.Phase == phase && d.Consumer == this {
-			own[d.Round] = d
-		}
-	}
-	var rates, cpus []float64
-	for i := range drains {
-		if d := &drains[i]; d.Phase == phase && d.Consumer == other {
-			rates, cpus = append(rates, own[d.Round].wholeRate()/d.wholeRate()), append(cpus, own[d.Round].CPU/d.CPU)
-		}
-	}
-	return Paired{Phase: phase, Rounds: len(rates), Rate: factorOf(rates), CPU: factorOf(cpus)}
+var (
+	colCPUOfOther = rangedCol("cpu_against_other_build", "CPU × other build")
+	colRateMean   = col("rate_mean", "rate", 3)
+	colRateError  = col("rate_standard_error", "±", 3)
+	colCPUMean    = col("cpu_mean", "CPU per event", 3)
+	colCPUError   = col("cpu_standard_error", "±", 3)
+)
+
+func newMeansSheet() *Sheet {
+	return newSheet("this build against the other: geometric mean of the rounds ± standard error", colRateMean, colRateError, colCPUMean, colCPUError)
 }
 
-func factorOf(ratios []float64) Factor {
+// compareBuilds adds the ratios of two consumers to drains, and their means to means.
+func compareBuilds(drains, means *Sheet, name, this, other string) {
+	drains.relate("", this, other, colWholeRate, colOfOther)
+	drains.relate("", this, other, colCPU, colCPUOfOther)
+	row, v := drains.row("", this), values{}
+	v[colRateMean], v[colRateError] = geometricMean(row.rounds[colOfOther])
+	v[colCPUMean], v[colCPUError] = geometricMean(row.rounds[colCPUOfOther])
+	means.add(name, this, v)
+	means.row(name, this).Rounds = row.Rounds
+}
+
+func geometricMean(ratios []float64) (value, standardError float64) {
 	n := float64(len(ratios))
 	var mean, squares float64
 	for _, r := range ratios {
@@ -93,19 +81,5 @@ func factorOf(ratios []float64) Factor {
 		off := math.Log(r) - mean
 		squares += off * off
 	}
-	return Factor{Mean: math.Exp(mean), Error: math.Exp(mean) * math.Sqrt(squares/(n-1)/n)}
-}
-
-func (f Factor) String() string { return number(f.Mean, 3) + " ± " + number(f.Error, 3) }
-
-func printPaired(w io.Writer, list []Paired) error {
-	if _, err := fmt.Fprintln(w, "\nthis build against the other, round by round: geometric mean ± standard error"); err != nil {
-		return err
-	}
-	t := table{left: 1}
-	t.add("backlog", "rounds", "rows/s, whole", "CPU per event")
-	for _, p := range list {
-		t.add(p.Phase, number(float64(p.Rounds), 0), p.Rate.String(), p.CPU.String())
-	}
-	return t.print(w)
+	return math.Exp(mean), math.Exp(mean) * math.Sqrt(squares/(n-1)/n)
 }

@@ -1,28 +1,19 @@
 package main
 
 import (
-	"strings"
 	"testing"
-
-	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 func TestBuildsAreComparedWithinARound(t *testing.T) {
 	t.Parallel()
-	drains := []Drain{ // with their start: 1 s against 1 s, and 2 s against 8 s
-		drainOf(phaseBacklog, byKafka, 0, 0.9), drainOf(phaseBacklog, byOther, 0, 0.9),
-		drainOf(phaseBacklog, byOther, 1, 7.9), drainOf(phaseBacklog, byKafka, 1, 1.9),
-		drainOf(phaseBig, byKafka, 0, 1),
-	}
-	drains[1].CPU, drains[2].CPU = 2*drains[0].CPU, 2*drains[3].CPU
-	var out strings.Builder
-	must.OK(t, newReport(Machine{}, drains, nil, nil).print(&out))
-	const want = `
-backlog  rounds  rows/s, whole  CPU per event
-backlog       2  2.000 ± 1.386  0.500 ± 0.000
-
-`
-	if !strings.Contains(out.String(), want) {
-		t.Errorf("the report lacks %s%s", want, &out)
+	drains, means := sheetOf(drainOf(byKafka, 1), drainOf(byOther, 1)), newMeansSheet()
+	other := drainOf(byOther, 8)
+	other.CPU *= 4
+	drains.addDrains([]Drain{other, drainOf(byKafka, 2)})
+	compareBuilds(drains, means, phaseBacklog, byKafka, byOther)
+	for c, want := range map[column]string{colRateMean: "2.000", colRateError: "1.386", colCPUMean: "0.500"} {
+		if got := means.stat(phaseBacklog, byKafka, c).text(3, false); got != want {
+			t.Errorf("%s: got %s, want %s", c.key, got, want)
+		}
 	}
 }

@@ -53,18 +53,18 @@ func startProfile() error {
 `
 
 // overlay returns the build flags that add the profiler.
-func (r *rig) overlay(ctx context.Context) ([]string, error) {
-	if r.profiles == "" {
+func overlay(ctx context.Context, dir, profiles string) ([]string, error) {
+	if profiles == "" {
 		return nil, nil
 	}
-	if err := os.MkdirAll(r.profiles, 0o755); err != nil {
+	if err := os.MkdirAll(profiles, 0o755); err != nil {
 		return nil, err
 	}
 	list, err := goList(ctx, "cmd/walpost")
 	if err != nil {
 		return nil, err
 	}
-	source, files := filepath.Join(r.dir.Path, "profiler.go"), filepath.Join(r.dir.Path, "overlay.json")
+	source, files := filepath.Join(dir, "profiler.go"), filepath.Join(dir, "overlay.json")
 	if err := os.WriteFile(source, []byte(profiler), 0o600); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,15 +10,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-func TestStoredResultsLoad(t *testing.T) {
+func TestOlderResultsAreRefused(t *testing.T) {
 	t.Parallel()
-	paths, err := filepath.Glob("results/*.json")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no result files: %v", err)
-	}
-	for _, path := range paths {
-		_, err := readReport(path)
-		must.OK(t, err)
+	path := filepath.Join(t.TempDir(), "old.json")
+	must.OK(t, os.WriteFile(path, []byte(`{"machine": {"cpus": 2}, "rows": [], "ratios": {}, "floors": [{"value": 1}]}`), 0o600))
+	if _, err := readReport(path); !errors.Is(err, errFormat) {
+		t.Errorf("got %v, want %v", err, errFormat)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -26,96 +27,85 @@ const (
 	database    = "postgres"
 )
 
-// rig is the servers, the programs and what is needed to drive them.
+// rig is the servers, the programs and the options of one scenario.
 type rig struct {
+	programs
+	opt      options
+	machine  *Machine // receives the servers' versions
 	pg       *pgserver.Server
 	cluster  *kafkaserver.Cluster
 	dir      *proc.Dir
 	sql      *pgx.Conn
+	trips    *trips // of sql, in a scenario without a relay
 	offsets  *offsets
-	walpost  string // the product's binary
-	other    string // the binary of -other
-	debezium string // the version that startDebezium has run, if any
-	discard  string // ours
-	loop     string // what people write who have no relay
 	receiver string // pg_recvlogical; empty if there is none
-	profile  string // file for a CPU profile of discard; empty: none
-	profiles string // folder for those of the product; empty: none
 	writer   string // SQL for the transaction that wrote a row, where rows are changed later; empty: xmin
-	tls      bool   // PostgreSQL offers it, and every client prefers it
 	say      func(format string, args ...any)
 	runs     int // names logs and results apart
 	closers  []func() error
 }
 
-// newRig builds and starts everything. Close it also after an error.
-func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, error) {
-	r := &rig{say: say, profile: opt.profile, profiles: opt.profiles, other: opt.other, tls: opt.tls}
-	var err error
+// open starts and prepares the servers. Close the rig also after an error.
+func (r *rig) open(ctx context.Context, needs need) (err error) {
 	if r.dir, err = proc.NewDir(ctx, "bench"); err != nil {
-		return r, err
-	}
-	r.closers = append(r.closers, r.dir.Remove)
-	if opt.binary != "" {
-		r.walpost = opt.binary
-	} else if err := r.build(ctx); err != nil {
-		return r, err
-	}
-	if err := r.installBuilds(); err != nil {
-		return r, err
-	}
-	if !opt.ownReader {
-		if r.receiver, err = findReceiver(ctx, say); err != nil {
-			return r, err
-		}
-	}
-	if r.receiver == "" {
-		say("the limit is measured without pg_recvlogical")
-	}
-	// No checkpoint, vacuum or WAL recycling in the middle of a measurement.
-	settings := map[string]string{
-		"max_wal_size": "20GB", "checkpoint_timeout": "1h", "shared_buffers": "512MB",
-		"autovacuum": "off", "track_commit_timestamp": "on",
-	}
-	if opt.busy {
-		settings["shared_preload_libraries"] = "pg_stat_statements"
-	}
-	r.pg, err = pgserver.Start(ctx, pgserver.Options{Major: pgserver.Default, TLS: opt.tls, Log: say, Settings: settings, FsyncOff: opt.size})
-	if err != nil {
-		return r, err
-	}
-	r.closers = append(r.closers, r.pg.Close)
-	r.cluster, err = kafkaserver.Start(ctx, kafkaserver.Options{Throughput: true, Proxied: opt.far, Log: say})
-	if err != nil {
-		return r, err
-	}
-	r.closers = append(r.closers, r.cluster.Close)
-	r.offsets = newOffsets(r.cluster.DirectAddr())
-	r.closers = append(r.closers, r.offsets.close)
-	return r, r.prepare(ctx)
-}
-
-// build makes the binaries from the sources that this program was made of.
-func (r *rig) build(ctx context.Context) error {
-	if err := os.Setenv("CGO_ENABLED", "0"); err != nil { // as in the Dockerfile
 		return err
 	}
-	r.walpost, r.discard, r.loop = filepath.Join(r.dir.Path, "walpost"), filepath.Join(r.dir.Path, "discard"), filepath.Join(r.dir.Path, "loop")
-	for path, pkg := range map[string]string{r.walpost: "cmd/walpost", r.discard: "test/bench/discard", r.loop: "test/bench/loop"} {
-		flags := []string{"-trimpath"} // so that all three share their compiled packages
-		if pkg == "cmd/walpost" {
-			more, err := r.overlay(ctx)
-			if err != nil {
-				return err
-			}
-			// As in the Dockerfile.
-			flags = append([]string{"-trimpath", "-ldflags", "-s -w"}, more...)
+	r.closers = append(r.closers, r.dir.Remove)
+	// No checkpoint, vacuum or WAL recycling in the middle of a measurement.
+	settings := map[string]string{
+		"max_wal_size": "20GB", "checkpoint_timeout": "1h", "shared_buffers": "512MB", "autovacuum": "off",
+		"track_commit_timestamp": fmt.Sprint(needs.has(needRelay)), "fsync": fmt.Sprint(!needs.has(needFsyncOff)),
+	}
+	if needs.has(needStatements) {
+		settings["shared_preload_libraries"] = "pg_stat_statements"
+	}
+	r.pg, err = pgserver.Start(ctx, pgserver.Options{
+		Major: pgserver.Default, TLS: r.opt.tls && needs.has(needRelay), Log: r.say, Settings: settings, FsyncOff: needs.has(needFsyncOff),
+	})
+	if err != nil {
+		return err
+	}
+	r.closers = append(r.closers, r.pg.Close)
+	r.machine.Postgres = r.pg.String()
+	if needs.has(needKafka) {
+		r.cluster, err = kafkaserver.Start(ctx, kafkaserver.Options{
+			Throughput: needs.has(needRelay), Proxied: needs.has(needProxy), SASL: needs.has(needLogin), Authorizer: needs.has(needLogin), Log: r.say,
+		})
+		if err != nil {
+			return err
 		}
-		if err := testkit.BuildFor(ctx, path, pkg, flags...); err != nil {
+		r.offsets = newOffsets(r.cluster.DirectAddr())
+		r.closers = append(r.closers, r.cluster.Close, r.offsets.close)
+		r.machine.Kafka = r.cluster.String()
+	}
+	if !needs.has(needRelay) {
+		return r.prepareLibrary(ctx)
+	}
+	if !r.opt.ownReader {
+		if r.receiver, err = findReceiver(ctx, r.say); err != nil {
 			return err
 		}
 	}
-	return nil
+	if err = errors.Join(r.installBuilds(), r.prepare(ctx)); err == nil && needs.has(needWarmBroker) && r.opt.warmUp > 0 {
+		_, err = r.backlog(ctx, phase{"warmup", r.opt.warmUp, rowsPerTx, 1, []string{byKafka}})
+	}
+	return err
+}
+
+// prepareLibrary connects as an application does, and installs the tables of package outbox.
+func (r *rig) prepareLibrary(ctx context.Context) (err error) {
+	if r.sql, r.trips, err = connectCounted(ctx, r.pg.DSN(database)); err != nil {
+		return err
+	}
+	r.closers = append(r.closers, r.disconnect)
+	_, err = outbox.Migrate(ctx, r.sql, outbox.MigrateOptions{})
+	return err
+}
+
+func (r *rig) disconnect() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	return r.sql.Close(ctx)
 }
 
 const module = "github.com/walpost/walpost/"
@@ -164,11 +154,7 @@ func (r *rig) prepare(ctx context.Context) error {
 	if r.sql, err = pgx.Connect(ctx, r.pg.SocketDSN(database)); err != nil {
 		return err
 	}
-	r.closers = append(r.closers, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		return r.sql.Close(ctx)
-	})
+	r.closers = append(r.closers, r.disconnect)
 	if err := r.exec(ctx, createFill); err != nil {
 		return err
 	}

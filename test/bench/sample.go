@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,38 +16,56 @@ import (
 // scales them to the exact run time, so they are as precise as a tick allows.
 const userHZ = 100
 
-// parseCPU takes user and system time out of /proc/<pid>/stat. The name of the
-// program, in parentheses, may contain anything.
-func parseCPU(stat string) (seconds float64, err error) {
-	end := strings.LastIndexByte(stat, ')')
-	if end < 0 {
-		return 0, errors.New("no program name")
+// processStat is the content of /proc/<pid>/stat. Times are in seconds.
+type processStat struct {
+	parent           int
+	kernel           bool
+	cpu, childrenCPU float64
+	started          float64 // since the boot
+}
+
+// parseStat parses /proc/<pid>/stat. The name of the program, in parentheses, may contain anything.
+func parseStat(stat string) (p processStat, err error) {
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
+	if len(fields) < 20 {
+		return p, errors.New("process status: too few fields")
 	}
-	fields := strings.Fields(stat[end+1:])
-	const user, system = 11, 12 // fields 14 and 15, counted from the third
-	if len(fields) <= system {
-		return 0, errors.New("too few fields")
+	field := func(number int) float64 { // as numbered in proc(5)
+		v, fault := strconv.ParseFloat(fields[number-3], 64)
+		err = cmp.Or(err, fault)
+		return v
 	}
-	u, errU := strconv.ParseUint(fields[user], 10, 64)
-	s, errS := strconv.ParseUint(fields[system], 10, 64)
-	if err := errors.Join(errU, errS); err != nil {
-		return 0, err
+	const kernelThread = 0x200000 // PF_KTHREAD
+	p = processStat{
+		parent: int(field(4)), kernel: int64(field(9))&kernelThread != 0, started: field(22) / userHZ,
+		cpu: (field(14) + field(15)) / userHZ, childrenCPU: (field(16) + field(17)) / userHZ,
 	}
-	return float64(u+s) / userHZ, nil
+	return p, err
+}
+
+func statOf(pid int) (processStat, error) {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return processStat{}, err
+	}
+	return parseStat(string(data))
+}
+
+// launchTime returns when a running process was started.
+func launchTime(pid int) (time.Time, error) {
+	var uptime float64
+	data, err := os.ReadFile("/proc/uptime")
+	if err == nil {
+		_, err = fmt.Sscan(string(data), &uptime)
+	}
+	p, statErr := statOf(pid)
+	return time.Now().Add(time.Duration((p.started - uptime) * float64(time.Second))), errors.Join(err, statErr)
 }
 
 // cpuOf returns the CPU seconds of a running process.
 func cpuOf(pid int) (float64, error) {
-	path := fmt.Sprintf("/proc/%d/stat", pid)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return 0, err
-	}
-	seconds, err := parseCPU(string(data))
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", path, err)
-	}
-	return seconds, nil
+	p, err := statOf(pid)
+	return p.cpu, err
 }
 
 // parseField finds "name: value" in a file of /proc.
@@ -60,22 +79,15 @@ func parseField(content, name string) (uint64, error) {
 	return 0, fmt.Errorf("no field %s", name)
 }
 
-func fieldOf(pid int, file, name string) (uint64, error) {
-	path := fmt.Sprintf("/proc/%d/%s", pid, file)
-	data, err := os.ReadFile(path)
+// written returns the bytes that a process has written to files; what it sends
+// to a socket by send(2) does not count.
+func written(pid int) (uint64, error) {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	if err != nil {
 		return 0, err
 	}
-	value, err := parseField(string(data), name)
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", path, err)
-	}
-	return value, nil
+	return parseField(string(data), "wchar")
 }
-
-// written returns the bytes that a process has written to files; what it sends
-// to a socket by send(2) does not count.
-func written(pid int) (uint64, error) { return fieldOf(pid, "io", "wchar") }
 
 // sender samples the walsender of a slot, because its last numbers are gone
 // when it ends with its client.

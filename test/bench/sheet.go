@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"slices"
 )
 
@@ -16,8 +15,9 @@ type Sheet struct {
 
 // SheetRow has the values of one consumer in one case, by the keys of their columns.
 type SheetRow struct {
-	Case     string           `json:"case"`
+	Case     string           `json:"case,omitempty"`
 	Consumer string           `json:"consumer"`
+	Rounds   int              `json:"rounds"`
 	Values   map[string]*Stat `json:"values"`
 
 	rounds map[column][]float64
@@ -26,16 +26,21 @@ type SheetRow struct {
 type column struct {
 	key, heading string
 	digits       int
+	ranged       bool // printed with its range
 }
+
+func col(key, heading string, digits int) column { return column{key, heading, digits, false} }
+
+func rangedCol(key, heading string) column { return column{key, heading, 2, true} }
 
 // values is one round's measurement of one row.
 type values map[column]float64
 
 var (
-	colP50       = column{"p50_ms", "p50 ms", 1}
-	colP99       = column{"p99_ms", "p99 ms", 1}
-	colMemory    = column{"peak_rss_mb", "peak RSS MB", 1}
-	colAnonymous = column{"peak_anonymous_mb", "anonymous MB", 1}
+	colP50       = col("p50_ms", "p50 ms", 1)
+	colP99       = col("p99_ms", "p99 ms", 1)
+	colMemory    = col("peak_rss_mb", "peak RSS MB", 1)
+	colAnonymous = col("peak_anonymous_mb", "anonymous MB", 1)
 )
 
 func newSheet(title string, columns ...column) *Sheet { return &Sheet{Title: title, columns: columns} }
@@ -58,49 +63,55 @@ func (s *Sheet) add(name, consumer string, measured values) {
 	}
 	for c, v := range measured {
 		row.rounds[c] = append(row.rounds[c], v)
-		row.Values[c.key] = stat(row.rounds[c])
+		row.Rounds = max(row.Rounds, len(row.rounds[c]))
+		if all := stat(row.rounds[c]); all != nil {
+			row.Values[c.key] = all
+		}
 	}
 }
 
-// median is nil for a value that was not measured.
-func (s *Sheet) median(name, consumer string, c column) *float64 {
+// stat returns nil for a value that the sheet does not have.
+func (s *Sheet) stat(name, consumer string, c column) *Stat {
 	if row := s.row(name, consumer); row != nil {
-		return median(row.Values[c.key])
+		return row.Values[c.key]
 	}
 	return nil
 }
 
-func (s *Sheet) print(w io.Writer) error {
-	if _, err := fmt.Fprintf(w, "\n%s\n", s.Title); err != nil {
-		return err
+// ratios divides a consumer's values by those of base, round by round.
+func (s *Sheet) ratios(name, consumer, base string, c column) (ratios []float64) {
+	for round, v := range s.row(name, consumer).rounds[c] {
+		ratios = append(ratios, v/s.row(name, base).rounds[c][round])
 	}
-	t := table{left: 2}
-	cells := []string{"", ""}
-	for _, c := range s.columns {
-		cells = append(cells, c.heading)
-	}
-	t.add(cells...)
-	for _, row := range s.Rows {
-		cells = []string{row.Case, row.Consumer}
-		for _, c := range s.columns {
-			cells = append(cells, optional(median(row.Values[c.key]), c.digits))
-		}
-		t.add(cells...)
-	}
-	return t.print(w)
+	return ratios
 }
 
-// sheetReport has the sheets with rows, and adds a floor for walpost's memory in all of them.
-func sheetReport(floors []Floor, sheets ...*Sheet) *Report {
-	sheets = slices.DeleteFunc(sheets, func(s *Sheet) bool { return len(s.Rows) == 0 })
-	var peaks []float64
-	for _, s := range sheets {
-		for _, row := range s.Rows {
-			peak := row.Values[colMemory.key]
-			if peak != nil && slices.Contains([]string{byKafka, byProtocol1, byFallback}, row.Consumer) {
-				peaks = append(peaks, peak.Median)
+// relate stores the ratios of one column in another, and returns them.
+func (s *Sheet) relate(name, consumer, base string, of, into column) *Stat {
+	for _, v := range s.ratios(name, consumer, base, of) {
+		s.add(name, consumer, values{into: v})
+	}
+	return s.stat(name, consumer, into)
+}
+
+// alternate lets the consumers take turns in one round that warms up, and then in the rounds that it records.
+func (s *Sheet) alternate(rounds int, consumers []string, measure func(consumer string) (values, error)) error {
+	for round := -1; round < rounds; round++ {
+		for _, consumer := range turns(max(round, 0), consumers) {
+			v, err := measure(consumer)
+			if err != nil {
+				return fmt.Errorf("%s: %w", consumer, err)
+			}
+			if round >= 0 {
+				s.add("", consumer, v)
 			}
 		}
 	}
-	return &Report{Sheets: sheets, Floors: append(floors, Floor{Name: "peak RSS, highest row", Limit: 50, Unit: " MB", Value: highest(stat(peaks))})}
+	return nil
+}
+
+// turns returns the order of a round. It rotates, so that no participant always comes first.
+func turns[T any](round int, list []T) []T {
+	k := round % len(list)
+	return slices.Concat(list[k:], list[:k])
 }

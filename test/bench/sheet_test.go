@@ -14,14 +14,15 @@ func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 	t.Parallel()
 	opt, err := parse([]string{"-far"}, io.Discard)
 	must.OK(t, err)
-	f := farBench{opt: opt, drains: newSheet(""), latencies: newSheet(""), starts: newSheet("")}
+	f := farBench{rig: &rig{opt: opt}, drains: newSheet(""), latencies: newSheet(""), starts: newSheet("")}
 	for _, factor := range []float64{0.5, 1, 3} {
 		f.drains.add("100 ms", byKafka, values{colOfLimit: 0.4 * factor, colOfDebezium: nan(), colMemory: 45 * factor})
 		f.drains.add("100 ms", byTuned, values{colMemory: 1000})
 		f.latencies.add("20 ms", byKafka, values{colP50: 7 * factor})
 		f.latencies.add("100 ms", byKafka, values{colP50: 21 * factor})
 	}
-	report := sheetReport(f.floors(), f.drains, f.latencies, f.starts)
+	sheets := []*Sheet{f.drains, f.latencies, f.starts}
+	report := Result{Sheets: sheets, Floors: floorsOfParts(f.floors(), sheets)}
 	var missed []string
 	for _, floor := range report.Floors {
 		if floor.missed() {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -25,8 +23,8 @@ var (
 	backlogParts = []string{partRestart, partSnapshot, phasePoll, partMarks}
 	sizeParts    = append([]string{partJobs, partSteady, partLocate}, backlogParts...)
 
-	colTables     = column{"heap_blocks_per_table", "heap blocks / table", 3}
-	colJobSeconds = column{"seconds", "seconds", 1}
+	colTables     = col("heap_blocks_per_table", "heap blocks / table", 3)
+	colJobSeconds = col("seconds", "seconds", 1)
 )
 
 // The limits of jobs that must not scan the table, or only once: the largest values that round to 0.00 and 1.0.
@@ -44,57 +42,44 @@ type sizeJob struct {
 	run     step
 }
 
-// parseSizes returns the row counts of a list in ascending order.
-func parseSizes(list string) (sizes []int, err error) {
-	for text := range strings.SplitSeq(list, ",") {
-		rows, err := strconv.Atoi(text)
-		if err != nil || rows < 1 || rows%loadTransactions != 0 {
-			return nil, fmt.Errorf("%q is not a positive multiple of %d", text, loadTransactions)
-		}
-		sizes = append(sizes, rows)
-	}
-	slices.Sort(sizes)
-	return slices.Compact(sizes), nil
-}
-
-// size measures what walpost's jobs and backlogs cost at several sizes, and what cleanup costs in a steady state.
-func (r *rig) size(ctx context.Context, opt options) (*Report, error) {
+// benchSize measures what walpost's jobs and backlogs cost at several sizes, and what cleanup costs in a steady state.
+func benchSize(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	err := r.exec(ctx, "create role "+sizeRole+" login replication", "create table outbox_template (like outbox_events including defaults including identity)",
 		"set track_counts = off", // only walpost's reads count
 		"set maintenance_work_mem = '512MB'")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	report := &Report{}
-	if opt.wants(partJobs) {
+	report := &Result{}
+	if r.opt.wants(partJobs) {
 		var peaks []float64
-		for _, rows := range opt.sizes {
+		for _, rows := range r.opt.sizes {
 			peak, err := r.measureJobs(ctx, rows, report)
 			if err != nil {
-				return nil, fmt.Errorf("%d rows: %w", rows, err)
+				return report.Sheets, report.Floors, fmt.Errorf("%d rows: %w", rows, err)
 			}
 			peaks = append(peaks, peak)
 		}
 		if len(peaks) > 1 {
-			report.Floors = append(report.Floors, Floor{Name: "peak RSS against the smallest table's", Limit: 1.2, Value: new(slices.Max(peaks[1:]) / peaks[0])})
+			report.Floors = append(report.Floors, Floor{Name: "peak RSS against the smallest table's", Limit: 1.2, Value: once(slices.Max(peaks[1:]) / peaks[0])})
 		}
 	}
-	if opt.wants(partSteady) {
+	if r.opt.wants(partSteady) {
 		if err := r.measureSteadyState(ctx, report); err != nil {
-			return nil, fmt.Errorf("steady state: %w", err)
+			return report.Sheets, report.Floors, fmt.Errorf("steady state: %w", err)
 		}
 	}
-	if opt.wants(partLocate) {
-		if err := r.measureLocate(ctx, slices.Max(opt.backlogs), report); err != nil {
-			return nil, fmt.Errorf("locate: %w", err)
+	if r.opt.wants(partLocate) {
+		if err := r.measureLocate(ctx, slices.Max(r.opt.backlogs), report); err != nil {
+			return report.Sheets, report.Floors, fmt.Errorf("locate: %w", err)
 		}
 	}
-	if slices.ContainsFunc(backlogParts, opt.wants) {
-		if err := r.measureLargeBacklogs(ctx, opt, report); err != nil {
-			return nil, err
+	if slices.ContainsFunc(backlogParts, r.opt.wants) {
+		if err := r.measureLargeBacklogs(ctx, report); err != nil {
+			return nil, nil, err
 		}
 	}
-	return report, nil
+	return report.Sheets, report.Floors, nil
 }
 
 // jobs lists the jobs in the order in which they build on each other.
@@ -132,7 +117,7 @@ func (o *largeOutbox) jobs() []sizeJob {
 }
 
 // measureJobs adds the sheet and the floors of one size to the report. It returns the highest memory use of any job.
-func (r *rig) measureJobs(ctx context.Context, rows int, report *Report) (peak float64, err error) {
+func (r *rig) measureJobs(ctx context.Context, rows int, report *Result) (peak float64, err error) {
 	o := &largeOutbox{rig: r, name: fmt.Sprintf("bench_size_%d", rows), noteBytes: 300}
 	defer o.closeRelay()
 	if err := o.create(ctx, o.loadRows(rows, time.Now().Add(-72*time.Hour), 70*time.Hour)); err != nil {
@@ -152,7 +137,7 @@ func (r *rig) measureJobs(ctx context.Context, rows int, report *Report) (peak f
 		}
 		r.say("%s, %s: %.3f of the table, %.1f MB", size, j.name, v[colTables], v[colMemory])
 		sheet.add(size, j.name, v)
-		report.Floors = append(report.Floors, Floor{Name: size + ", " + j.name, Limit: j.limit, Unit: " tables", Value: new(v[colTables])})
+		report.Floors = append(report.Floors, Floor{Name: size + ", " + j.name, Limit: j.limit, Unit: " tables", Value: once(v[colTables])})
 		peak = max(peak, v[colMemory])
 	}
 	report.Sheets = append(report.Sheets, sheet)

@@ -24,14 +24,14 @@ const (
 )
 
 var (
-	colEventMicros = column{"us_per_event", "µs/event", 1}
-	colEventBlocks = column{"blocks_per_event", "blocks/event", 3}
+	colEventMicros = col("us_per_event", "µs/event", 1)
+	colEventBlocks = col("blocks_per_event", "blocks/event", 3)
 	colScanBlocks  = column{key: "blocks_per_event_of_one_scan"}
-	colTemporary   = column{"temporary_files_mb", "temporary MB", 0}
-	colMissing     = column{"missing", "missing", 0}
-	colDoubled     = column{"doubled", "doubled", 0}
-	colRateRatio   = column{"rate_against_other_build", "rate", 3}
-	colBlocksRatio = column{"blocks_against_other_build", "blocks", 4}
+	colTemporary   = col("temporary_files_mb", "temporary MB", 0)
+	colMissing     = col("missing", "missing", 0)
+	colDoubled     = col("doubled", "doubled", 0)
+	colRateRatio   = column{"rate_against_other_build", "rate", 3, true}
+	colBlocksRatio = column{"blocks_against_other_build", "blocks", 4, true}
 )
 
 // createNumbered creates a narrow outbox, and a procedure that writes events whose payload is their number.
@@ -111,28 +111,23 @@ func (s backlogSheets) floors() []Floor {
 	for _, row := range s.ratios.Rows {
 		name := row.Case + ", " + row.Consumer + ": "
 		floors = append(floors,
-			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Value: median(row.Values[colRateRatio.key])},
-			Floor{Name: name + "blocks against the other build", Limit: noMoreBlocks, Value: median(row.Values[colBlocksRatio.key])})
+			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Value: row.Values[colRateRatio.key]},
+			Floor{Name: name + "blocks against the other build", Limit: noMoreBlocks, Value: row.Values[colBlocksRatio.key]})
 	}
 	return floors
 }
 
 // measureLargeBacklogs adds the sheets and the floors of the selected backlogParts to the report.
-func (r *rig) measureLargeBacklogs(ctx context.Context, opt options, report *Report) error {
-	parts := slices.DeleteFunc(slices.Clone(backlogParts), func(part string) bool { return !opt.wants(part) })
+func (r *rig) measureLargeBacklogs(ctx context.Context, report *Result) error {
+	parts := slices.DeleteFunc(slices.Clone(backlogParts), func(part string) bool { return !r.opt.wants(part) })
 	sheets := newBacklogSheets()
-	report.Sheets = append(report.Sheets, sheets.own)
-	builds := phase{consumers: []string{byKafka}}
-	if opt.other != "" {
-		builds.consumers = append(builds.consumers, byOther)
-		report.Sheets = append(report.Sheets, sheets.other, sheets.ratios)
-	}
+	report.Sheets = append(report.Sheets, sheets.own, sheets.other, sheets.ratios)
 	trial := 0
-	for _, events := range opt.backlogs {
+	for _, events := range r.opt.backlogs {
 		size := number(float64(events), 0) + " events"
-		for round := range opt.runs {
+		for round := range r.opt.runs {
 			measured := map[string]map[string]values{}
-			for _, build := range builds.order(round) {
+			for _, build := range turns(round, r.builds()) {
 				trial++
 				r.say("%s, round %d: %s", size, round+1, build)
 				byPart, err := r.publishBacklog(ctx, build, parts, events, trial)
@@ -290,17 +285,17 @@ func backlogFloors(sheet *Sheet) (floors []Floor) {
 		own := func(c column) float64 { return row.Values[c.key].Median }
 		worst := func(c column) float64 { return row.Values[c.key].Max }
 		floors = append(floors,
-			Floor{Name: name + "missing or doubled", Limit: 0, Value: new(worst(colMissing) + worst(colDoubled))},
-			Floor{Name: name + "peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: new(own(colMemory) * 1e6 / (1 << 20))})
+			Floor{Name: name + "missing or doubled", Limit: 0, Value: once(worst(colMissing) + worst(colDoubled))},
+			Floor{Name: name + "peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: once(own(colMemory) * 1e6 / (1 << 20))})
 		if row.Case == sheet.Rows[0].Case {
 			continue
 		}
-		smallest := func(c column) float64 { return *sheet.median(sheet.Rows[0].Case, row.Consumer, c) }
+		smallest := func(c column) float64 { return sheet.stat(sheet.Rows[0].Case, row.Consumer, c).Median }
 		// A slot's relay reads no block, except for one background scan after a kill, which a short job can outrun.
 		blocks := max(smallest(colEventBlocks), smallest(colScanBlocks))
 		floors = append(floors,
-			Floor{Name: name + "growth of blocks per event", Limit: maxGrowth, Value: new(own(colEventBlocks) / blocks)},
-			Floor{Name: name + "growth of time per event", Limit: maxGrowth, Value: new(own(colEventMicros) / smallest(colEventMicros))})
+			Floor{Name: name + "growth of blocks per event", Limit: maxGrowth, Value: once(own(colEventBlocks) / blocks)},
+			Floor{Name: name + "growth of time per event", Limit: maxGrowth, Value: once(own(colEventMicros) / smallest(colEventMicros))})
 	}
 	return floors
 }

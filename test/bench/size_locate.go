@@ -11,7 +11,7 @@ import (
 )
 
 // measureLocate adds the sheet and the floors of locate, with all events in both the table and the topic.
-func (r *rig) measureLocate(ctx context.Context, events int, report *Report) error {
+func (r *rig) measureLocate(ctx context.Context, events int, report *Result) error {
 	o := &largeOutbox{rig: r, name: "bench_locate", noteBytes: 30, flags: []string{"--snapshot", "initial"}}
 	defer o.closeRelay()
 	if err := o.create(ctx, o.loadRows(events, time.Now().Add(-20*time.Hour), 19*time.Hour)); err != nil {
@@ -39,8 +39,8 @@ func (r *rig) measureLocate(ctx context.Context, events int, report *Report) err
 		sheet.add(size, j.name, v)
 		name := size + ", " + j.name
 		report.Floors = append(report.Floors,
-			Floor{Name: name, Limit: j.limit, Unit: " tables", Value: new(v[colTables])},
-			Floor{Name: name + ": peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: new(v[colMemory] * 1e6 / (1 << 20))})
+			Floor{Name: name, Limit: j.limit, Unit: " tables", Value: once(v[colTables])},
+			Floor{Name: name + ": peak RSS", Limit: chartMemoryMiB, Unit: " MiB", Value: once(v[colMemory] * 1e6 / (1 << 20))})
 	}
 	report.Sheets = append(report.Sheets, sheet)
 	return errors.Join(o.dropSlot(ctx), topic.Delete(ctx, r.cluster.Addr(), o.name))

@@ -18,10 +18,10 @@ const (
 )
 
 var (
-	colDeleted  = column{"deleted_rows", "rows deleted", 0}
-	colInRanges = column{"rows_in_their_ranges", "rows in their ranges", 0}
-	colScanned  = column{"scanned_rows", "rows scanned", 0}
-	colGrown    = column{"table_growth", "table size / before", 2}
+	colDeleted  = col("deleted_rows", "rows deleted", 0)
+	colInRanges = col("rows_in_their_ranges", "rows in their ranges", 0)
+	colScanned  = col("scanned_rows", "rows scanned", 0)
+	colGrown    = col("table_growth", "table size / before", 2)
 )
 
 // deletedRangesSQL counts the rows of rows_before that are gone, and all rows of the ranges that they were in.
@@ -32,7 +32,7 @@ select coalesce(sum(deleted), 0), coalesce(sum(total), 0)
 
 // measureSteadyState reports what cleanup scans while new rows reuse the space of deleted ones. It counts rows, because
 // PostgreSQL counts a block again for each row that is deleted from it.
-func (r *rig) measureSteadyState(ctx context.Context, report *Report) error {
+func (r *rig) measureSteadyState(ctx context.Context, report *Result) error {
 	o := &largeOutbox{rig: r, name: "bench_steady", noteBytes: steadyNoteBytes}
 	defer o.closeRelay()
 	if err := o.create(ctx, o.loadRows(steadyRows, time.Now().Add(-steadyRetention), steadyPeriod)); err != nil {
@@ -75,8 +75,8 @@ func (r *rig) measureSteadyState(ctx context.Context, report *Report) error {
 		values{colDeleted: deleted, colInRanges: inRanges, colScanned: scanned, colGrown: after.size / before.size})
 	report.Sheets = append(report.Sheets, sheet)
 	report.Floors = append(report.Floors,
-		Floor{Name: "steady state, scanned against the ranges deleted from", Limit: 5, Value: new(scanned / inRanges)},
-		Floor{Name: "steady state, oldest row of cleanup --plan overdue by", Limit: 0, Unit: " s", Value: &overdue})
+		Floor{Name: "steady state, scanned against the ranges deleted from", Limit: 5, Value: once(scanned / inRanges)},
+		Floor{Name: "steady state, oldest row of cleanup --plan overdue by", Limit: 0, Unit: " s", Value: once(overdue)})
 	return o.dropSlot(ctx)
 }
 

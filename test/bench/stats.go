@@ -35,3 +35,14 @@ func stat(values []float64) *Stat {
 
 // nan is "not measured".
 func nan() float64 { return math.NaN() }
+
+// once returns the Stat of a single value.
+func once(v float64) *Stat { return stat([]float64{v}) }
+
+// highest reduces a Stat to its maximum.
+func highest(s *Stat) *Stat {
+	if s == nil {
+		return nil
+	}
+	return once(s.Max)
+}

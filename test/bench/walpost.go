@@ -46,8 +46,8 @@ func (r *rig) launch(ctx context.Context, name string, args []string) (*walpost,
 	}
 	w := &walpost{port: port, before: make(chan counters, 1)}
 	var env []string
-	if r.profiles != "" {
-		w.profile = filepath.Join(r.profiles, name+".pprof")
+	if r.opt.profiles != "" {
+		w.profile = filepath.Join(r.opt.profiles, name+".pprof")
 		if err := os.Remove(w.profile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			port.Release()
 			return nil, err

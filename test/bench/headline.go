@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"slices"
+)
+
+// drainPhases are the scenarios that compare relays with the readers on one backlog.
+var drainPhases = []string{phaseBacklog, phaseSingle, phaseBig}
+
+func benchBacklog(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	return r.compareDrains(ctx, phase{phaseBacklog, r.opt.events, rowsPerTx, r.opt.runs, r.drainers()})
+}
+
+func benchSingle(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	if err := r.exec(ctx, dropChecksSQL); err != nil {
+		return nil, nil, err
+	}
+	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.runs, r.drainers()})
+}
+
+func benchBig(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
+	return r.compareDrains(ctx, phase{phaseBig, r.opt.big, r.opt.big, 1, append(r.readers(), byKafka)})
+}
+
+// drainers returns the readers and the relays that are compared with them.
+func (r *rig) drainers() []string {
+	names := append(r.readers(), byKafka)
+	if r.other != "" { // apart from byKafka, so that neither follows the deletion of the other's topic
+		names = slices.Insert(names, 1, byOther)
+	}
+	if r.opt.cloudEvents {
+		names = append(names, byCloudEvents)
+	}
+	if r.opt.converters {
+		names = append(names, formatDrainers(r.opt.debezium)...)
+	} else if r.opt.debezium {
+		return append(names, byTuned, byDefault)
+	}
+	if r.opt.tuned {
+		names = append(names, byTuned)
+	}
+	return names
+}
+
+func (r *rig) compareDrains(ctx context.Context, p phase) ([]*Sheet, []Floor, error) {
+	sheet, err := r.backlog(ctx, p)
+	if err != nil {
+		return []*Sheet{sheet}, nil, err
+	}
+	means := newMeansSheet()
+	if slices.Contains(p.consumers, byOther) {
+		compareBuilds(sheet, means, p.name, byKafka, byOther)
+	}
+	return []*Sheet{sheet, means}, drainFloors(p.name, sheet), nil
+}
+
+// drainFloors returns the goals of the consumers in the sheet of one of drainPhases.
+func drainFloors(phase string, sheet *Sheet) (floors []Floor) {
+	add := func(consumer string, c column, limit float64) {
+		if sheet.row("", consumer) != nil {
+			floors = append(floors, Floor{Name: consumer + ": " + c.heading, Least: c == colOfLimit, Limit: limit, Value: sheet.stat("", consumer, c)})
+		}
+	}
+	fileRate := 0.55
+	switch phase {
+	case phaseBacklog:
+		add(byDiscard, colOfLimit, 0.45)
+		add(byKafka, colCPU, 12)
+	case phaseSingle:
+		add(byKafka, colOfLimit, 0.95)
+		fileRate = 0.9
+	case phaseBig:
+		add(byKafka, colMemory, 80)
+	}
+	add(byCloudEvents, colOfLimit, 0.55)
+	for _, f := range formats {
+		cpu, allocs := 1.3, 1.0
+		if f.expanded {
+			cpu, allocs = 2.5, 3
+		}
+		add(f.walpost, colOfLimit, fileRate)
+		add(f.walpost, colCPURatio, cpu)
+		add(f.walpost, colAllocs, allocs)
+		add(f.walpost, colMemory, 50)
+	}
+	return floors
+}
