@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -221,7 +220,7 @@ func (r *rig) drainDiscard(ctx context.Context, j job, d *Drain, more ...string)
 		LastMicros  int64 `json:"last_micros"`
 		Mallocs     float64
 	}
-	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&got); err != nil {
+	if err := json.Unmarshal(data, &got); err != nil {
 		return err
 	}
 	if got.Events != j.rows {

@@ -85,27 +85,14 @@ func (r *rig) steady(ctx context.Context, topicName string, rate int, start star
 	if err != nil {
 		return nil, err
 	}
-	before, err := cpuOf(w.PID())
+	load, v, err := r.loadBeside(ctx, w.child, topicName, r.opt.latency, rate)
 	if err != nil {
-		return nil, err
-	}
-	begun := time.Now()
-	load, err := r.load(ctx, topicName, r.opt.latency, rate)
-	if err != nil {
-		return nil, err
-	}
-	seconds := time.Since(begun).Seconds()
-	var d Drain
-	if err := w.usage(&d); err != nil {
 		return nil, err
 	}
 	if _, err := r.offsets.await(ctx, topicName, int64((len(warm.inserts)+len(load.inserts))*rowsOf(rate)), w.child, 10*time.Millisecond); err != nil {
 		return nil, err
 	}
-	if err := w.finishProfile(ctx); err != nil {
-		return nil, err
-	}
-	if err := w.stop(ctx); err != nil {
+	if err := inOrder(w.finishProfile, w.stop)(ctx); err != nil {
 		return nil, err
 	}
 	waits, err := r.waits(ctx, topicName, topicName)
@@ -116,12 +103,22 @@ func (r *rig) steady(ctx context.Context, topicName string, rate int, start star
 		return nil, fmt.Errorf("%d events measured, want %d", len(waits), want)
 	}
 	slices.Sort(waits)
-	slices.Sort(load.inserts)
-	return values{
-		colP50: percentile(waits, 50), colP95: percentile(waits, 95), colP99: percentile(waits, 99), colMax: percentile(waits, 100),
-		colInsertP50: percentile(load.inserts, 50), colInsertP99: percentile(load.inserts, 99), colSlip: load.slip,
-		colCore: (d.CPU - before) / seconds * 100,
-	}.withMemory(d.Peak), nil
+	v[colP50], v[colP95], v[colP99], v[colMax] = percentile(waits, 50), percentile(waits, 95), percentile(waits, 99), percentile(waits, 100)
+	return v, nil
+}
+
+// loadBeside runs a load, and measures its inserts and what it costs a process.
+func (r *rig) loadBeside(ctx context.Context, c *child, eventType string, duration time.Duration, rate int) (loaded, values, error) {
+	var before, after Drain
+	usageErr := c.usage(&before)
+	begun := time.Now()
+	load, err := r.load(ctx, eventType, duration, rate)
+	err = errors.Join(err, usageErr, c.usage(&after), c.ended())
+	inserts := slices.Sorted(slices.Values(load.inserts))
+	return load, values{
+		colInsertP50: percentile(inserts, 50), colInsertP99: percentile(inserts, 99), colSlip: load.slip,
+		colCore: (after.CPU - before.CPU) / time.Since(begun).Seconds() * 100,
+	}.withMemory(after.Peak), err
 }
 
 // readerCPU is what pg_recvlogical needs, in percent of a core, to read the same
@@ -139,21 +136,9 @@ func (r *rig) readerCPU(ctx context.Context, rate int) (values, error) {
 	if _, err := r.load(ctx, "WarmUp", time.Second, rate); err != nil {
 		return nil, err
 	}
-	before, err := cpuOf(c.PID())
-	if err != nil {
-		return nil, err
-	}
-	start := time.Now()
-	if _, err := r.load(ctx, "Read", readerTime, rate); err != nil {
-		return nil, err
-	}
-	seconds := time.Since(start).Seconds()
-	after, err := cpuOf(c.PID())
-	if err != nil {
-		return nil, errors.Join(err, c.ended())
-	}
+	_, v, err := r.loadBeside(ctx, c, "Read", readerTime, rate)
 	c.kill()
-	return values{colCore: (after - before) / seconds * 100}, r.dropSlots(ctx, slotName)
+	return v, errors.Join(err, r.dropSlots(ctx, slotName))
 }
 
 // loaded tells how the load went, in milliseconds.

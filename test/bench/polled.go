@@ -26,9 +26,6 @@ func benchPoll(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := r.exec(ctx, "truncate outbox_events"); err != nil && !strings.Contains(err.Error(), "append-only") {
-		return nil, nil, err
-	}
 	opt := setup.Desired{Source: setup.Window, Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}
 	if _, err := setup.Install(ctx, conf, opt); err != nil {
 		return nil, nil, err

@@ -16,8 +16,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
 )
@@ -43,7 +43,7 @@ var (
 // benchWorkers compares a consumer's rates with each number of workers.
 func benchWorkers(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	config, err := pgxpool.ParseConfig(r.pg.DSN(database))
-	if err = errors.Join(err, r.exec(ctx, createEffectsSQL), publishForWorkers(ctx, r.cluster.Addr())); err != nil {
+	if err = errors.Join(err, r.exec(ctx, createEffectsSQL), r.offsets.create(ctx, topic.Spec{Name: workersTopic, Partitions: 1}), publishForWorkers(ctx, r.cluster.Addr())); err != nil {
 		return nil, nil, err
 	}
 	config.MaxConns = int32(slices.Max(workerCounts) + 2)
@@ -75,11 +75,6 @@ func publishForWorkers(ctx context.Context, brokers []string) error {
 		return err
 	}
 	defer client.Close()
-	create := kmsg.NewCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: workersTopic, NumPartitions: 1, ReplicationFactor: 1}}
-	if _, err := create.RequestWith(ctx, client); err != nil {
-		return err
-	}
 	records := make([]*kgo.Record, slices.Max(workerCounts)*(2*warmUpPerWorker+measuredPerWorker))
 	for i := range records {
 		records[i] = &kgo.Record{
