@@ -109,7 +109,7 @@ var page = []struct{ flags, quick string }{
 	{"-handover -repeat 5", "-repeat 1"},
 	{"-insert -require-event", "-quick"},
 	{"-far -only backlog -rtt 20,100 -events 200000 -repeat 3", "-events 10000 -repeat 1 -warm-up 0"},
-	{"-busy -only latency,large -big 300000 -latency 5s", "-big 5000 -latency 1s"},
+	{"-busy -only latency,large -big 300000 -latency 5s", "-big 100000 -latency 1s"}, // PostgreSQL streams only above 64 MB
 }
 
 // entry is a selected scenario with its options.
