@@ -207,8 +207,7 @@ const droppedSQL = `
 select at, operator, command, reason from walpost.operator_log
  where slot = $1 and command = 'walpost slot drop' and at >= $2 and not starts_with(outcome, $3) order by id desc limit 1`
 
-// hadTablesSQL finds evidence of dropped tables: a running relay has claimed its checkpoint ($1), or the function of the
-// quarantine's triggers remains.
+// hadTablesSQL finds evidence of dropped tables: a running relay's claim ($1), or the quarantine's trigger function.
 const hadTablesSQL = `
 select $1 or exists (select from pg_proc p join pg_namespace n on n.oid = pronamespace where nspname = 'walpost' and proname = 'keep_unpublished')`
 

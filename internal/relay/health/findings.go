@@ -181,7 +181,7 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 	l.addErr(CheckpointDenied, f.GapsDenied)
 	if f.HadTables {
 		found := finding(SchemaOutdated, "walpost's tables were dropped, and with them any quarantined events and recorded gaps",
-			problem.Do("run %q with --grant-relay, and follow docs/reference/rare-incidents.md#when-walposts-tables-were-dropped", walpost.Init))
+			problem.Do("stop the relay, run %q with --grant-relay, and follow docs/reference/rare-incidents.md#when-walposts-tables-were-dropped", walpost.Init))
 		found.Cause = "walpost's tables were dropped"
 		l.add(found)
 	}
