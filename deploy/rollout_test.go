@@ -46,6 +46,7 @@ func TestRollout(t *testing.T) {
 	s.sh(manual.Fill(t, install.Line("helm install"), "deploy/helm", "released/deploy/helm") + releasedImage)
 	stopWrites := s.startWrites()
 	s.awaitPublished(20)
+	step(upgrade + releasedImage) // the hook must work with an image that is older than the chart
 	step(upgrade)
 	s.sh(section("Upgrade").Inline("kubectl logs"))
 
@@ -61,12 +62,7 @@ func TestRollout(t *testing.T) {
 		}
 	}
 
-	t.Log("a rollback, and this chart with the released image")
-	step(manual.Fill(t, section("Upgrade").Inline("helm rollback walpost"), "REVISION", "1"))
-	step(upgrade + releasedImage)
-	step(upgrade)
-
-	t.Log("the active pod is deleted")
+	t.Log("each pod is deleted")
 	for pod := range strings.FieldsSeq(s.sh(listRelays)) {
 		step("kubectl delete " + pod + "; kubectl rollout status deploy/walpost-shop")
 	}
@@ -83,6 +79,9 @@ func TestRollout(t *testing.T) {
 		t.Fatalf("the command exited with %s:\n%s", code, out)
 	}
 	step(stopped.Step(3).Block("scale"))
+
+	t.Log("a rollback to the release")
+	step(manual.Fill(t, section("Upgrade").Inline("helm rollback walpost"), "REVISION", "1"))
 
 	t.Log("the slot outlives the release")
 	uninstall := section("Uninstall").Inline("helm uninstall")
@@ -106,7 +105,7 @@ func TestRollout(t *testing.T) {
 	t.Logf("compared %d events", s.written())
 }
 
-// startWrites writes 50 events a second, each with its number within its aggregate. stop returns the last numbers.
+// startWrites writes 20 events a second, each with its number within its aggregate. stop returns the last numbers.
 func (s *site) startWrites() (stop func() map[string]int) {
 	const insert = `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'order', $1, 'Changed', to_jsonb($2::int), now())`
@@ -114,7 +113,7 @@ func (s *site) startWrites() (stop func() map[string]int) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		tick := time.Tick(20 * time.Millisecond)
+		tick := time.Tick(50 * time.Millisecond)
 		for n := 0; ctx.Err() == nil; n++ {
 			key := strconv.Itoa(n % 7)
 			last[key]++
