@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/relaytest"
 )
 
 // defaultPort is that of admin.listen, which TestNames looks up.
@@ -189,17 +190,12 @@ func (p *program) start(args ...string) string {
 	must.OK(p.t, err)
 	p.t.Cleanup(port.Release)
 	addr := "127.0.0.1:" + strconv.Itoa(port.Number)
-	log := filepath.Join(p.t.TempDir(), "log")
-	relay, err := proc.Start(proc.Spec{
-		Path: p.path, Args: args, Log: log, User: proc.Self(),
-		Env: append(append(os.Environ(), p.env...), "WALPOST_ADMIN_LISTEN="+addr),
-	})
-	must.OK(p.t, err)
+	relay := relaytest.Start(p.t, proc.Spec{Path: p.path, Args: args, Env: append(append(os.Environ(), p.env...), "WALPOST_ADMIN_LISTEN="+addr)})
 	p.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		if err := errors.Join(relay.Signal(syscall.SIGTERM), relay.Wait(ctx)); err != nil || p.t.Failed() {
-			p.t.Errorf("the relay: %v\n%s", err, read(p.t, log))
+		if err := errors.Join(relay.Signal(syscall.SIGTERM), relay.Wait(ctx)); err != nil {
+			p.t.Errorf("the relay: %v", err)
 		}
 	})
 	return addr
