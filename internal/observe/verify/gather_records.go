@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	recordBatchSize  = 10_000  // suspect records that are looked up together
+	recordBatchSize  = 8_000   // suspect records that are looked up together
 	recordBatchBytes = 8 << 20 // of their ids and keys
 	maxTextBytes     = 4096    // that a finding keeps of a key, or of an id that no table has
 	maxReplayBytes   = 64      // that a finding keeps of a replay's name; walpost's own names are shorter
@@ -18,7 +18,7 @@ const (
 // eachRecord calls visit with the evidence on each suspect record, which it gathers in batches.
 func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*recordEvidence)) error {
 	cursor := recordCursor{kafka: g.opt.Kafka}
-	var batch []recordEvidence
+	batch := make([]recordEvidence, 0, min(records.count, recordBatchSize))
 	var bytes int
 	var done int64
 	err := records.drain(func(suspect *entry) error {
