@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/prometheus/client_golang v1.23.2
-	github.com/walpost/walpost/outbox v0.0.0-20270102212002-970c9b83cbdc
+	github.com/walpost/walpost/outbox v0.0.0-20270103014747-e11f1de6dfdf
 )
 
 require (
