@@ -28,6 +28,9 @@ func (w *wiring) watchHolder(ctx context.Context) {
 	defer cancel()
 	holder := w.readHolder(ctx)
 	for retry.Wait(ctx, holderInterval) == nil && holder != 0 {
+		if w.routing != nil && w.routing.MustAdmit() {
+			return // the next attempt reports a refusal, before anyone relies on this standby
+		}
 		if w.readHolder(ctx) != holder {
 			return
 		}

@@ -43,6 +43,11 @@ func (w *Watcher) Admit(ctx context.Context) error {
 	return w.admit(ctx, false)
 }
 
+// MustAdmit reports whether Admit would compare the routing again.
+func (w *Watcher) MustAdmit() bool {
+	return w.Config.Topics.OnChange == config.ChangeRefuse && !w.gate.passed.Load()
+}
+
 // AdmitAndRecord is Admit for a relay that is about to publish. It always checks, because another relay may have
 // published meanwhile, and it records the routing, so that a restart needs no announcement.
 func (w *Watcher) AdmitAndRecord(ctx context.Context) error { return w.admit(ctx, true) }
