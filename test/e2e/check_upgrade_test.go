@@ -23,7 +23,13 @@ func TestCheckBeforeUpgrade(t *testing.T) {
 		}
 	}
 	o.insertMany("not a topic", 1, 1, 1)
-	expect("routing", health.Fail) // no relay has used this template, and it routes no row
+	expect("routing", health.Fail) // it routes no row, and no relay has quarantined one
+	first := o.start()
+	o.awaitConfirmed()
+	first.stop()
+	expect("routing", health.Warn)
+	o.exec("delete from walpost.quarantine")
+	expect("routing", health.Fail) // as if a changed column had made published rows unroutable
 	o.insertMany("order", 2, 5, 1)
 	o.insertMany("absent", 7, 1, 1)
 	expect("topic "+absent, health.Fail)
