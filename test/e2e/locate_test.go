@@ -118,11 +118,14 @@ type located struct {
 	Next, Alternative string
 }
 
-// locate follows order 42, and checks the exit code and the events' states. A state is that at the consumer for a
+// locate follows order 42 by default, and checks the exit code and the events' states. A state is that at the consumer for a
 // published event, and otherwise that in Kafka. It also checks the text form.
 func (l *locateRig) locate(code int, want string, flags ...string) (found located) {
 	l.t.Helper()
-	args := append([]string{"locate", "--aggregate", "order/42", "--consumer", locateConsumer, "--consumer-dsn", l.billing.dsn}, flags...)
+	args := append([]string{"locate", "--consumer", locateConsumer, "--consumer-dsn", l.billing.dsn}, flags...)
+	if !slices.Contains(flags, "--aggregate") && !slices.Contains(flags, "--event") {
+		args = append(args, "--aggregate", "order/42")
+	}
 	text, warnings := l.command(code, args...)
 	l.t.Log("\n" + warnings + text)
 	stdout, _ := l.command(code, append(args, "-o", "json")...)
@@ -341,8 +344,8 @@ func TestLocateWithoutRows(t *testing.T) {
 	if found := l.locate(3, "applied parked"); !slices.Contains(found.Searched, "topic "+l.topic("order")+" (1 partition)") {
 		t.Errorf("searched %q, want only the key's partition", found.Searched)
 	}
-	l.locate(0, "applied", "--aggregate=", "--event", strings.ToUpper(id))
-	l.locate(3, "", "--aggregate=", "--event", "it's no UUID")
+	l.locate(0, "applied", "--event", strings.ToUpper(id))
+	l.locate(3, "", "--event", "it's no UUID")
 	if found := l.locate(3, "unknown", "--from", "0s"); !strings.Contains(found.Next, "retry_events") {
 		t.Errorf("an event that was parked before --from: %+v", found)
 	}
