@@ -62,7 +62,7 @@ func (g *gatherer) reread(ctx context.Context, heap int, ctids []string, unseen 
 	err = g.db.each(ctx, t, where, func(row *outboxRow) error {
 		at := rowPlace(heap, row.ctid)
 		e := &rowEvidence{
-			suspectRow: unseen[at], id: string(row.id), table: t.def.Table.String(), age: rowAge{h.table, row.order, at},
+			suspectRow: unseen[at], id: string(row.id), table: t.def.String(), age: rowAge{h.table, row.order, at},
 			written: row.written, rejected: row.rejected, unconfirmed: row.unconfirmed, failsCondition: row.failsCondition,
 			partition: -1, relayStart: g.inv.start.at, moreToRead: !g.inv.records.complete(),
 		}

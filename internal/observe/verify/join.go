@@ -70,7 +70,7 @@ func join(ctx context.Context, opt *Options, inv *inventory, t *tally, examine f
 	}
 	for i, shares := range m.sharing.shares {
 		if shares {
-			t.Apart = append(t.Apart, opt.Tables[i].Table.String())
+			t.Apart = append(t.Apart, opt.Tables[i].String())
 		}
 	}
 	return s, examine(m.batch, s)

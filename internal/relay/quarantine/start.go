@@ -77,7 +77,7 @@ func (s *Starter) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSi
 	}
 	s.index.commitTimes = entries.Committed
 	s.index.loadDecisions(entries)
-	s.writer.arrivals.advance(arrivalOrder{lateBelow: checkpoint.Position{Commit: walEnd}}) // older events may come again
+	s.writer.advance(arrivalOrder{lateBelow: checkpoint.Position{Commit: walEnd}}) // older events may come again
 	_, err = s.census.read(ctx)
 	if err == nil && len(entries.Releasing) == 0 {
 		err = s.opt.Store.Orphans(ctx)
@@ -166,7 +166,7 @@ func (s *Starter) apply(ctx context.Context, p plan, blocked []checkpoint.Group)
 			return err
 		}
 	}
-	s.writer.arrivals.setOpenAtStart(p.openAtStart)
+	s.writer.setOpenAtStart(p.openAtStart)
 	if p.changesEntries() || anyOvertaken || !s.counted {
 		err = s.settle(ctx, p, blocked)
 	}

@@ -63,19 +63,19 @@ func (w *Writer) Keep(ctx context.Context, events []sink.Quarantined) error {
 		return nil
 	}
 	slices.SortStableFunc(events, func(a, b sink.Quarantined) int { return positionOf(a.Record).Compare(positionOf(b.Record)) })
-	b := &batch{release: w.inFlight.Load(), order: w.arrivals.snapshot(), entries: make([]checkpoint.Quarantined, 0, len(events))}
+	b := &batch{release: w.inFlight.Load(), order: w.snapshot(), entries: make([]checkpoint.Quarantined, 0, len(events))}
 	for i := range events {
 		w.addEntry(b, &events[i])
 	}
 	if b.hasNew {
-		if err := w.capacity.admit(w.arrivals.tableTx.Load() != 0); err != nil {
+		if err := w.admit(w.tableTx.Load() != 0); err != nil {
 			return err
 		}
 	}
 	if err := failpoint.Fail("quarantine.before-keep"); err != nil {
 		return err
 	}
-	w.arrivals.advance(b.order)
+	w.advance(b.order)
 	err := w.opt.Store.Keep(ctx, b.entries)
 	if errors.Is(err, checkpoint.ErrTakenOver) || errors.Is(err, checkpoint.ErrGone) {
 		w.term.Stop(err) // only a new session could claim a missing checkpoint, and it would wait for these events
@@ -119,7 +119,7 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 	entry := checkpoint.Quarantined{
 		State: checkpoint.State(e.Scope), Reason: e.Reason, Detail: e.Detail, Row: e.Row, EventID: name.ID,
 		Topic: e.Topic, Partition: e.Partition, Key: e.Key, Value: e.Value, Headers: storedHeaders(e.Headers), Time: e.Time,
-		Unplaced: w.polls && w.capacity.unlimited.Load(),
+		Unplaced: w.polls && w.unlimited.Load(),
 	}
 	delay := retryIn(e.Reason, 1)
 	if b.release.owns(e.Tag.Tx) {
@@ -129,7 +129,7 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 	} else {
 		entry.Table = name.Table
 		entry.Digest = digest(e.Record, e.Row)
-		if !w.arrivals.isFromTable(e.Record) {
+		if !w.isFromTable(e.Record) {
 			entry.Committed = w.tracker.CommitTime(e.Tag.Tx)
 			b.order.place(&entry, positionOf(e.Record))
 		}
