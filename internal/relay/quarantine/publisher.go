@@ -165,6 +165,7 @@ func (p *publisher) send(ctx context.Context, rel *release, records, found []*si
 		defer p.end(rel, events)
 		return outcome{}, p.markUnsent(ctx, rel, err)
 	}
+	clear(records) // the sink has copied them, and the caller's array would keep their payloads alive
 	select {
 	case <-rel.settled:
 	case <-ctx.Done():
