@@ -28,7 +28,7 @@ func TestCheckBeforeUpgrade(t *testing.T) {
 	o.awaitConfirmed()
 	first.stop()
 	expect("routing", health.Warn)
-	o.exec("delete from walpost.quarantine")
+	o.exec("update walpost.quarantine set reason = 'MESSAGE_TOO_LARGE'")
 	expect("routing", health.Fail) // as if a changed column had made published rows unroutable
 	o.insertMany("order", 2, 5, 1)
 	o.insertMany("absent", 7, 1, 1)

@@ -121,6 +121,8 @@ func TestQuarantineRestored(t *testing.T) {
 	o.insertLarge("doc", "a", 2, 3_000_000)
 	o.insertLarge("doc", "a", 3, 10)
 	o.awaitQuarantined("behind", 1)
+	o.createTopic("order")
+	o.insertLarge("order", "c", 1, 10) // a published event makes the relay save its checkpoint
 	o.awaitConfirmed()
 	testkit.Await(t, "the checkpoint to pass the entries", func() bool { // a restore to an earlier moment is a gap
 		return query[bool](o, `select lsn > (select max(commit_lsn) from walpost.quarantine) from walpost.checkpoint`)
