@@ -62,13 +62,18 @@ func TestI9UnprovenAfterACrash(t *testing.T) {
 		must.OK(t, deleter.Close(t.Context()))
 		r = o.start(declared)
 		testkit.Await(t, "the relay to count the deletion", func() bool {
-			return query[bool](o, `select '{"deleted":true}' = any (recent) from walpost.checkpoint`)
+			return query[bool](o, `select '{"deleted":true}' = any (recent) and coalesce(deleted, 0) = 1 from walpost.checkpoint`)
 		})
 		r.stop()
 		crash()
 		o.says(3, "--give-up", "recover", "--offline", declared)
 		o.says(4, "--give-up", "recover", "--confirm", "in vain")
 		o.must("recover", "--give-up", "one published row was erased")
+		r = o.start(declared)
+		testkit.Await(t, "the relay to replace the count from before the crash", func() bool {
+			return query[bool](o, `select deleted = 0 from walpost.checkpoint`)
+		})
+		r.stop()
 
 		crash()
 		o.must("recover", "--offline", declared)
