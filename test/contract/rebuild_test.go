@@ -40,12 +40,14 @@ func (a *arena) checkRebuilds() {
 
 	a.sweepAndSpoilView()
 	a.runRecipe("Rebuilding a read model")
+	a.resetOffsets("Rebuilding a read model")
 	a.catchUp()
 
 	a.sweepAndSpoilView()
 	a.expireRecords()
 	a.depositEverywhere(relay, 1) // these events are in both topics
 	a.runRecipe("Rebuilding a read model")
+	a.resetOffsets("Rebuilding a read model")
 	rebuild := *a
 	rebuild.topic = a.name + ".rebuild"
 	testkit.CreateTopic(a.t, a.brokers, rebuild.topic, partitions)

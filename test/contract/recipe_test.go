@@ -14,15 +14,19 @@ var kafkaTools = map[string]string{
 	"kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 }
 
+// withNames replaces the manual's names in code with the arena's.
+func (a *arena) withNames(code string) string {
+	return strings.NewReplacer("balances", a.name, "outbox.event.account", a.topic, "kafka:9092", a.brokers[0], "\\\n", "").Replace(code)
+}
+
 // recipe returns the code blocks of a section of docs/recipes.md, with the arena's names.
 func (a *arena) recipe(heading string) []string {
-	names := strings.NewReplacer("balances", a.name, "outbox.event.account", a.topic, "kafka:9092", a.brokers[0], "\\\n", "")
 	blocks := manual.Read(a.t, "recipes.md", heading).Blocks("")
 	if len(blocks) == 0 {
 		a.t.Fatalf("recipes.md has no code below %q", heading)
 	}
 	for i, block := range blocks {
-		blocks[i] = names.Replace(block)
+		blocks[i] = a.withNames(block)
 	}
 	return blocks
 }
@@ -33,14 +37,17 @@ func (a *arena) runRecipe(heading string) {
 		switch words := strings.Fields(block); words[0] {
 		case "walpost":
 			a.walpost(words[1:]...).must(0)
-		case "kafka-consumer-groups.sh":
-			output := a.runKafkaTool(block)
-			if a.committed() != 0 { // the tool also exits with 0 when it fails
-				a.t.Fatalf("the offsets are not reset:\n%s", output)
-			}
 		default:
 			a.exec(block)
 		}
+	}
+}
+
+// resetOffsets resets the group to the earliest offsets, as a section of docs/recipes.md says.
+func (a *arena) resetOffsets(heading string) {
+	output := a.runKafkaTool(a.withNames(manual.Read(a.t, "recipes.md", heading).ResetCommand()))
+	if a.committed() != 0 { // the tool also exits with 0 when it fails
+		a.t.Fatalf("the offsets are not reset:\n%s", output)
 	}
 }
 

@@ -25,7 +25,7 @@ func TestRestoreRecipe(t *testing.T) {
 	t.Log("the recipe comes before the restart")
 	restore()
 	a.depositEverywhere(relay, 1)
-	a.runRecipe(heading)
+	a.resetOffsets(heading)
 	a.catchUp()
 
 	t.Log("the consumer has already continued")
@@ -37,14 +37,14 @@ func TestRestoreRecipe(t *testing.T) {
 	if a.checkView() == nil {
 		t.Fatal("the restore has lost no effect")
 	}
-	a.runRecipe(heading)
+	a.resetOffsets(heading)
 	a.catchUp()
 
 	t.Log("the lost events have expired")
 	restore()
 	a.expireRecords()
 	a.depositEverywhere(relay, 1)
-	a.runRecipe(heading)
+	a.resetOffsets(heading)
 	replay := *a
 	replay.topic = a.name + ".rebuild"
 	testkit.CreateTopic(t, a.brokers, replay.topic, partitions)

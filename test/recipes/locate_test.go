@@ -70,7 +70,7 @@ func TestLocatingAFailingEvent(t *testing.T) {
 			s.consumer.stop()
 			s.wantLocated(publish("43"), otherKey)
 
-			reset := manual.Read(t, "reference/consumer-repairs.md", "Skipping a record that is not an event").Block("--reset-offsets")
+			reset := manual.Read(t, "reference/consumer-repairs.md", "Skipping a record that is not an event").ResetCommand()
 			s.sh(relayRole, manual.Fill(t, reset, "PARTITION", "0", "OFFSET", fmt.Sprint(offset+1)))
 			broken.Store(false)
 			s.consumer.start()

@@ -116,7 +116,7 @@ func rereadTopic(s *shop) {
 	s.t.Helper()
 	page := manual.Read(s.t, "operator-commands.md", "When Kafka has lost records")
 	s.consumer.stop()
-	s.sh(adminRole, page.Step(2).Block("--reset-offsets"))
+	s.sh(adminRole, page.Step(2).ResetCommand())
 	s.consumer.start()
 }
 

@@ -73,7 +73,7 @@ func TestResetOffsetsToTime(t *testing.T) {
 	began := time.Now().UTC().Format("2006-01-02T15:04:05.000")
 	s := newShop(t, options{unversioned: true})
 	skipTwoEvents(s)
-	reset := manual.Read(t, "operator-commands.md", "Events whose rows are deleted").Step(2).Block("--reset-offsets")
+	reset := manual.Read(t, "operator-commands.md", "Events whose rows are deleted").Step(2).ResetCommand()
 	s.sh(adminRole, manual.Fill(t, reset, "2026-12-22T00:00:00.000", began))
 	s.consumer.start()
 	s.finish(outcome{})

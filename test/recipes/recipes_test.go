@@ -130,14 +130,14 @@ func TestResettingSinglePartitions(t *testing.T) {
 	s.sh(consumerRole, `pg_dump --clean --file backup.sql "$WALPOST_DSN"`)
 	s.app.write("1", `{}`)
 	skipping := manual.Read(t, "reference/consumer-repairs.md", "Skipping a record that is not an event")
-	resetPastJunk(skipping.Block("--to-offset"))
+	resetPastJunk(skipping.ResetCommand())
 	s.awaitEffects()
 
 	s.consumer.stop()
 	s.psql(consumerRole, `\i backup.sql`)
 	s.app.start()
 	restoring := manual.Read(t, "recipes.md", "If the group must not read the whole topic")
-	resetPastJunk(manual.Fill(t, restoring.Block("--to-offset"), "balances", "billing", "account", "order"))
+	resetPastJunk(manual.Fill(t, restoring.ResetCommand(), "balances", "billing", "account", "order"))
 	s.finish(outcome{})
 }
 

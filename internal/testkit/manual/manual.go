@@ -97,6 +97,13 @@ func (s Section) Inline(part string) string {
 	return s.only("inline code", spans, part)
 }
 
+// ResetCommand returns the manual's command that resets a consumer group's offsets, with the options that the section names.
+func (s Section) ResetCommand() string {
+	s.t.Helper()
+	command := Read(s.t, "recipes.md", "Resetting a group's offsets").Block("--reset-offsets")
+	return Fill(s.t, command, "OPTIONS", s.Inline("--group"))
+}
+
 // only returns the piece that equals part, or else the one piece that contains it.
 func (s Section) only(kind string, pieces []string, part string) string {
 	s.t.Helper()
