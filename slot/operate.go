@@ -115,6 +115,7 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 			return at, "", nil
 		}
 	}
+	flushRequested := false
 	for inserted, began := at, time.Now(); err == nil; {
 		if err = read(`select pg_current_wal_flush_lsn()::text`); err != nil || at+pageHeader >= inserted {
 			break
@@ -128,6 +129,10 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 						"compare: select pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn()"),
 			}
 		}
+		if !flushRequested && time.Since(began) > requestFlushAfter {
+			flushRequested = true
+			requestFlush(ctx, conn)
+		}
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
@@ -138,4 +143,16 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 		return 0, "", describe("read the end of the WAL", err)
 	}
 	return at, xid, nil
+}
+
+// requestFlushAfter is a little more than the default wal_writer_delay, within which a server with commits flushes by itself.
+const requestFlushAfter = 250 * time.Millisecond
+
+// requestFlush makes the WAL writer flush, by committing an empty transaction that waits for no standby. On an idle server,
+// WAL that no commit follows, such as that of an open transaction or of a read that prunes a page, can otherwise stay
+// unflushed for longer than FlushWait. If the request fails, the caller only waits longer.
+func requestFlush(ctx context.Context, conn *pgx.Conn) {
+	if conn.PgConn().TxStatus() == 'I' { // inside the caller's transaction, nothing would commit
+		_, _ = conn.Exec(ctx, `select set_config('synchronous_commit', 'off', true), pg_current_xact_id()`)
+	}
 }

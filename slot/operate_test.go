@@ -2,6 +2,9 @@ package slot
 
 import (
 	"testing"
+	"time"
+
+	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -27,6 +30,28 @@ func TestUsersHaveARelaysRights(t *testing.T) {
 			if len(users) != c.want {
 				t.Errorf("role %s with the name of a relay of %s: %v", c.role, c.slot, users)
 			}
+		}
+	})
+}
+
+// TestEndedOnAnIdleServer checks that Ended does not depend on a later commit to flush the WAL of an open transaction.
+func TestEndedOnAnIdleServer(t *testing.T) {
+	t.Parallel()
+	// The background writer's record of running transactions would flush the WAL too, but not before 15 seconds.
+	settings := map[string]string{"autovacuum": "off", "synchronous_standby_names": "missing", "synchronous_commit": "local"}
+	onServers(t, settings, func(t *testing.T, srv *pgserver.Server) {
+		writer := connect(t, srv.DSN("postgres"))
+		exec(t, writer, "create table orders (id int)", "create role relay login")
+		conn := connect(t, srv.DSNAs("postgres", "relay", ""))
+		exec(t, conn, "set synchronous_commit = on", "set default_transaction_read_only = on")
+		exec(t, writer, "begin", "insert into orders values (1)")
+		var inserted pglogrepl.LSN
+		must.OK(t, writer.QueryRow(t.Context(), "select pg_current_wal_insert_lsn()::text").Scan(&inserted))
+
+		end, _, err := EndedWithin(t.Context(), conn, 10*time.Second)
+		must.OK(t, err)
+		if end+pageHeader < inserted {
+			t.Errorf("EndedWithin() = %s, want at least %s", end, inserted)
 		}
 	})
 }
