@@ -45,6 +45,7 @@ reached (id, events) as (
 // A part also uses what that uses in turn: the elements of an array, the base and the checks of a domain, the columns of
 // a row type. Nothing depends on a cast, so casts are found by their types. pg_shdepend has no owner for a type that
 // comes with another object, nor for what belongs to a predefined role: types and functions are asked themselves.
+// The "offset 0" makes the server look up a cast's two types by index, instead of comparing each cast with every type.
 const notPlain = reachedTables + `,
 acting (class, id, rel) as (
   select 'pg_trigger'::regclass::oid, t.oid, tgrelid from reached join pg_trigger t on tgrelid = id
@@ -74,7 +75,8 @@ code (class, id) as (
   select class, id from used
   union select 'pg_proc'::regclass, castfunc from pg_cast
    where (castsource in (select id from types) or casttarget in (select id from types))
-     and not exists (select from pg_type t where t.oid in (castsource, casttarget) and typnamespace <> 'pg_catalog'::regnamespace and t.oid not in (select id from types)))
+     and not exists (select from pg_type t where t.oid in (castsource, casttarget) and typnamespace <> 'pg_catalog'::regnamespace and t.oid not in (select id from types)
+                      offset 0))
 select regexp_replace(o.type || ' ' || o.identity || how || quote_ident(rolname), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
          || ': table ' || $1 || ' could run code of that role with the privileges of ' || current_user, ''
   from (select class, id, case class
