@@ -22,7 +22,7 @@ func bulkSQL(rows int) string {
 	return fmt.Sprintf("insert into ledger select repeat('x', 200) from generate_series(1, %d)", rows)
 }
 
-// TestStreamedTransactions compares single cases with protocol 1, among them both server bugs of docs/reference/streaming-bugs.md.
+// TestStreamedTransactions compares single cases with protocol 1, among them both server bugs of internal/pg/streaming/bugs.md.
 func TestStreamedTransactions(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()

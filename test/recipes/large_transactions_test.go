@@ -60,7 +60,7 @@ func TestNarrowPublication(t *testing.T) {
 func TestStreamingBugs(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	const page = "reference/streaming-bugs.md"
+	const page = "../internal/pg/streaming/bugs.md"
 	for _, bug := range []struct {
 		heading     string
 		readsFirst  bool

@@ -41,9 +41,9 @@ groups:
           walpost:established
             and ignoring (slot) count without (slot) (walpost:established{slot!~".*[.]([2-9]|1[0-9])of[0-9]+"}) > 1
 
-      # The slots that need no relay: one whose successor never ran beside it for long, and one that was never established
-      # in a job where another was, and ran for at most ten minutes, such as a mistyped name. A slot whose relay keeps running
-      # or restarting is not retired.
+      # The slots that need no relay: one whose successor was ready beside it for at most about seven minutes, and one
+      # that was never established in a job where another was, and ran for at most ten minutes, such as a mistyped name.
+      # A slot whose relay keeps running or restarting is not retired.
       - record: walpost:retired
         expr: |
           (group by (cluster, namespace, job, slot) (
