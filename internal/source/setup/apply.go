@@ -133,6 +133,12 @@ func (a *applier) runAtomically(ctx context.Context, steps []Step) error {
 		return pg.CheckSchemaOwners(ctx, a.primary.PgConn())
 	}}
 	steps = slices.Concat([]Step{{sql: []string{lockTimeoutSQL}}, checkOwners}, steps, []Step{checkOwners})
+	// Inside the transaction, endGap would hold its locks while it waits for WAL that an idle server flushes only at the commit.
+	for i := range steps {
+		if err := a.endGap(ctx, &steps[i].gap); err != nil {
+			return failed("record the gap", err)
+		}
+	}
 	var stepErr error
 	err := pg.InTransaction(ctx, a.primary, func() error {
 		stepErr = a.runSteps(ctx, steps)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -232,6 +233,29 @@ func TestI9RunningRelayShowsDroppedTables(t *testing.T) {
 		}
 		store.Close(t.Context())
 		must.OK(t, store.Usable(t.Context()))
+	}
+}
+
+// TestGapEndsBeforeTheTransaction checks that init does not wait for the flush of its own uncommitted WAL.
+func TestGapEndsBeforeTheTransaction(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 0)
+	d := connectorOptions()
+	s.reset(d)
+	s.install(d)
+	store := checkpoint.NewStore(s.config, d.Slot, "walpost/test")
+	defer store.Close(t.Context())
+	_, err := store.Claim(t.Context(), checkpoint.Checkpoint{SystemID: "1", Timeline: 1}, "relay")
+	must.OK(t, err)
+	s.exec("drop schema walpost cascade")
+	dropped := selectOne[pglogrepl.LSN](t, s.db, "select pg_current_wal_flush_lsn()::text")
+	s.exec(`alter function pg_catalog.pg_current_wal_flush_lsn rename to flushed;
+		create function pg_catalog.pg_current_wal_flush_lsn() returns pg_lsn language plpgsql as $$ begin
+		  assert pg_current_xact_id_if_assigned() is null, 'called in a transaction that has written';
+		  return flushed();
+		end $$`)
+	if report := s.install(d); len(report.Gaps) != 1 || report.Gaps[0].To < dropped {
+		t.Errorf("want one gap that reaches %s: %+v", dropped, report)
 	}
 }
 

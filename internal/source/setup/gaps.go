@@ -57,15 +57,21 @@ func (p *planner) planGap(in phase, gap checkpoint.Gap) {
 	p.add(Step{phase: in, gap: gap, run: (*applier).recordGap})
 }
 
-// recordGap records the step's gap. That of a slot reaches to the end of the WAL.
-func (a *applier) recordGap(ctx context.Context) (err error) {
+// endGap lets a slot's gap reach to the end of the WAL, unless it already has an end.
+func (a *applier) endGap(ctx context.Context, gap *checkpoint.Gap) (err error) {
+	if gap.Reason != "" && gap.To == 0 && !a.polls() {
+		gap.To, _, err = slot.Ended(ctx, a.primary)
+	}
+	return err
+}
+
+// recordGap records the step's gap.
+func (a *applier) recordGap(ctx context.Context) error {
 	gap := a.step.gap
 	if gap.Reason == checkpoint.CheckpointMissing { // the relay reports the gap of a publication
 		a.mayHaveGaps = true
 	}
-	if !a.polls() {
-		gap.To, _, err = slot.Ended(ctx, a.primary)
-	}
+	err := a.endGap(ctx, &gap)
 	for _, name := range a.names() {
 		if err == nil {
 			err = checkpoint.NoteGap(ctx, a.primary, name, gap)
