@@ -39,7 +39,7 @@ const blockOverhead = 64
 
 // topicOverhead is what a topic may take that does not exist: its name, its hold, and the texts of that. The writers of events
 // choose the topics. So it is charged with the first small block of a topic whose partitions are not known.
-const topicOverhead = 1536
+const topicOverhead = 3 << 10
 
 type block struct {
 	next  *block

@@ -14,7 +14,7 @@ import (
 
 // maxTopics bounds the topic names that are kept. Beyond it all are forgotten:
 // an application with more topics pays an allocation now and then.
-const maxTopics = 1 << 14
+const maxTopics = 1 << 12
 
 // keepBytes is the size up to which a Router keeps its buffer for names.
 const keepBytes = 1 << 10
