@@ -31,6 +31,7 @@ func TestLargestRowsOfAGap(t *testing.T) {
 	r.start("--topics-allow", r.name+".order")
 	r.arrived("order", 2)
 	r.awaitKept(3, `is_row`)
+	r.said("gap backfilled") // or the next relay would start the backfill over
 	r.stop()
 
 	r.start()
