@@ -25,7 +25,7 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 	t.Cleanup(transport.CloseIdleConnections)
 	at := time.UnixMilli(1_700_000_000_123)
 	writer := &kafka.Writer{
-		Addr: kafka.TCP(brokers...), Topic: "t", Transport: transport, BatchTimeout: time.Millisecond,
+		Addr: kafka.TCP(brokers...), Topic: "t", Transport: transport, BatchTimeout: time.Millisecond, RequiredAcks: kafka.RequireAll,
 		Balancer: kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return m.Partition }),
 	}
 	var want []topic.Record
