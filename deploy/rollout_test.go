@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	releasedCommit = "e6d78eb4"
+	releasedCommit = "443e8586"
 	orderTopic     = "outbox.event.order"
 )
 
