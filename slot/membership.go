@@ -13,12 +13,12 @@ import (
 
 // entriesSQL lists the publication's entries for each table, its ancestors and its partitions. A filter on a partition
 // hides rows, too. %s are the row filter and the column list, which PostgreSQL 14 lacks.
-const entriesSQL = `
+var entriesSQL = `
 select t.oid, r.oid, r.prrelid, not family.below, r.xmin::text, %s
   from unnest($2::oid[]) t (oid)
  cross join lateral (select t.oid as relid, false as below
                      union select relid::oid, false from pg_partition_ancestors(t.oid::regclass)
-                     union select relid::oid, true from pg_partition_tree(t.oid::regclass) where level > 0) family
+                     union select relid, true from ` + pg.Partitions("t.oid") + ` below) family
   join pg_publication_rel r on r.prrelid = family.relid and r.prpubid = $1::bigint::oid
  order by r.oid`
 

@@ -407,10 +407,10 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 }
 
 const unpublishedSQL = `
-select array(select c.oid from pg_class c join pg_namespace n on n.oid = c.relnamespace
+select array(select c.oid from pg_class c
   where c.oid = any ($1) and c.relkind = 'r' and not c.relispartition
-    and not exists (select from pg_publication_tables t join pg_publication p on p.pubname = t.pubname
-                     where p.pubname = $2 and p.pubinsert and t.schemaname = n.nspname and t.tablename = c.relname))`
+    and not exists (select from %s t join pg_publication p on p.oid = t.pubid
+                     where p.pubname = $2 and p.pubinsert and t.relid = c.oid))`
 
 // findUnpublished finds outbox tables that exist and are not published.
 func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
@@ -425,7 +425,7 @@ func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
 		tables[i] = t.OID
 	}
 	var now []uint32
-	if err := conn.QueryRow(ctx, unpublishedSQL, tables, m.opt.Publication).Scan(&now); err != nil {
+	if err := conn.QueryRow(ctx, fmt.Sprintf(unpublishedSQL, pg.PublishedTables(conn)), tables, m.opt.Publication).Scan(&now); err != nil {
 		return describe("check for tables that are not published", err)
 	}
 	m.unpublished = append(m.unpublished, now...)

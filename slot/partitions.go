@@ -7,22 +7,23 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition. The
 // entry of a column is written when it is added or changed.
-const partitionsSQL = `
-select root, n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, c.oid),
+var partitionsSQL = `
+select root, n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, 0),
        coalesce(toast.xmin <> own.xmin, false),
        exists (select from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and a.xmin = toast.xmin),
        c.oid::bigint, c.reltoastrelid::bigint
-  from unnest($1::oid[]) root cross join lateral pg_partition_tree(root::regclass) t
+  from unnest($1::oid[]) root cross join lateral ` + pg.Partitions("root") + ` t
   join pg_class c on c.oid = t.relid join pg_namespace n on n.oid = c.relnamespace
   join pg_class p on p.oid = t.parentrelid join pg_namespace pn on pn.oid = p.relnamespace
   join pg_attribute own on own.attrelid = c.oid and own.attnum = -1
   left join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
- where t.isleaf and c.relkind <> 'p' order by 2, 3`
+ where c.relkind <> 'p' order by 2, 3`
 
 // checkPartitions refuses a partition whose rows never reach the WAL, and notes which ones may have been such.
 func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error {

@@ -265,15 +265,12 @@ func publishAnew(publication string, t Table) string {
 	return "publish the whole table: begin; alter publication " + name + " drop table " + t.quoted() + "; alter publication " + name + " add table " + t.quoted() + "; commit"
 }
 
-// The view lists what is published in the end, all tables and schemas included.
 const otherTablesSQL = `
 select p.schemaname, p.tablename
-  from pg_publication_tables p
-  join pg_namespace n on n.nspname = p.schemaname
-  join pg_class c on c.relnamespace = n.oid and c.relname = p.tablename
+  from %s p
  where p.pubname = $1
    and not exists (select from unnest($2::bigint[]) as ours (oid)
-                    where c.oid = ours.oid::oid or ours.oid::oid in (select relid::oid from pg_partition_ancestors(c.oid::regclass)))
+                    where p.relid = ours.oid::oid or ours.oid::oid in (select relid::oid from pg_partition_ancestors(p.relid::regclass)))
  order by 1, 2 limit 10`
 
 // OtherTables lists up to ten tables in the publication that are none of the
@@ -283,7 +280,7 @@ func OtherTables(ctx context.Context, conn *pgx.Conn, p *Published) ([]Table, er
 	for i, t := range p.Tables {
 		oids[i] = int64(t.OID)
 	}
-	rows, err := conn.Query(ctx, otherTablesSQL, p.Name, oids)
+	rows, err := conn.Query(ctx, fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, oids)
 	if err != nil {
 		return nil, describe("look up publication "+quote(p.Name), err)
 	}

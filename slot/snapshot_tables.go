@@ -159,7 +159,7 @@ const alikeSQL = `
 with columns as (
   select attrelid, array_agg(attname order by attnum) as names from pg_attribute where attnum > 0 and not attisdropped group by 1)
 select p.schemaname, p.tablename
-  from pg_publication_tables p join pg_namespace n on n.nspname = p.schemaname join pg_class c on c.relnamespace = n.oid and c.relname = p.tablename
+  from %s p join pg_class c on c.oid = p.relid
   join columns on attrelid = c.oid
  where p.pubname = $1 and c.oid <> all ($2::bigint[]::oid[]) and not c.relispartition
    and names in (select names from columns where attrelid = any ($2::bigint[]::oid[]))
@@ -175,7 +175,7 @@ func alike(ctx context.Context, conn *pgx.Conn, publication string, tables []*De
 	for i, def := range tables {
 		oids[i] = int64(def.OID)
 	}
-	rows, err := conn.Query(ctx, alikeSQL, publication, oids)
+	rows, err := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, oids)
 	if err != nil {
 		return nil, describe("check for tables that resemble the outbox", err)
 	}

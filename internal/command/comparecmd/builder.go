@@ -149,7 +149,7 @@ func (b *builder) findTable(ctx context.Context, rel *decoder.Relation) (*table,
 	}
 	index, selected := b.translator.Lookup(rel.Namespace, rel.Name)
 	if !selected {
-		root, _, _, err := slot.Root(ctx, b.Conn, "", rel.OID) // listing a publication would wait for locks on its tables
+		root, _, _, err := slot.Root(ctx, b.Conn, "", rel.OID)
 		if err != nil {
 			return nil, err
 		}

@@ -348,18 +348,14 @@ func shorten(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// The view has the partitions of a table that is published under their names, and
+// A publication lists the partitions of a table that is published under their names, and
 // the table itself where it is published under its own.
-const publishedSQL = `
-with published as (
-  select c.oid from pg_publication_tables p
-    join pg_namespace n on n.nspname = p.schemaname
-    join pg_class c on c.relnamespace = n.oid and c.relname = p.tablename
-   where p.pubname = $1),
+var publishedSQL = `
+with published as (select relid as oid from %s p where p.pubname = $1),
 family as (
   select oid from published
   union select a.relid from published p cross join lateral pg_partition_ancestors(p.oid::regclass) a
-  union select t.relid from published p cross join lateral pg_partition_tree(p.oid::regclass) t)
+  union select t.relid from published p cross join lateral ` + pg.Partitions("p.oid") + ` t)
 select n.nspname::text, c.relname::text from family f join pg_class c on c.oid = f.oid join pg_namespace n on n.oid = c.relnamespace`
 
 // publishedOnly returns the tables of an existing publication, or nil where the lists alone decide. extend says that
@@ -375,7 +371,7 @@ func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Sp
 	if extend, err = mayExtend(ctx, conn, spec, p); err != nil {
 		return nil, false, err
 	}
-	rows, _ := conn.Query(ctx, publishedSQL, p.Name)
+	rows, _ := conn.Query(ctx, fmt.Sprintf(publishedSQL, pg.PublishedTables(conn)), p.Name)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
 	if err != nil {
 		return nil, false, pg.Describe(err)
