@@ -127,14 +127,14 @@ func (h *hotPath) compile(t testing.TB, schemas *fake.Registry, limit int64) *pl
 		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: info.OID, TypeMod: -1})
 		columns = append(columns, column.Info{Name: name, TypeOID: info.OID, TypeMod: -1, Type: info})
 	}
-	compiled, err := r.Compile(rel, describe(rel, columns))
+	plans, err := compileFacts(rel, columns, r.Compile)
 	must.OK(t, err)
-	return &plan{translator: &Translator{opt: opt, allowed: map[string]bool{}}, plan: compiled}
+	return &plan{translator: &Translator{opt: opt, allowed: map[string]bool{}}, compiled: plans}
 }
 
 // insertion is a row of the plan's table.
 func insertion(p *plan, aggregateType, payload string) *decoder.Change {
-	c := &decoder.Change{Kind: decoder.KindInsert, Relation: p.plan.Relation(), Transaction: &decoder.Transaction{CommitTime: time.Unix(1700000000, 0)}}
+	c := &decoder.Change{Kind: decoder.KindInsert, Relation: p.current.Relation(), Transaction: &decoder.Transaction{CommitTime: time.Unix(1700000000, 0)}}
 	for _, text := range []string{"da8d6de6-3b77-45ff-8f44-57db55a7a06c", aggregateType, "customer-1234", "OrderPlaced", payload} {
 		c.New = append(c.New, decoder.Value{Kind: decoder.Text, Data: []byte(text)})
 	}

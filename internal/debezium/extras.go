@@ -16,10 +16,9 @@ import (
 
 // extraPlan is what becomes of a relation's changes beside events.
 type extraPlan struct {
-	captured bool
-	name     string
-	changes  *router.Changes // nil: they are counted alone
-	facts    []column.Info   // from which changes was compiled
+	compiled[*router.Changes] // without plans, the changes are only counted
+	captured                  bool
+	name                      string
 }
 
 // HasExtras implements route.Extras.
@@ -59,8 +58,8 @@ func (t *Translator) Extra(ctx context.Context, c *decoder.Change, number int, r
 	}
 	switch {
 	case !b.captured:
-	case b.changes != nil:
-		made, err := b.changes.Record(c, number, rec)
+	case b.current != nil:
+		made, err := b.planOf(c).Record(c, number, rec)
 		return t.checked(rec, made, err, b.name)
 	case number == 0:
 		t.router.Count(c, b.name)
@@ -87,17 +86,26 @@ func (t *Translator) extrasOf(ctx context.Context, rel *decoder.Relation) (*extr
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}
+	for former, known := range t.extras {
+		if former.OID == rel.OID {
+			keepNullable(columns, known.facts)
+		}
+	}
 	return b, t.compileChanges(b, rel, columns)
 }
 
 // compileChanges sets the plan for the changes of a table that the router leaves alone.
 func (t *Translator) compileChanges(b *extraPlan, rel *decoder.Relation, facts []column.Info) error {
-	changes, err := t.router.CompileChanges(rel, describe(rel, facts))
-	if err != nil {
-		return err
-	}
 	_, outbox := t.Lookup(rel.Namespace, rel.Name) // its rows are never dropped, also where the predicate leaves it out
-	changes.Tolerant = t.opt.Spec.Tolerant && !outbox
-	b.changes, b.facts = changes, facts
-	return nil
+	plans, err := compileFacts(rel, facts, func(rel *decoder.Relation, table router.Table) (*router.Changes, error) {
+		changes, err := t.router.CompileChanges(rel, table)
+		if err == nil {
+			changes.Tolerant = t.opt.Spec.Tolerant && !outbox
+		}
+		return changes, err
+	})
+	if err == nil {
+		b.compiled = plans
+	}
+	return err
 }

@@ -53,7 +53,7 @@ func (t *Translator) namedIn(ctx context.Context, conn *pgx.Conn, table int, def
 	if err != nil {
 		return false, err
 	}
-	of := compiled.(*plan).plan
+	of := compiled.(*plan).current
 	column := of.Columns().AggregateType
 	at := slices.IndexFunc(rel.Columns, func(c decoder.Column) bool { return c.Name == column })
 	if at < 0 {

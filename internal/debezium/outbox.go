@@ -130,10 +130,14 @@ func (c *connector) NewTranslator() (route.Translator, error) {
 	return newTranslator(c.opt, c.adopted, false)
 }
 
-func (c *connector) StreamTranslator() (route.Translator, *route.Heartbeat, error) {
+func (c *connector) StreamTranslator(lend pg.Lender) (route.Translator, *route.Heartbeat, error) {
 	t, err := c.stream()
-	if err != nil || c.opt.Spec.HeartbeatInterval <= 0 {
-		return t, nil, err
+	if err != nil {
+		return nil, nil, err
+	}
+	t.lend = lend
+	if c.opt.Spec.HeartbeatInterval <= 0 {
+		return t, nil, nil
 	}
 	heartbeat := &route.Heartbeat{Every: c.opt.Spec.HeartbeatInterval}
 	if t.Heartbeats() {

@@ -6,26 +6,23 @@ import (
 	"reflect"
 	"slices"
 
-	"go.uber.org/zap"
-
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 // Refresh implements route.CatalogPlan.
 func (p *plan) Refresh(ctx context.Context) error {
-	t, rel := p.translator, p.plan.Relation()
+	t, rel := p.translator, p.current.Relation()
 	facts, changed, err := t.rereadFacts(ctx, rel, p.facts)
 	if !changed {
 		return err
 	}
-	compiled, err := t.router.Compile(rel, describe(rel, facts))
+	plans, err := compileFacts(rel, facts, t.router.Compile)
 	if err != nil {
 		return err
 	}
-	p.plan, p.facts = compiled, facts
+	p.compiled = plans
 	t.rememberColumns(int(p.table), facts)
 	return nil
 }
@@ -33,7 +30,7 @@ func (p *plan) Refresh(ctx context.Context) error {
 // refreshExtras is Refresh for a table whose changes are published without the router.
 func (t *Translator) refreshExtras(ctx context.Context, rel *decoder.Relation) error {
 	b := t.extras[rel]
-	if b == nil || b.changes == nil {
+	if b == nil || b.current == nil {
 		return nil
 	}
 	facts, changed, err := t.rereadFacts(ctx, rel, b.facts)
@@ -44,15 +41,9 @@ func (t *Translator) refreshExtras(ctx context.Context, rel *decoder.Relation) e
 }
 
 // rereadFacts returns the catalog's current facts about the known columns of a relation. The catalog can be ahead of
-// the stream, so a column that has been dropped, renamed or given another type keeps its known facts. It waits for a
-// locked table, because a reconnect would lose those facts.
+// the stream, so a column that has been dropped, renamed or given another type keeps its known facts.
 func (t *Translator) rereadFacts(ctx context.Context, rel *decoder.Relation, known []column.Info) (facts []column.Info, changed bool, err error) {
 	current, err := t.look(ctx, rel)
-	for pg.IsLocked(err) {
-		t.opt.Log.Warn("waiting for a locked table to look up its columns", zap.String("relation", rel.Namespace+"."+rel.Name),
-			zap.String("hint", "no events are published until the lock is released; pg_locks shows its holder"))
-		current, err = t.look(ctx, rel)
-	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, false, err
 	}
@@ -63,5 +54,6 @@ func (t *Translator) rereadFacts(ctx context.Context, rel *decoder.Relation, kno
 			facts[i] = current[at]
 		}
 	}
+	keepNullable(facts, known)
 	return facts, !reflect.DeepEqual(facts, known), nil
 }

@@ -4,10 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
-
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -54,39 +52,67 @@ func TestRefresh(t *testing.T) {
 		{"alter table out add later int not null", "NULL", true},
 		{"alter table out alter aggregatetype type text", "NULL", true},
 		{"alter table out rename aggregatetype to kind", "NULL", true},
-		{keyWithDefault, "first", false},
-		{"alter table out drop aggregateid", "first", true},
-		{"alter table out rename to former", "first", true},
-		{"drop table former", "first", true},
+		{keyWithDefault, "NULL", false},
+		{"analyze out", "NULL", true},
+		{"alter table out drop aggregateid", "NULL", true},
+		{"alter table out rename to former", "NULL", true},
+		{"drop table former", "NULL", true},
 	} {
-		before := p.plan
+		before := p.current
 		testkit.Exec(t, dsn, step.migration)
 		must.OK(t, p.Refresh(t.Context()))
-		if key, kept := keyOf(t, p, c), p.plan == before; key != step.key || kept != step.keepsPlan {
+		if key, kept := keyOf(t, p, c), p.current == before; key != step.key || kept != step.keepsPlan {
 			t.Errorf("after %q: key %q, plan kept %t; want %q, %t", step.migration, key, kept, step.key, step.keepsPlan)
 		}
 	}
 }
 
-func TestRefreshWaitsForALock(t *testing.T) {
+// TestLookupsNeedNoLock also covers generated columns: "hidden" is not in the stream, and "aggregateid" is.
+func TestLookupsNeedNoLock(t *testing.T) {
 	t.Parallel()
-	core, warnings := observer.New(zap.WarnLevel)
-	tr, dsn, err := startTranslator(t, func(o *Options) { o.Log = zap.New(core) }, keyWithDefault)
+	tr, dsn, err := startTranslator(t, nil, "drop table out",
+		`create table out (id uuid primary key, aggregatetype text default 'order',
+			aggregateid text not null generated always as ('first' || type) stored, type text, payload json,
+			hidden text generated always as (lower(type)) stored)`,
+		"create publication generated for table out (id, aggregatetype, aggregateid, type, payload)")
 	must.OK(t, err)
 	p, c := compileNullKey(t, tr, dsn)
-	tr.opt.Config.RuntimeParams["lock_timeout"] = "20ms"
 	migration := testkit.Connect(t, dsn)
-	testkit.ExecOn(t, migration, "alter table out alter aggregateid set default 'second'")
+	testkit.ExecOn(t, migration, "alter table out alter hidden set expression as (upper(type))")
 	testkit.ExecOn(t, migration, "begin; lock table out")
-	warnings.TakeAll()
 
-	refreshed := make(chan error, 1)
-	go func() { refreshed <- p.Refresh(t.Context()) }()
-	testkit.Await(t, "a lock timeout", func() bool { return warnings.Len() > 0 })
-	testkit.ExecOn(t, migration, "commit")
-	must.OK(t, <-refreshed)
-	if key := keyOf(t, p, c); key != "second" {
-		t.Errorf("got key %q", key)
+	must.OK(t, p.Refresh(t.Context()))
+	again, err := tr.Compile(t.Context(), c.Relation, 0)
+	must.OK(t, err)
+	if refreshed, compiled := keyOf(t, p, c), keyOf(t, again.(*plan), c); refreshed != "first" || compiled != "first" {
+		t.Errorf("got the keys %q and %q, want the literal of the expression", refreshed, compiled)
+	}
+
+	// A backfill must get the chance to release the snapshot that the migration may wait for.
+	clear(tr.expressions)
+	tr.opt.Config.RuntimeParams["lock_timeout"] = "20ms"
+	if _, err := tr.Compile(t.Context(), c.Relation, 0); !pg.IsLocked(err) {
+		t.Errorf("got %v for an expression that is not known, want a lock timeout", err)
+	}
+}
+
+func TestNullBeforeSetNotNull(t *testing.T) {
+	t.Parallel()
+	tr, dsn, err := startTranslator(t, nil)
+	must.OK(t, err)
+	tr.streams = true
+	testkit.Exec(t, dsn, keyWithDefault)
+	for _, session := range []string{"first", "second"} {
+		p, c := compileNullKey(t, tr, dsn)
+		if key := keyOf(t, p, c); key != "NULL" {
+			t.Errorf("%s session: got the key %q", session, key)
+		}
+		if _, key, _ := p.Place(c); key != nil {
+			t.Errorf("%s session: placed at the key %q", session, key)
+		}
+		if newer := row(t, dsn, "out", "order"); p.planOf(newer) != p.current {
+			t.Errorf("%s session: a row without NULL gets the earlier facts", session)
+		}
 	}
 }
 
@@ -102,13 +128,18 @@ func TestRefreshExtras(t *testing.T) {
 	_, err = tr.Extra(t.Context(), c, 0, &rec)
 	must.OK(t, err)
 
-	testkit.Exec(t, dsn, "alter table second alter aggregateid drop not null")
 	c.New[2] = decoder.Value{Kind: decoder.Null}
-	for _, change := range []*decoder.Change{{Kind: decoder.KindRelation, Relation: c.Relation}, c} {
-		_, err = tr.Extra(t.Context(), change, 0, &rec)
-		must.OK(t, err)
-	}
-	if !strings.Contains(string(rec.Value), `"aggregateid":null`) {
-		t.Errorf("got %s", rec.Value)
+	for _, migration := range []string{"drop not null", "set not null", "set default 'first'"} {
+		testkit.Exec(t, dsn, "alter table second alter aggregateid "+migration)
+		if migration == "set default 'first'" { // as after a reconnect
+			c.Relation = new(*c.Relation)
+		}
+		for _, change := range []*decoder.Change{{Kind: decoder.KindRelation, Relation: c.Relation}, c} {
+			_, err = tr.Extra(t.Context(), change, 0, &rec)
+			must.OK(t, err)
+		}
+		if !strings.Contains(string(rec.Value), `"aggregateid":null`) {
+			t.Errorf("after %q: got %s", migration, rec.Value)
+		}
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -56,7 +55,9 @@ type Translator struct {
 	opt    Options
 	router *router.Router
 	allow  route.Allow
-	spare  pg.Spare
+
+	lend        pg.Lender         // runs the lookups in the catalog
+	expressions map[uint32]string // of generated columns, by OID; only those lookups use it
 
 	streams bool // it is the translator of a relay's stream
 	*adoptedTables
@@ -81,7 +82,9 @@ func newTranslator(opt Options, adopted *adoptedTables, streams bool) (t *Transl
 	t = &Translator{
 		opt: opt, streams: streams, adoptedTables: adopted,
 		allowed: map[string]bool{}, silent: map[string]bool{}, extras: map[*decoder.Relation]*extraPlan{},
+		expressions: map[uint32]string{},
 	}
+	t.lend = t.withNewConn
 	if t.allow, err = route.NewAllow(opt.Allow); err != nil {
 		return nil, err
 	}
@@ -294,11 +297,11 @@ func (t *Translator) Compile(ctx context.Context, rel *decoder.Relation, table i
 	if err != nil {
 		return nil, err
 	}
-	p, err := t.router.Compile(rel, describe(rel, columns))
+	plans, err := compileFacts(rel, columns, t.router.Compile)
 	if err != nil {
 		return nil, err
 	}
-	return &plan{translator: t, plan: p, facts: columns, table: uint32(table), name: t.Selected()[table].String()}, nil
+	return &plan{translator: t, compiled: plans, table: uint32(table), name: t.Selected()[table].String()}, nil
 }
 
 // describe puts together what the router wants to know of a table.
@@ -321,6 +324,7 @@ func (t *Translator) columns(ctx context.Context, rel *decoder.Relation, table i
 	columns, err := t.look(ctx, rel)
 	switch {
 	case err == nil:
+		keepNullable(columns, t.columnsOf(table))
 		t.rememberColumns(table, columns)
 	case errors.Is(err, catalog.ErrNotFound):
 		return t.columnsOf(table), nil // it is gone; this is what it was
@@ -338,43 +342,11 @@ func (t *Translator) rememberColumns(table int, columns []column.Info) {
 	t.known[table] = columns
 }
 
-// look asks the catalog for the columns of a relation, as long as it takes. It does not retry a lock timeout: the
-// migration that blocks it may be waiting for the caller's own snapshot, a deadlock that PostgreSQL cannot detect.
-func (t *Translator) look(ctx context.Context, rel *decoder.Relation) ([]column.Info, error) {
-	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
-	for {
-		columns, err := t.read(ctx, rel.OID)
-		switch {
-		case err == nil, errors.Is(err, catalog.ErrNotFound), pg.IsLocked(err):
-			return columns, err
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		}
-		t.opt.Log.Warn("cannot look up the columns of a table", zap.String("relation", rel.Namespace+"."+rel.Name), zap.Error(err))
-		if err := retry.Wait(ctx, backoff.Next()); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func (t *Translator) read(ctx context.Context, oid uint32) ([]column.Info, error) {
-	conn, err := t.spare.Connect(ctx, t.opt.Config, t.opt.Application)
-	if err != nil {
-		return nil, err
-	}
-	if t.streams { // the first row of the next table or partition may follow
-		defer t.spare.Keep(conn, t.opt.Config)
-	} else {
-		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	}
-	return catalog.Read(ctx, conn, oid)
-}
-
 // plan is a router.Plan as a route.Plan.
 type plan struct {
+	compiled[*router.Plan]
 	translator *Translator
-	plan       *router.Plan
-	facts      []column.Info // from which plan was compiled
+	placed     *router.Plan // by the last call of Place
 	table      uint32
 	name       string // of the table
 }
@@ -382,34 +354,39 @@ type plan struct {
 // Record implements route.Plan.
 func (p *plan) Record(c *decoder.Change, rec *sink.Record) (bool, error) {
 	rec.Tag.Source = p.table
-	outcome, err := p.plan.Record(c, rec)
-	return p.finish(rec, outcome, err)
+	of := p.planOf(c)
+	outcome, err := of.Record(c, rec)
+	return p.finish(of, rec, outcome, err)
 }
 
 // SnapshotRecord implements route.SnapshotPlan.
 func (p *plan) SnapshotRecord(c *decoder.Change, rec *sink.Record) (bool, error) {
 	rec.Tag.Source = p.table
-	outcome, err := p.plan.SnapshotRow(c, rec)
-	return p.finish(rec, outcome, err)
+	of := p.planOf(c)
+	outcome, err := of.SnapshotRow(c, rec)
+	return p.finish(of, rec, outcome, err)
 }
 
 // Place implements route.PlacedPlan.
-func (p *plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) { return p.plan.Place(c) }
+func (p *plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
+	p.placed = p.planOf(c)
+	return p.placed.Place(c)
+}
 
 // Topic implements route.TopicPlan.
-func (p *plan) Topic(c *decoder.Change) (topic string, ok bool) { return p.plan.Topic(c) }
+func (p *plan) Topic(c *decoder.Change) (topic string, ok bool) { return p.planOf(c).Topic(c) }
 
 // Unsure implements route.UnsurePlan.
-func (p *plan) Unsure() error { return p.plan.Unsure() }
+func (p *plan) Unsure() error { return cmp.Or(p.placed, p.current).Unsure() }
 
 // Columns implements route.LookupPlan.
-func (p *plan) Columns() route.Columns { return p.plan.Columns() }
+func (p *plan) Columns() route.Columns { return p.current.Columns() }
 
-func (p *plan) finish(rec *sink.Record, outcome router.Outcome, err error) (bool, error) {
+func (p *plan) finish(of *router.Plan, rec *sink.Record, outcome router.Outcome, err error) (bool, error) {
 	if err != nil || outcome != router.Published {
 		return false, err
 	}
-	err = p.translator.refused(rec, p.name, p.plan.EventID())
+	err = p.translator.refused(rec, p.name, of.EventID())
 	return err == nil, err
 }
 

@@ -1,7 +1,6 @@
 package debezium
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -19,7 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -150,23 +148,6 @@ func TestTranslator(t *testing.T) {
 	}
 	if _, ok := tr.Lookup("public", "third"); ok {
 		t.Error("a table that is not there is known")
-	}
-}
-
-// TestCompileReportsALock checks that a backfill gets the chance to release the snapshot that a migration waits for.
-func TestCompileReportsALock(t *testing.T) {
-	tier.Long(t, tier.Sources)
-	t.Parallel()
-	tr, dsn, err := startTranslator(t, nil)
-	must.OK(t, err)
-	c := row(t, dsn, "out", "order")
-	testkit.Exec(t, dsn, "alter table out alter type set default 'Created'") // printing a default locks the table
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	_, err = testkit.Connect(t, dsn).Exec(ctx, "begin; lock table out")
-	must.OK(t, err)
-	if _, err := tr.Compile(ctx, c.Relation, 0); !pg.IsLocked(err) {
-		t.Errorf("got %v, want a lock timeout", err)
 	}
 }
 

@@ -1,11 +1,8 @@
 package wire
 
 import (
-	"context"
-
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/slot"
 )
@@ -22,15 +19,4 @@ func (w *wiring) fits(def *slot.Definition) error {
 		}
 	}
 	return nil
-}
-
-// fittingLayout is Outbox.FittingLayout on the relay's server.
-func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
-	at := w.hosts.Config()
-	conn, err := w.spare.Connect(ctx, at, w.name)
-	if err != nil {
-		return nil, err
-	}
-	defer w.spare.Keep(conn, at)
-	return w.outbox.FittingLayout(ctx, conn, rel)
 }

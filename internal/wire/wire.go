@@ -112,15 +112,16 @@ func NewMetrics(cfg *config.Config, version, revision string) map[string]*metric
 func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Metrics) (_ *wiring, err error) {
 	cfg, log := opt.Config, opt.Log
 	outbox := opt.Outbox
-	translator, heartbeat, err := outbox.StreamTranslator()
-	if err != nil {
-		return nil, err
-	}
 	name := "walpost/" + cfg.Postgres.Slot + "/" + instance
 	if cfg.Sink == config.SinkStdout {
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
 	}
-	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, outbox: outbox, translator: translator, metrics: m, noted: map[string]bool{}}
+	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, outbox: outbox, metrics: m, noted: map[string]bool{}}
+	translator, heartbeat, err := outbox.StreamTranslator(w.queryCatalog)
+	if err != nil {
+		return nil, err
+	}
+	w.translator = translator
 	host, _ := os.Hostname() // it is only shown
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, health.WithHost(name, host))
 	w.selector = outbox.Selector(cfg.Sink == config.SinkStdout, log)

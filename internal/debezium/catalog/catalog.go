@@ -35,7 +35,8 @@ const (
 )
 
 // Read returns the columns of a table, by the OID in its Relation message, in the
-// table's order. A table of the past gives an error with ErrNotFound.
+// table's order. A table of the past gives an error with ErrNotFound. Read does not lock
+// the table, and so leaves out the expressions of generated columns.
 func Read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, error) {
 	var columns []column.Info
 	err := aside(ctx, conn, func() error {
@@ -54,6 +55,12 @@ func Read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, er
 		return nil, e
 	}
 	return columns, nil
+}
+
+// ReadExpression returns the expression of a generated column, or "" if it was dropped. It waits for a locked table.
+func ReadExpression(ctx context.Context, conn *pgx.Conn, oid uint32) (expression string, err error) {
+	err = aside(ctx, conn, func() error { return conn.QueryRow(ctx, expressionQuery, oid).Scan(&expression) })
+	return expression, err
 }
 
 // ByName returns the OID and the columns of a table.
@@ -112,8 +119,9 @@ func read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, er
 	columns, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (column.Info, error) {
 		var c column.Info
 		var generated string
-		err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.HasDefault, &c.Default, &generated, &c.Comment)
+		err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.Default, &c.ExpressionOID, &generated, &c.Comment)
 		c.Key = c.KeyPlace > 0
+		c.HasDefault = c.Default != ""
 		if generated != "" {
 			c.Generated = generated[0]
 		}

@@ -82,7 +82,7 @@ func TestByName(t *testing.T) {
 				"whole whole<int4 not null",
 				"few few<whole<int4", // as Debezium, which looks at one domain only
 				"list _mood of mood",
-				"twice int4 default (1 + 1) generated s",
+				"twice int4 generated s",
 				"at timestamptz default '2020-01-02 01:04:05+00'::timestamp with time zone",
 			}
 			if diff := cmp.Diff(want, short(infos)); diff != "" {

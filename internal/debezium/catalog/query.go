@@ -7,6 +7,7 @@ select c.oid
 
 // columnQuery: a column of a domain that is NOT NULL counts as NOT NULL. Without
 // a primary key, the first unique index of plain columns by name stands in, as in Debezium.
+// pg_get_expr locks the table that it is given. A default refers to no column, so it needs none.
 const columnQuery = `
 with key as (
   select i.indkey[0:i.indnkeyatts - 1] as columns
@@ -19,8 +20,8 @@ with key as (
 select a.attname::text, a.atttypid, a.atttypmod,
        a.attnotnull or (t.typtype = 'd' and t.typnotnull),
        coalesce((select array_position(key.columns::int2[], a.attnum) from key), 0),
-       d.oid is not null,
-       coalesce(pg_catalog.pg_get_expr(d.adbin, d.adrelid), ''),
+       case when a.attgenerated = '' and d.oid is not null then pg_catalog.pg_get_expr(d.adbin, 0) else '' end,
+       case when a.attgenerated <> '' then coalesce(d.oid, 0) else 0 end,
        a.attgenerated::text,
        coalesce(pg_catalog.col_description(a.attrelid, a.attnum), '')
   from pg_catalog.pg_attribute a
@@ -28,6 +29,8 @@ select a.attname::text, a.atttypid, a.atttypmod,
   left join pg_catalog.pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
  where a.attrelid = $1 and a.attnum > 0 and not a.attisdropped
  order by a.attnum`
+
+const expressionQuery = `select coalesce((select pg_catalog.pg_get_expr(adbin, adrelid) from pg_catalog.pg_attrdef where oid = $1), '')`
 
 // typeQuery walks down to what domains are based on and what arrays hold. Only
 // types of category A are arrays: point and name have elements as well.

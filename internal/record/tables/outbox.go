@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
@@ -48,7 +49,8 @@ type Mapping interface {
 	// NewTranslator returns a translator of the adopted tables, for one goroutine.
 	NewTranslator() (route.Translator, error)
 	// StreamTranslator returns the translator of a relay's stream, and its heartbeat, which may be nil.
-	StreamTranslator() (route.Translator, *route.Heartbeat, error)
+	// The translator reads the catalog through lend.
+	StreamTranslator(lend pg.Lender) (route.Translator, *route.Heartbeat, error)
 }
 
 // Traits are the settings in which mappings differ.

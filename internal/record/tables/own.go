@@ -165,7 +165,7 @@ func (m *ownMapping) NewTranslator() (route.Translator, error) {
 	return translator, nil
 }
 
-func (m *ownMapping) StreamTranslator() (route.Translator, *route.Heartbeat, error) {
+func (m *ownMapping) StreamTranslator(pg.Lender) (route.Translator, *route.Heartbeat, error) {
 	translator, err := m.NewTranslator()
 	return translator, nil, err
 }
