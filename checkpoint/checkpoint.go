@@ -196,7 +196,7 @@ func (r *checkpointRow) decode() (*Checkpoint, error) {
 
 // Load returns the checkpoint, or nil if there is none.
 func (s *Store) Load(ctx context.Context) (*Checkpoint, error) {
-	return fetch(ctx, s, "load checkpoint", func(conn *pgx.Conn) (*Checkpoint, error) {
+	return fetch(ctx, s, "load checkpoint", func(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 		c, err := Read(ctx, conn, s.slot)
 		if c != nil {
 			err = s.detectLostWrites(ctx, conn)
@@ -214,7 +214,7 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkp
 		Unused bool
 		Server string
 	}
-	return fetch(ctx, s, "claim checkpoint", func(conn *pgx.Conn) (*Checkpoint, error) {
+	return fetch(ctx, s, "claim checkpoint", func(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 		if err := failpoint.Fail("checkpoint.before-claim"); err != nil {
 			return nil, err
 		}
@@ -264,7 +264,7 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 	if c.Unpublished != nil {
 		unpublished = new(c.Unpublished.Seconds())
 	}
-	return s.do(ctx, "save checkpoint", func(conn *pgx.Conn) error {
+	return s.do(ctx, "save checkpoint", func(ctx context.Context, conn *pgx.Conn) error {
 		if err := failpoint.Fail("checkpoint.before-save"); err != nil {
 			return err
 		}
@@ -332,7 +332,7 @@ func (s *Store) checkPosition(ctx context.Context, conn *pgx.Conn, mark pglogrep
 
 // WaitedInVain stores what the relay found missing in Kafka, such as a coordinator, so that the next start waits less.
 func (s *Store) WaitedInVain(ctx context.Context, what []string) error {
-	return s.do(ctx, "record the unavailable Kafka resources", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the unavailable Kafka resources", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("saveInVain", args{"entries": what}))
 	})
 }
@@ -356,7 +356,7 @@ func (s *Store) NoteAdvanced(ctx context.Context, gap *Gap) error {
 		}
 		document = new(string(text))
 	}
-	return s.do(ctx, "record that the slot may have been advanced externally", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record that the slot may have been advanced externally", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("saveAdvance", args{"gap": document}))
 	})
 }
@@ -394,7 +394,9 @@ func (s *Store) StandbysNeed(ctx context.Context) (pglogrepl.LSN, error) {
 }
 
 func (s *Store) readPosition(ctx context.Context, q query) (pglogrepl.LSN, error) {
-	return fetch(ctx, s, "read the end of the WAL", func(conn *pgx.Conn) (pglogrepl.LSN, error) { return one[pglogrepl.LSN](ctx, conn, q) })
+	return fetch(ctx, s, "read the end of the WAL", func(ctx context.Context, conn *pgx.Conn) (pglogrepl.LSN, error) {
+		return one[pglogrepl.LSN](ctx, conn, q)
+	})
 }
 
 // PublishedBefore returns Checkpoint.PublishedBefore, or "" if there is no checkpoint.

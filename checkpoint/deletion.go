@@ -104,7 +104,7 @@ func (g *Gap) hasLostCountedTable(d Deletions) bool {
 // Deleted counts the rows deleted from the checkpoint's tables and the given ones. It stores new partitions at once,
 // since they may be dropped before their rows are published, and records deletions in the open gaps.
 func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err error) {
-	return fetch(ctx, s, "count deleted rows", func(conn *pgx.Conn) (Deletions, error) {
+	return fetch(ctx, s, "count deleted rows", func(ctx context.Context, conn *pgx.Conn) (Deletions, error) {
 		d, err := countDeletions(ctx, conn, s.slot, tables, s.lacking)
 		if err == nil && s.epoch > 0 {
 			err = s.bind("addPartitions", args{"parts": d.Parts}).exec(ctx, conn)
@@ -139,7 +139,7 @@ func (s *Store) KeepDeleted(ctx context.Context, d Deletions) error {
 	if d.ByTable != nil && (d.Rows != 0 || d.Cleaned != 0) {
 		counted = append(counted, stored.CountedTables{OIDs: slices.Sorted(maps.Keys(d.ByTable)), Rows: d.Rows}.String())
 	}
-	return s.do(ctx, "save the count of deleted rows", func(conn *pgx.Conn) error {
+	return s.do(ctx, "save the count of deleted rows", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("saveDeletions", args{"rows": d.Rows, "counted": counted, "period": d.In, "parts": d.Parts, "newest": notNull(d.Newest)}).exec(ctx, conn)
 	})
 }
@@ -158,7 +158,7 @@ type GonePartition struct {
 // GonePartitions returns those of the open gaps. A rewritten partition is left out if it still has a row from before
 // its gap, which shows that it was not truncated.
 func (s *Store) GonePartitions(ctx context.Context, tables []uint32) (list []GonePartition, err error) {
-	return fetch(ctx, s, "check for dropped or detached partitions", func(conn *pgx.Conn) ([]GonePartition, error) {
+	return fetch(ctx, s, "check for dropped or detached partitions", func(ctx context.Context, conn *pgx.Conn) ([]GonePartition, error) {
 		return listGonePartitions(ctx, conn, s.slot, tables)
 	})
 }

@@ -18,7 +18,7 @@ import (
 
 // NoteGap records a gap durably, also on synchronous standbys. If the same gap is open, it updates that one.
 func (s *Store) NoteGap(ctx context.Context, g Gap) error {
-	return s.do(ctx, "record a gap", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record a gap", func(ctx context.Context, conn *pgx.Conn) error {
 		g.Detail = storable(conn, g.Detail)
 		err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
 			if conn.PgConn().TxStatus() == 'T' {
@@ -102,7 +102,7 @@ func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
 
 // Gaps is OpenGaps for the Store's slot.
 func (s *Store) Gaps(ctx context.Context) (gaps []Gap, err error) {
-	return fetch(ctx, s, "read the gaps", func(conn *pgx.Conn) ([]Gap, error) { return OpenGaps(ctx, conn, s.slot) })
+	return fetch(ctx, s, "read the gaps", func(ctx context.Context, conn *pgx.Conn) ([]Gap, error) { return OpenGaps(ctx, conn, s.slot) })
 }
 
 // ForeseeGap returns what a backfill needs of the gap that recreating the slot would open, without recording it.
@@ -132,7 +132,7 @@ func (s *Store) findGaps(ctx context.Context, conn *pgx.Conn, reason, condition 
 
 // Forgotten returns those of the gaps that the database has neither as open nor as closed.
 func (s *Store) Forgotten(ctx context.Context, gaps []Gap) (list []Gap, err error) {
-	return fetch(ctx, s, "check for gaps", func(conn *pgx.Conn) (forgotten []Gap, err error) {
+	return fetch(ctx, s, "check for gaps", func(ctx context.Context, conn *pgx.Conn) (forgotten []Gap, err error) {
 		for _, g := range gaps {
 			found, err := s.findGaps(ctx, conn, g.Reason, "begins_at", g.From)
 			if err != nil {
@@ -148,7 +148,7 @@ func (s *Store) Forgotten(ctx context.Context, gaps []Gap) (list []Gap, err erro
 
 // Covered reports whether the same gap is recorded, open or closed, with this end or a later one.
 func (s *Store) Covered(ctx context.Context, g Gap) (covered bool, err error) {
-	return fetch(ctx, s, "check for gaps", func(conn *pgx.Conn) (bool, error) {
+	return fetch(ctx, s, "check for gaps", func(ctx context.Context, conn *pgx.Conn) (bool, error) {
 		found, err := s.findGaps(ctx, conn, g.Reason, "reaches", g.To)
 		return slices.ContainsFunc(found, g.Same), err
 	})
@@ -156,7 +156,7 @@ func (s *Store) Covered(ctx context.Context, g Gap) (covered bool, err error) {
 
 // Unpublished returns the open and closed publication_changed gaps that contain a position.
 func (s *Store) Unpublished(ctx context.Context, at pglogrepl.LSN) (gaps []Gap, err error) {
-	return fetch(ctx, s, "check for a period without a publication", func(conn *pgx.Conn) ([]Gap, error) {
+	return fetch(ctx, s, "check for a period without a publication", func(ctx context.Context, conn *pgx.Conn) ([]Gap, error) {
 		return s.findGaps(ctx, conn, PublicationChanged, "contains", at)
 	})
 }
@@ -164,7 +164,7 @@ func (s *Store) Unpublished(ctx context.Context, at pglogrepl.LSN) (gaps []Gap, 
 // LeftOut reports whether a table had more columns before transaction xid than that transaction's rows have in the
 // stream. A changed publication may then have hidden the others.
 func (s *Store) LeftOut(ctx context.Context, xid, table uint32, columns int) (hidden bool, err error) {
-	return fetch(ctx, s, "check for unpublished columns", func(conn *pgx.Conn) (bool, error) {
+	return fetch(ctx, s, "check for unpublished columns", func(ctx context.Context, conn *pgx.Conn) (bool, error) {
 		return one[bool](ctx, conn, bind("hadMoreColumns", args{"table": int64(table), "xid": strconv.FormatUint(uint64(xid), 10), "columns": columns}))
 	})
 }
@@ -198,7 +198,7 @@ func RequestRefill(ctx context.Context, db Executor, slot string, gaps []Gap, wa
 
 // RequestAutoRefill requests a backfill of the gaps that are Refillable.
 func (s *Store) RequestAutoRefill(ctx context.Context) error {
-	return s.do(ctx, "request a backfill", func(conn *pgx.Conn) error {
+	return s.do(ctx, "request a backfill", func(ctx context.Context, conn *pgx.Conn) error {
 		gaps, err := OpenGaps(ctx, conn, s.slot)
 		if err != nil {
 			return err
@@ -210,7 +210,7 @@ func (s *Store) RequestAutoRefill(ctx context.Context) error {
 
 // Refilling stores how many rows the backfill has read, for the operator who waits.
 func (s *Store) Refilling(ctx context.Context, rows int64) error {
-	return s.do(ctx, "record the backfill's progress", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the backfill's progress", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("saveBackfillProgress", args{"rows": rows}).exec(ctx, conn)
 	})
 }
@@ -218,7 +218,7 @@ func (s *Store) Refilling(ctx context.Context, rows int64) error {
 // RefillFailed stores why a backfill left these gaps open, and withdraws their request. If a gap of all tables is given alone and
 // with Only, the failure concerns just the given Entries: they get a gap of their own, and the request stays.
 func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error {
-	return s.do(ctx, "record why the backfill left gaps open", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record why the backfill left gaps open", func(ctx context.Context, conn *pgx.Conn) error {
 		if len(gaps) == 1 && gaps[0].Only && len(gaps[0].Entries) > 0 {
 			g := gaps[0]
 			split, err := one[bool](ctx, conn, s.bind("splitGap", args{
@@ -244,7 +244,7 @@ func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error 
 // Refilled closes requested or unproven gaps whose events are published. It fails if the server has changed since the claim: a
 // restored one can have other rows, and lack what the backfill has quarantined.
 func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
-	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
+	return s.do(ctx, "close the gaps", func(ctx context.Context, conn *pgx.Conn) error {
 		if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 
 // Doubt records why this database may be a clone. No relay starts until MarkOriginal or MarkCopy is called.
 func (s *Store) Doubt(ctx context.Context, why string) error {
-	return s.do(ctx, "record that another relay was detected", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record that another relay was detected", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("markInDoubt", args{"why": why}).exec(ctx, conn)
 	})
 }
@@ -67,14 +67,14 @@ func (s *Store) CompareTo(ctx context.Context, lsn pglogrepl.LSN) error {
 	if lsn > 0 {
 		position = new(lsn.String())
 	}
-	return s.do(ctx, "record that events may be in Kafka only", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record that events may be in Kafka only", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("saveCompareTo", args{"lsn": position}))
 	})
 }
 
 // NoteKafkaOnly lists events that only Kafka has. It skips those that are listed already.
 func (s *Store) NoteKafkaOnly(ctx context.Context, list []KafkaOnly) error {
-	return s.do(ctx, "record the events that exist only in Kafka", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the events that exist only in Kafka", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("insertKafkaOnly", args{
 			"topic":       column(list, func(e *KafkaOnly) string { return e.Topic }),
 			"partition":   column(list, func(e *KafkaOnly) int32 { return e.Partition }),
@@ -91,7 +91,7 @@ func (s *Store) NoteKafkaOnly(ctx context.Context, list []KafkaOnly) error {
 
 // KafkaOnly is SumKafkaOnly for the Store's slot.
 func (s *Store) KafkaOnly(ctx context.Context) (sum KafkaOnlySummary, err error) {
-	return fetch(ctx, s, "count the events that exist only in Kafka", func(conn *pgx.Conn) (KafkaOnlySummary, error) {
+	return fetch(ctx, s, "count the events that exist only in Kafka", func(ctx context.Context, conn *pgx.Conn) (KafkaOnlySummary, error) {
 		return SumKafkaOnly(ctx, conn, s.slot)
 	})
 }

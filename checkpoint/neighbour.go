@@ -39,7 +39,7 @@ func (s *Store) OtherSlots(ctx context.Context, table string) (list []OtherSlot,
 	if err != nil {
 		return nil, err
 	}
-	return fetch(ctx, s, "check for other slots of "+t.Name, func(conn *pgx.Conn) ([]OtherSlot, error) {
+	return fetch(ctx, s, "check for other slots of "+t.Name, func(ctx context.Context, conn *pgx.Conn) ([]OtherSlot, error) {
 		cursors, err := Cursors(ctx, conn)
 		if err != nil {
 			return nil, err

@@ -29,7 +29,7 @@ func (o *Operation) Log(ctx context.Context, db Executor, outcome string) error 
 
 // LogOperation is Operation.Log on the Store's connection.
 func (s *Store) LogOperation(ctx context.Context, op *Operation, outcome string) error {
-	return s.do(ctx, "write the operator log", func(conn *pgx.Conn) error { return op.Log(ctx, conn, outcome) })
+	return s.do(ctx, "write the operator log", func(ctx context.Context, conn *pgx.Conn) error { return op.Log(ctx, conn, outcome) })
 }
 
 // Maintenance is a window of planned work, during which delays are expected.
@@ -65,7 +65,9 @@ func ReadMaintenance(ctx context.Context, db Executor, slot string) (*Maintenanc
 
 // Maintenance is ReadMaintenance for the Store's slot.
 func (s *Store) Maintenance(ctx context.Context) (m *Maintenance, err error) {
-	return fetch(ctx, s, "check for a maintenance window", func(conn *pgx.Conn) (*Maintenance, error) { return ReadMaintenance(ctx, conn, s.slot) })
+	return fetch(ctx, s, "check for a maintenance window", func(ctx context.Context, conn *pgx.Conn) (*Maintenance, error) {
+		return ReadMaintenance(ctx, conn, s.slot)
+	})
 }
 
 // Replay is the progress of a run of "walpost replay".

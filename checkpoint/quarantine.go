@@ -137,7 +137,7 @@ func eventColumns(conn *pgx.Conn, list []Quarantined) args {
 // NoteReplaced recreates the entry of a replaced and published event that the database has lost. The position and
 // Digest are those of the original event.
 func (s *Store) NoteReplaced(ctx context.Context, q *Quarantined) error {
-	return s.do(ctx, "record a replaced event in quarantine", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record a replaced event in quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("insertReplacedEvent", args{
 			"commit_lsn": q.Commit.String(), "ordinal": int64(q.Ordinal), "digest": q.hexDigest(), "event_id": storableID(conn, q.EventID),
 			"source_table": q.Table, "topic": q.Topic, "partition": q.Partition, "key": q.Key, "value": q.Value, "headers": encodeHeaders(q.Headers),

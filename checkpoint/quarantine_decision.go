@@ -61,7 +61,7 @@ func (r DecisionReader) Changed(ctx context.Context, id int64) (*Quarantined, er
 
 // Changed is DecisionReader.Changed for the Store's slot.
 func (s *Store) Changed(ctx context.Context, id int64) (was *Quarantined, err error) {
-	return fetch(ctx, s, "read the events published from quarantine", func(conn *pgx.Conn) (*Quarantined, error) {
+	return fetch(ctx, s, "read the events published from quarantine", func(ctx context.Context, conn *pgx.Conn) (*Quarantined, error) {
 		return DecisionReader{conn, s.slot}.Changed(ctx, id)
 	})
 }
@@ -73,7 +73,7 @@ func (r DecisionReader) PayloadSum(ctx context.Context, id int64) (sum []byte, e
 
 // PayloadSum is DecisionReader.PayloadSum for the Store's slot.
 func (s *Store) PayloadSum(ctx context.Context, id int64) (sum []byte, err error) {
-	return fetch(ctx, s, "read the events discarded from quarantine", func(conn *pgx.Conn) ([]byte, error) {
+	return fetch(ctx, s, "read the events discarded from quarantine", func(ctx context.Context, conn *pgx.Conn) ([]byte, error) {
 		return DecisionReader{conn, s.slot}.PayloadSum(ctx, id)
 	})
 }
@@ -107,7 +107,7 @@ type ReplacedBefore struct {
 
 // ReplaceAgain repeats replacements that the database has lost, and returns the IDs of their events, which stay open.
 func (s *Store) ReplaceAgain(ctx context.Context, list []ReplacedBefore) (ids []int64, err error) {
-	err = s.doJoins(ctx, "restore quarantine replacements from Kafka", func(conn *pgx.Conn) error {
+	err = s.doJoins(ctx, "restore quarantine replacements from Kafka", func(ctx context.Context, conn *pgx.Conn) error {
 		ids, err = all[int64](ctx, conn, s.bind("restoreReplacements", args{
 			"event_id": column(list, func(r *ReplacedBefore) []byte { return []byte(r.EventID) }),
 			"was":      column(list, func(r *ReplacedBefore) []byte { return r.Was }),
@@ -123,7 +123,7 @@ func (s *Store) ReplaceAgain(ctx context.Context, list []ReplacedBefore) (ids []
 
 // WithoutEntry returns those of the event ids that the quarantine does not have in any state.
 func (s *Store) WithoutEntry(ctx context.Context, ids [][]byte) (without [][]byte, err error) {
-	return fetch(ctx, s, "check for replaced events in quarantine", func(conn *pgx.Conn) ([][]byte, error) {
+	return fetch(ctx, s, "check for replaced events in quarantine", func(ctx context.Context, conn *pgx.Conn) ([][]byte, error) {
 		return all[[]byte](ctx, conn, s.bind("listUnknownEventIDs", args{"event_ids": ids}))
 	})
 }

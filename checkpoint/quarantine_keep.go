@@ -24,7 +24,7 @@ func (s *Store) Keep(ctx context.Context, list []Quarantined) error {
 		}
 		again = append(again, q)
 	}
-	return s.do(ctx, "write events to the quarantine", func(conn *pgx.Conn) error {
+	return s.do(ctx, "write events to the quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		if len(list) > 0 && list[0].Unplaced { // without positions, any server will do
 			defer func(server string) { s.onlyServer = server }(s.onlyServer)
 			s.onlyServer = ""
@@ -114,12 +114,14 @@ func (s *Store) unplace(ctx context.Context, conn *pgx.Conn, q *Quarantined) err
 // Reorder sorts the open events of each key by their positions. An Unplaced event gets its position when it arrives again,
 // and older events of its key may have been stored after it.
 func (s *Store) Reorder(ctx context.Context) error {
-	return s.doJoins(ctx, "order the events in quarantine", func(conn *pgx.Conn) error { return s.write(ctx, conn, s.bind("reorderEvents", nil)) })
+	return s.doJoins(ctx, "order the events in quarantine", func(ctx context.Context, conn *pgx.Conn) error {
+		return s.write(ctx, conn, s.bind("reorderEvents", nil))
+	})
 }
 
 // SetTopicReason replaces the reason of the events that wait for a topic.
 func (s *Store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
-	return s.do(ctx, "record why events are quarantined", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record why events are quarantined", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("setTopicReason", args{"topic": topic, "reason": reason, "detail": storable(conn, detail)}))
 	})
 }

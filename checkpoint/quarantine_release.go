@@ -33,7 +33,7 @@ var ErrWentBack = errors.New("the database has lost this relay's latest writes t
 
 // Due returns up to 1,000 groups that have an event due for a retry, those of operators first.
 func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
-	return fetch(ctx, s, "find quarantined events that are due for a retry", func(conn *pgx.Conn) ([]Group, error) {
+	return fetch(ctx, s, "find quarantined events that are due for a retry", func(ctx context.Context, conn *pgx.Conn) ([]Group, error) {
 		return all[Group](ctx, conn, s.bind("listDueGroups", nil))
 	})
 }
@@ -41,7 +41,7 @@ func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
 // HeldKeys returns the keys of a topic whose open events do not wait for the topic, in the form of InQuarantine.Groups.
 // An operator creates such a key by replacing an event that waited for its topic.
 func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err error) {
-	return fetch(ctx, s, "read the blocked keys from the quarantine", func(conn *pgx.Conn) ([]Group, error) {
+	return fetch(ctx, s, "read the blocked keys from the quarantine", func(ctx context.Context, conn *pgx.Conn) ([]Group, error) {
 		keys := []Group{}
 		b := newLongRead()
 		queue(b, s.bind("listBlockedKeys", args{"topic": topic}), func(g *Group) error {
@@ -57,7 +57,7 @@ func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err e
 // remain. The caller sends them, except those for which LacksValue holds, and then calls Published, Keep, Unreleased or
 // NotTried.
 func (s *Store) Release(ctx context.Context, groups []Group, limit int) (list []Quarantined, all bool, err error) {
-	r, err := fetch(ctx, s, "release events from quarantine", func(conn *pgx.Conn) (release, error) {
+	r, err := fetch(ctx, s, "release events from quarantine", func(ctx context.Context, conn *pgx.Conn) (release, error) {
 		s.refusedAgain = nil
 		return s.release(ctx, conn, groups, limit)
 	})
@@ -132,7 +132,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 // ErrWentBack it has recorded nothing, because the ids may belong to other events in this database.
 func (s *Store) Published(ctx context.Context, ids []int64, because string) error {
 	wentBack := false
-	err := s.doJoins(ctx, "record the events released from quarantine", func(conn *pgx.Conn) (err error) {
+	err := s.doJoins(ctx, "record the events released from quarantine", func(ctx context.Context, conn *pgx.Conn) (err error) {
 		sent := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return slices.Contains(s.refusedAgain, id) })
 		if wentBack, err = one[bool](ctx, conn, s.bind("anyUnmarked", args{"ids": sent})); err != nil || wentBack {
 			return err
@@ -157,7 +157,7 @@ func (s *Store) Published(ctx context.Context, ids []int64, because string) erro
 
 // Found records that open events are in Kafka although no release of them was recorded.
 func (s *Store) Found(ctx context.Context, ids []int64) error {
-	return s.do(ctx, "record the events published from quarantine", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the events published from quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("markFound", args{"ids": ids}).exec(ctx, conn)
 	})
 }
@@ -165,7 +165,7 @@ func (s *Store) Found(ctx context.Context, ids []int64) error {
 // Unreleased records that released events were not published, and schedules a retry. The delay grows from in with each
 // attempt. If in is negative, there is no automatic retry.
 func (s *Store) Unreleased(ctx context.Context, ids []int64, in time.Duration) error {
-	return s.doJoins(ctx, "record a failed release from quarantine", func(conn *pgx.Conn) error {
+	return s.doJoins(ctx, "record a failed release from quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("markUnreleased", args{"ids": ids, "seconds": in.Seconds()}).exec(ctx, conn)
 	})
 }
@@ -173,7 +173,7 @@ func (s *Store) Unreleased(ctx context.Context, ids []int64, in time.Duration) e
 // NotTried records why released events were not even sent. If their blocker is resolved, head is the event that blocks
 // the others from then on. Otherwise it is zero.
 func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why string) error {
-	return s.doJoins(ctx, "record a failed release from quarantine", func(conn *pgx.Conn) error {
+	return s.doJoins(ctx, "record a failed release from quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("markNotTried", args{"ids": ids, "head": head, "why": storable(conn, why)}).exec(ctx, conn)
 	})
 }
@@ -181,7 +181,7 @@ func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why strin
 // TryAgain makes events of a topic due that wait for an unavailable partition: at most most, or all if that is zero.
 // Their order is kept by key, because added partitions move keys.
 func (s *Store) TryAgain(ctx context.Context, topic string, most int) error {
-	return s.doJoins(ctx, "schedule a retry of quarantined events", func(conn *pgx.Conn) error {
+	return s.doJoins(ctx, "schedule a retry of quarantined events", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("schedulePartitionEvents", args{"topic": topic, "most": most}).exec(ctx, conn)
 	})
 }
@@ -189,7 +189,7 @@ func (s *Store) TryAgain(ctx context.Context, topic string, most int) error {
 // Orphans cleans up after an interrupted release: it clears the mark, and makes the events due that nothing blocks any
 // more. No release may be in progress, and no marked event in Kafka.
 func (s *Store) Orphans(ctx context.Context) error {
-	return s.do(ctx, "check for interrupted quarantine releases", func(conn *pgx.Conn) error {
+	return s.do(ctx, "check for interrupted quarantine releases", func(ctx context.Context, conn *pgx.Conn) error {
 		// Reading first lets the relay go on while another session has locked the checkpoint.
 		left, err := one[struct{ Marked, Blocked bool }](ctx, conn, s.bind("checkInterruptedRelease", nil))
 		if err == nil && left.Marked {
@@ -204,7 +204,7 @@ func (s *Store) Orphans(ctx context.Context) error {
 
 // Forget deletes the events that were published more than a week ago and precede the checkpoint. Operators' decisions stay.
 func (s *Store) Forget(ctx context.Context) error {
-	return s.do(ctx, "remove published events from the quarantine", func(conn *pgx.Conn) error {
+	return s.do(ctx, "remove published events from the quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		deleted, err := s.bind("deleteOldPublished", nil).affected(ctx, conn)
 		if deleted > 0 {
 			s.lastDigest, s.lastPublished = "", 0 // they may be among them

@@ -109,7 +109,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		Remade, NoTable bool
 	}
 	var releasing []int64
-	q, err = fetch(ctx, s, "read the quarantine", func(conn *pgx.Conn) (*InQuarantine, error) {
+	q, err = fetch(ctx, s, "read the quarantine", func(ctx context.Context, conn *pgx.Conn) (*InQuarantine, error) {
 		q := &InQuarantine{Known: make(map[Position]struct{}), Committed: make(map[Position][]time.Time)}
 		b := newLongRead()
 		queue(b, s.bind("listOpenGroups", args{"hashed": true}), func(g *Group) error {
@@ -143,7 +143,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 	if err != nil {
 		return q, err
 	}
-	return q, s.do(ctx, "read the quarantine", func(conn *pgx.Conn) (err error) {
+	return q, s.do(ctx, "read the quarantine", func(ctx context.Context, conn *pgx.Conn) (err error) {
 		if len(releasing) > 0 {
 			if q.Releasing, err = s.readReleasing(ctx, conn, releasing); err != nil {
 				return err
@@ -155,7 +155,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 
 // Waiting returns an open event with its value, or nil.
 func (s *Store) Waiting(ctx context.Context, id int64) (was *Quarantined, err error) {
-	return fetch(ctx, s, "read an event in quarantine", func(conn *pgx.Conn) (*Quarantined, error) {
+	return fetch(ctx, s, "read an event in quarantine", func(ctx context.Context, conn *pgx.Conn) (*Quarantined, error) {
 		list, err := readEvents(ctx, conn, s.bind("readOpenEvents", args{"ids": []int64{id}, "longest": math.MaxInt32}))
 		if err == nil {
 			err = s.references.restoreValues(ctx, conn, list)
@@ -206,7 +206,7 @@ type Overtaken struct {
 // NoteOvertaken gives the reason NewerInKafka to those of the events that are refused, or blocked by a refused one. It
 // returns their number.
 func (s *Store) NoteOvertaken(ctx context.Context, list []Overtaken) (events int64, err error) {
-	err = s.doJoins(ctx, "record that Kafka has newer events than the quarantine", func(conn *pgx.Conn) error {
+	err = s.doJoins(ctx, "record that Kafka has newer events than the quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		events, err = one[int64](ctx, conn, s.bind("markOvertaken", args{
 			"ids":    column(list, func(o *Overtaken) int64 { return o.ID }),
 			"newer":  column(list, func(o *Overtaken) *time.Time { return nullIfZero(o.By) }),

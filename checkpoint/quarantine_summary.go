@@ -80,7 +80,9 @@ func (q *Quarantined) TooNew() bool { return q.Time.After(q.Since.Add(-time.Minu
 
 // Quarantine is ReadQuarantine for the Store's slot.
 func (s *Store) Quarantine(ctx context.Context) (q *QuarantineSummary, err error) {
-	return fetch(ctx, s, "query the quarantine", func(conn *pgx.Conn) (*QuarantineSummary, error) { return ReadQuarantine(ctx, conn, s.slot) })
+	return fetch(ctx, s, "query the quarantine", func(ctx context.Context, conn *pgx.Conn) (*QuarantineSummary, error) {
+		return ReadQuarantine(ctx, conn, s.slot)
+	})
 }
 
 // summaryRow is a line of summarizeQuarantine.
@@ -153,7 +155,9 @@ func ReadQuarantineForHints(ctx context.Context, db Executor, slot string) (*Qua
 
 // TopicsAfter returns the next ListedTopics topics that are quarantined as a whole, in the order of their names.
 func (s *Store) TopicsAfter(ctx context.Context, topic string) (topics []string, err error) {
-	return fetch(ctx, s, "query the quarantine", func(conn *pgx.Conn) ([]string, error) { return topicsAfter(ctx, conn, s.slot, topic) })
+	return fetch(ctx, s, "query the quarantine", func(ctx context.Context, conn *pgx.Conn) ([]string, error) {
+		return topicsAfter(ctx, conn, s.slot, topic)
+	})
 }
 
 func topicsAfter(ctx context.Context, db Executor, slot, topic string) ([]string, error) {

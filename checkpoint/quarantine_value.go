@@ -31,14 +31,14 @@ const (
 
 // KeepPart stores one piece of a row that is too large to be an event. Call it before Keep of the event at that position.
 func (s *Store) KeepPart(ctx context.Context, at Position, number int, data []byte) error {
-	return s.do(ctx, "store a large row in quarantine", func(conn *pgx.Conn) error {
+	return s.do(ctx, "store a large row in quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("savePiece", args{"commit_lsn": at.Commit.String(), "ordinal": int64(at.Ordinal), "number": number, "data": data}))
 	})
 }
 
 // Parts is ReadParts for the Store's slot.
 func (s *Store) Parts(ctx context.Context, at Position) (row []byte, err error) {
-	return fetch(ctx, s, "read a large row", func(conn *pgx.Conn) ([]byte, error) { return ReadParts(ctx, conn, s.slot, at) })
+	return fetch(ctx, s, "read a large row", func(ctx context.Context, conn *pgx.Conn) ([]byte, error) { return ReadParts(ctx, conn, s.slot, at) })
 }
 
 // ReadParts returns the row that is stored in pieces at a position, or nil.

@@ -123,7 +123,7 @@ func (s Schema) Migration() string {
 // state before and after. It neither creates tables nor restores dropped ones: events may be missing then, which
 // "walpost init" deals with.
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
-	err = s.do(ctx, "upgrade the tables", func(conn *pgx.Conn) error {
+	err = s.do(ctx, "upgrade the tables", func(ctx context.Context, conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
 		if after = before; err != nil || !before.upgradable() {
 			return err
@@ -198,7 +198,7 @@ func (s *Store) Usable(ctx context.Context) error {
 	refusal := func(code, message string) error {
 		return &pgconn.PgError{Severity: "ERROR", Code: code, Message: message}
 	}
-	return s.do(ctx, "check access to the checkpoint", func(conn *pgx.Conn) error {
+	return s.do(ctx, "check access to the checkpoint", func(ctx context.Context, conn *pgx.Conn) error {
 		access, err := one[struct {
 			Standby, Complete, RowSecurity bool
 			DeniedTable                    string
@@ -246,5 +246,5 @@ func ReadHidden(ctx context.Context, conn *pgx.Conn) (h Hidden, err error) {
 
 // Hidden is ReadHidden on the Store's connection.
 func (s *Store) Hidden(ctx context.Context) (h Hidden, err error) {
-	return fetch(ctx, s, "check which of walpost's tables have rows", func(conn *pgx.Conn) (Hidden, error) { return ReadHidden(ctx, conn) })
+	return fetch(ctx, s, "check which of walpost's tables have rows", func(ctx context.Context, conn *pgx.Conn) (Hidden, error) { return ReadHidden(ctx, conn) })
 }

@@ -124,7 +124,7 @@ func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication stri
 
 // NoteUnpublished appends a JSON list to the fingerprint's slot.Published.Unpublished. It needs no claim.
 func (s *Store) NoteUnpublished(ctx context.Context, list []byte) error {
-	return s.do(ctx, "record a table that is not published", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record a table that is not published", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("addUnpublishedTables", args{"list": string(list)}).exec(ctx, conn)
 	})
 }
@@ -148,7 +148,7 @@ const (
 
 // Snapshot returns the state of the snapshot.
 func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
-	state, err := fetch(ctx, s, "read the state of the snapshot", func(conn *pgx.Conn) (Snapshot, error) {
+	state, err := fetch(ctx, s, "read the state of the snapshot", func(ctx context.Context, conn *pgx.Conn) (Snapshot, error) {
 		return readSnapshot(ctx, conn, s.slot)
 	})
 	if errors.Is(err, ErrNoStore) {
@@ -164,7 +164,7 @@ func readSnapshot(ctx context.Context, conn *pgx.Conn, slot string) (Snapshot, e
 // NoteSnapshot stores the state of the snapshot, if there is a checkpoint. Only the relay that has the slot, or is next
 // to have it, may call it.
 func (s *Store) NoteSnapshot(ctx context.Context, note Snapshot) error {
-	return s.do(ctx, "record the state of the snapshot", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the state of the snapshot", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("saveSnapshot", args{"snapshot": note}).exec(ctx, conn)
 	})
 }
@@ -172,7 +172,7 @@ func (s *Store) NoteSnapshot(ctx context.Context, note Snapshot) error {
 // NoteSnapshotProgress stores a JSON document that says how far the snapshot is. An empty one clears it. It needs the
 // claim, and returns ErrNoStore if the tables are older than version 3.
 func (s *Store) NoteSnapshotProgress(ctx context.Context, document string) error {
-	return s.do(ctx, "record the progress of the snapshot", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the progress of the snapshot", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("saveSnapshotProgress", args{"document": document}))
 	})
 }

@@ -33,6 +33,7 @@ var ErrGone = errors.New("the checkpoint was deleted, or its tables were recreat
 // restored and lost together with the WAL that they describe. A Store connects on demand. Its methods are safe for
 // concurrent use, and run one at a time.
 type Store struct {
+	lender
 	config       atomic.Pointer[pgx.ConnConfig]
 	slot         string
 	application  string
@@ -61,12 +62,16 @@ type Store struct {
 	refusedAgain []int64 // the events of the current release that Keep has stored again
 }
 
+// lender keeps the name of the embedded field unexported.
+type lender = pg.Lender
+
 // lostClaim is the epoch of a Store whose claim the database has lost. It matches no checkpoint.
 const lostClaim = -1
 
 // NewStore returns a Store without connecting.
 func NewStore(config *pgx.ConnConfig, slot, application string) *Store {
 	s := &Store{slot: slot, application: application}
+	s.lender = s.lendIdle
 	s.Move(config)
 	return s
 }
@@ -95,6 +100,18 @@ func (s *Store) Close(ctx context.Context) {
 	s.disconnect(ctx)
 }
 
+// lendIdle calls do with the connection if that is open and idle. It neither waits nor logs in.
+func (s *Store) lendIdle(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+	if !s.mu.TryLock() {
+		return errors.New("the checkpoint's connection is busy")
+	}
+	defer s.mu.Unlock()
+	if s.conn == nil || s.conn.IsClosed() {
+		return net.ErrClosed
+	}
+	return do(ctx, s.conn)
+}
+
 func (s *Store) disconnect(ctx context.Context) {
 	if s.conn != nil {
 		_ = s.conn.Close(ctx)
@@ -118,20 +135,27 @@ func (s *Store) bind(name string, a args) query {
 	return bind(name, a).without(s.lacking...)
 }
 
+// silenceLimit ends every call during which the server sends nothing, as when the connection or a synchronous standby is
+// lost. It is above statement_timeout, and below the time after which a relay would blame Kafka for pending events.
+const silenceLimit = 20 * time.Second
+
 // do calls f with the connection. Each statement commits by itself, but behind a pooler all of f is one transaction.
 // doing names the operation in errors.
-func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) error {
+func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *pgx.Conn) error) error {
 	defer s.listener.Add(ctx)()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	ctx, cancel := silence.WithTimeout(ctx, silenceLimit)
+	defer cancel()
+	defer s.listener.Add(ctx)()
 	err := s.connect(ctx)
 	if err != nil {
 		return s.explainTimeout(err)
 	}
 	if pg.IsPooled(s.connConfig) {
-		err = pg.InTransaction(pg.OnWait(ctx, s.noteStandbyWait), s.conn, func() error { return f(s.conn) })
+		err = pg.InTransaction(pg.OnWait(ctx, s.noteStandbyWait), s.conn, func() error { return f(ctx, s.conn) })
 	} else {
-		err = f(s.conn)
+		err = f(ctx, s.conn)
 	}
 	switch err = classify(err); {
 	case err == nil:
@@ -146,15 +170,15 @@ func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) e
 }
 
 // fetch is Store.do for a function with a result.
-func fetch[T any](ctx context.Context, s *Store, doing string, f func(*pgx.Conn) (T, error)) (result T, err error) {
-	err = s.do(ctx, doing, func(conn *pgx.Conn) error {
-		result, err = f(conn)
+func fetch[T any](ctx context.Context, s *Store, doing string, f func(context.Context, *pgx.Conn) (T, error)) (result T, err error) {
+	err = s.do(ctx, doing, func(ctx context.Context, conn *pgx.Conn) error {
+		result, err = f(ctx, conn)
 		return err
 	})
 	return result, err
 }
 
-// newLongRead returns a batch for queries whose results grow with the quarantine. Only the caller's context limits it.
+// newLongRead returns a batch for queries whose results grow with the quarantine. Only silence limits it.
 // Behind a pooler that holds for the rest of do, which therefore must not write.
 func newLongRead() *pg.Batch {
 	var b pg.Batch
@@ -163,9 +187,9 @@ func newLongRead() *pg.Batch {
 }
 
 // doJoins is do for statements that join the quarantine with a list.
-func (s *Store) doJoins(ctx context.Context, doing string, f func(*pgx.Conn) error) error {
-	return s.do(ctx, doing, func(conn *pgx.Conn) error {
-		return withoutNestedLoops(ctx, conn, func() error { return f(conn) })
+func (s *Store) doJoins(ctx context.Context, doing string, f func(context.Context, *pgx.Conn) error) error {
+	return s.do(ctx, doing, func(ctx context.Context, conn *pgx.Conn) error {
+		return withoutNestedLoops(ctx, conn, func() error { return f(ctx, conn) })
 	})
 }
 
@@ -334,21 +358,16 @@ func checkServer(ctx context.Context, conn *pgx.Conn, want, text, hint string) e
 	return &pg.Error{Text: text, HintText: hint, Err: net.ErrClosed}
 }
 
-const (
-	// syncCommitTimeout bounds the wait for a synchronous standby, which may have stopped. The write has taken effect
-	// locally by then, and the next attempt checks again which standbys count.
-	syncCommitTimeout = time.Minute
-	// standbyWaitLasts is how long a wait is reported after it was seen. It spans the pause between two attempts.
-	standbyWaitLasts = 15 * time.Second
-)
+// standbyWaitLasts is how long a wait is reported after it was seen. It spans the pause between two attempts.
+const standbyWaitLasts = 15 * time.Second
 
-// withSyncCommit calls f so that its writes also reach the synchronous standbys.
+// withSyncCommit calls f so that its writes also reach the synchronous standbys. After a timeout, the write has taken
+// effect locally, and the next attempt checks again which standbys count.
 func (s *Store) withSyncCommit(ctx context.Context, conn *pgx.Conn, f func(context.Context) error) error {
 	if conn.PgConn().TxStatus() == 'T' { // behind a pooler, where the Store does not lower synchronous_commit
 		return f(ctx)
 	}
-	ctx, cancel := context.WithTimeout(pg.OnWait(ctx, s.noteStandbyWait), syncCommitTimeout)
-	defer cancel()
+	ctx = pg.OnWait(ctx, s.noteStandbyWait)
 	if _, _, err := inquireOne[string](ctx, conn, s.bind("enableSyncCommit", nil)); err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func readTopicChange(ctx context.Context, conn *pgx.Conn, q query) (*TopicChange
 
 // NoteTopic stores the topic template of the relay that has the slot. It returns the change, or nil if there is none.
 func (s *Store) NoteTopic(ctx context.Context, template string) (change *TopicChange, err error) {
-	return fetch(ctx, s, "record the topics", func(conn *pgx.Conn) (*TopicChange, error) {
+	return fetch(ctx, s, "record the topics", func(ctx context.Context, conn *pgx.Conn) (*TopicChange, error) {
 		return readTopicChange(ctx, conn, s.bind("saveTemplate", args{"template": template}))
 	})
 }
@@ -47,13 +47,13 @@ func LastTopic(ctx context.Context, conn *pgx.Conn, slot string) (string, error)
 
 // LastTopic returns the topic template of the Store's last relay, or "".
 func (s *Store) LastTopic(ctx context.Context) (template string, err error) {
-	return fetch(ctx, s, "read the last topic template", func(conn *pgx.Conn) (string, error) { return LastTopic(ctx, conn, s.slot) })
+	return fetch(ctx, s, "read the last topic template", func(ctx context.Context, conn *pgx.Conn) (string, error) { return LastTopic(ctx, conn, s.slot) })
 }
 
 // Misnamed returns the quarantined topics that a mistake in the last template may have produced: that template was new,
 // the topics were refused since, and template replaces it.
 func (s *Store) Misnamed(ctx context.Context, template string) (topics []string, err error) {
-	return fetch(ctx, s, "check for events of the previous topic template", func(conn *pgx.Conn) ([]string, error) {
+	return fetch(ctx, s, "check for events of the previous topic template", func(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 		return all[string](ctx, conn, s.bind("listMisnamedTopics", args{"template": template, "limit": ListedTopics}))
 	})
 }
@@ -67,7 +67,7 @@ type RoutingChange struct {
 // Routing returns the newest logged value of each routing setting.
 func (s *Store) Routing(ctx context.Context) (map[string]string, error) {
 	routing := map[string]string{}
-	return routing, s.do(ctx, "read the routing", func(conn *pgx.Conn) error {
+	return routing, s.do(ctx, "read the routing", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("readRouting", nil).run(ctx, conn, visit(func(setting *struct{ Name, Value string }) error {
 			routing[setting.Name] = setting.Value
 			return nil
@@ -81,7 +81,7 @@ func (s *Store) LogRouting(ctx context.Context, instance string, settings map[st
 	for name, value := range settings {
 		pairs = append(pairs, name, value)
 	}
-	return s.do(ctx, "record the routing", func(conn *pgx.Conn) error {
+	return s.do(ctx, "record the routing", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("logRouting", args{"instance": instance, "settings": pairs, "changes": notNull(changes)}).exec(ctx, conn)
 	})
 }
@@ -111,14 +111,14 @@ func ReadDeletedTopics(ctx context.Context, conn *pgx.Conn, slot string) ([]stri
 
 // TopicsWithoutID returns the topics that have records and no stored id in a Kafka cluster.
 func (s *Store) TopicsWithoutID(ctx context.Context, cluster string) (names []string, err error) {
-	return fetch(ctx, s, "check for topics without an id", func(conn *pgx.Conn) ([]string, error) {
+	return fetch(ctx, s, "check for topics without an id", func(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 		return all[string](ctx, conn, s.bind("listTopicsWithoutID", args{"cluster": cluster}))
 	})
 }
 
 // TopicIDs returns the stored ids in a Kafka cluster, by topic.
 func (s *Store) TopicIDs(ctx context.Context, cluster string) (ids map[string]string, err error) {
-	return fetch(ctx, s, "read the topic ids", func(conn *pgx.Conn) (map[string]string, error) {
+	return fetch(ctx, s, "read the topic ids", func(ctx context.Context, conn *pgx.Conn) (map[string]string, error) {
 		return one[map[string]string](ctx, conn, s.bind("readTopicIDs", args{"cluster": cluster}))
 	})
 }
@@ -126,7 +126,7 @@ func (s *Store) TopicIDs(ctx context.Context, cluster string) (ids map[string]st
 // KeepTopicIDs stores ids for Checkpoint.TopicIDs. It replaces none.
 func (s *Store) KeepTopicIDs(ctx context.Context, cluster string, ids map[string]string) error {
 	topics := slices.Collect(maps.Keys(ids))
-	return s.do(ctx, "save the topic ids", func(conn *pgx.Conn) error {
+	return s.do(ctx, "save the topic ids", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("saveTopicIDs", args{"cluster": cluster, "topics": topics, "ids": column(topics, func(topic *string) string { return ids[*topic] })}).exec(ctx, conn)
 	})
 }
