@@ -25,8 +25,7 @@ const lookTimeout = 10 * time.Second
 // checkDescribed is called before the first row after such a description. If it finds a gap,
 // its error ends the session. The next session fills the gap before it streams on.
 func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
-	t.pump.blocked.Store(true)
-	defer t.pump.blocked.Store(false)
+	defer t.pump.wait.Store(t.pump.wait.Swap(forCatalog))
 	t.took(c.Transaction.CommitLSN)
 	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()

@@ -94,7 +94,7 @@ func (oneRow) Tables() []*slot.Definition {
 }
 
 func (o oneRow) Rows(_ context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
-	if !o.relay.current().pump.blocked.Load() {
+	if o.relay.current().pump.wait.Load() == nil {
 		o.t.Error("the relay counts as dead when Kafka does not take the rows for long")
 	}
 	return each([][]byte{[]byte("2"), []byte("order"), []byte("a"), []byte("Created"), []byte("missing")}, nil)

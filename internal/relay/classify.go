@@ -145,6 +145,9 @@ func failedCommit(err error) pglogrepl.LSN {
 	if e, ok := errors.AsType[*unsendableError](err); ok {
 		return e.commit
 	}
+	if e, ok := errors.AsType[*heldError](err); ok {
+		return e.commit
+	}
 	return 0
 }
 

@@ -12,7 +12,9 @@ func (p *pump) submitExtras(waiting, delivery context.Context, c *decoder.Change
 		return nil
 	}
 	for number := 0; ; number++ {
+		p.wait.Store(forCatalog)
 		made, err := p.extras.Extra(waiting, c, number, &p.record)
+		p.wait.Store(nil)
 		at := extraAt(c, number)
 		switch t := c.Transaction; {
 		case err != nil && p.last.includes(t.CommitLSN, at):

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -13,8 +12,8 @@ import (
 // heartbeats sends a connector's heartbeat records between the stream's messages. The tracker does not count them.
 type heartbeats struct {
 	*env
-	sink    sink.Sink
-	blocked *atomic.Bool // the pump's
+	sink sink.Sink
+	wait *currentWait // the pump's
 
 	due time.Time
 }
@@ -38,7 +37,6 @@ func (h *heartbeats) sendIfDue(delivery context.Context, after pglogrepl.LSN) er
 		return err
 	}
 	rec.Tag = sink.Tag{Commit: uint64(after)}
-	h.blocked.Store(true)
-	defer h.blocked.Store(false)
+	defer h.wait.Store(h.wait.Swap(forSink))
 	return h.sink.Submit(delivery, &rec)
 }

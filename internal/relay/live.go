@@ -18,20 +18,29 @@ type pulse struct {
 	at    time.Time
 }
 
+// observe returns since when the calls have seen the same count. A call that excuses the pump returns now, and the
+// time starts again at the next call.
+func (p *pulse) observe(now time.Time, turns uint64, excused bool) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if excused {
+		p.at = time.Time{}
+		return now
+	}
+	if turns != p.turns || p.at.IsZero() {
+		p.turns = turns
+		p.at = now
+	}
+	return p.at
+}
+
 // Live is nil as long as the loops turn. It depends on neither PostgreSQL nor
 // Kafka: a restart would not mend those. The pump may wait, for the server or
 // for room in the sink, as long as it likes; it must not hang in between.
 func (r *Relay) Live() error {
 	now := r.now()
 	pump := r.current().pump
-	turns := pump.turns.Load()
-	waiting := pump.waitsForServer.Load() || pump.blocked.Load()
-	r.pulse.mu.Lock()
-	if turns != r.pulse.turns || waiting || r.pulse.at.IsZero() {
-		r.pulse.turns, r.pulse.at = turns, now
-	}
-	moved := r.pulse.at
-	r.pulse.mu.Unlock()
+	moved := r.pulse.observe(now, pump.turns.Load(), pump.wait.Load() != nil)
 
 	r.status.mu.Lock()
 	started := r.status.started

@@ -27,7 +27,8 @@ const partSize = rowchange.PartSize
 type largeRows struct {
 	log        *zap.Logger
 	quarantine *quarantine.Keeper
-	blocked    *atomic.Bool // the pump's
+	wait       *currentWait   // the pump's
+	pieces     *atomic.Uint64 // the pump's
 
 	message []byte // of the current row; nil if it was too long to be read whole
 	stored  bool   // a retry can read the whole current row, from its parts or its table
@@ -45,9 +46,8 @@ func (l *largeRows) isIncomplete(c *decoder.Change) bool { return c.Long > 0 && 
 func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
 	p.large.beginRow(nil)
 	d := p.decoder
-	p.blocked.Store(true)
-	defer p.blocked.Store(false)
-	from := io.MultiReader(bytes.NewReader(msg.Data), msg.Rest)
+	defer p.wait.Store(p.wait.Swap(forLongRow))
+	from := io.MultiReader(bytes.NewReader(msg.Data), countingReader{msg.Rest, &p.pieces})
 	c, size := d.Ahead(msg.WALStart, msg.Data), msg.Size+msg.Unprinted
 	wanted, err := p.needsParts(ctx, &c)
 	if err != nil {
@@ -101,6 +101,7 @@ func (l *largeRows) newPartWriter(ctx context.Context, c *decoder.Change) *partW
 			return nil
 		}
 		err := l.quarantine.KeepPart(ctx, at, number, data)
+		l.pieces.Add(1)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			l.log.Warn("cannot quarantine an oversized row: its quarantine table is unavailable", zap.Error(err),
 				zap.Stringer("hint", problem.Do("run %q to create the table, or %q to grant the privileges", walpost.Init, walpost.InitGrantRelay)))
@@ -115,8 +116,7 @@ func (l *largeRows) storeMessage(ctx context.Context, c *decoder.Change) error {
 	if c.Transaction != nil && c.Transaction.XID == 0 { // a retry would look for it in the table
 		return nil
 	}
-	l.blocked.Store(true)
-	defer l.blocked.Store(false)
+	defer l.wait.Store(l.wait.Swap(forQuarantine))
 	if err := l.quarantine.AwaitRoom(ctx, int64(len(l.message))); err != nil {
 		return err
 	}
@@ -136,6 +136,17 @@ func cannotQuarantine(cause error) error {
 			Warn("Then restart walpost"),
 		Err: cause,
 	}
+}
+
+// countingReader counts its reads, so that a long row on a slow network is no stall.
+type countingReader struct {
+	io.Reader
+	reads *atomic.Uint64
+}
+
+func (r countingReader) Read(p []byte) (int, error) {
+	r.reads.Add(1)
+	return r.Reader.Read(p)
 }
 
 // partWriter cuts what is written to it.

@@ -38,7 +38,7 @@ func (r *Relay) Snapshot() Snapshot {
 	var heldBack, commitWaits error
 	s := Snapshot{
 		At: now, Instance: r.opt.Instance, SlotName: r.opt.SlotName,
-		SlotStreaming: stream != nil, blocked: term.pump.blocked.Load(), LowWater: term.tracker.Mark(), Confirmed: confirmed,
+		SlotStreaming: stream != nil, blocked: term.pump.wait.Load() != forServer, LowWater: term.tracker.Mark(), Confirmed: confirmed,
 		Pending: transactions, OldestPending: oldest,
 		EventsReceived: r.status.received.Load(), EventsPublished: r.status.published.Load(),
 		Sink: sinkStatus, CheckpointOff: r.checkpointer.whyOff(),
@@ -52,6 +52,7 @@ func (r *Relay) Snapshot() Snapshot {
 		s.InitialRows = new(size.resumedAt + term.pump.turns.Load())
 		s.InitialTotal = size.total
 	}
+	s.pump = r.pumpWait(now)
 	s.followsSnapshot = term.followsSnapshot.Load()
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = term.cleanupWaits(&sinkStatus)
@@ -303,7 +304,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
 		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
 		Gaps: s.Gaps, Unpublished: s.selectionErr, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.RemedyOf,
-		OpensSnapshot: s.InitialRows != nil, FollowsSnapshot: s.followsSnapshot,
+		OpensSnapshot: s.InitialRows != nil, FollowsSnapshot: s.followsSnapshot, Pump: s.pump,
 	}
 	if s.CheckpointOff != nil {
 		p.CheckpointOff = s.CheckpointOff.Append(afterRestart)
@@ -315,6 +316,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		p.FailedReason, p.FailedErr, p.FailedSince = f.reason, f.err, f.since
 	}
 	s.setReadiness(p.Judge())
+	if f := p.OutrankedStall(health.ParseCode(s.Reason)); f != nil {
+		s.Findings = append(s.Findings, *f)
+	}
 	s.StandbyFault = p.StandbyFault()
 	if f := s.StandbyFault; f != nil && f.Part == health.Kafka && f.Code != health.KafkaConnecting { // slot_unchecked is a finding already
 		s.Findings = append(s.Findings, health.CannotTakeOver(*f, f.Text))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -30,7 +29,7 @@ type tablePlans struct {
 	publication *publication
 	quarantine  *quarantine.Keeper
 	headers     *headers
-	blocked     *atomic.Bool // the pump's; it is set while the catalog is read
+	wait        *currentWait // the pump's
 
 	byRelation map[*decoder.Relation]route.Plan // of this session; a nil plan marks a table that is no outbox
 	streams    bool                             // the term reads the stream, not the tables
@@ -84,7 +83,7 @@ func (p *tablePlans) refresh(ctx context.Context, c *decoder.Change) error {
 	if !ok || factsAreNewer {
 		return nil
 	}
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	err := fromCatalog.Refresh(ctx)
 	if _, unfit := errors.AsType[*event.Reject](err); unfit {
 		delete(p.byRelation, rel) // planOf reports the table at its next row
@@ -153,7 +152,7 @@ func (p *tablePlans) findInCatalog(ctx context.Context, c *decoder.Change) (rout
 		return p.findByColumns(ctx, c, exists)
 	}
 	// It is another application's table, a new one that is not configured yet, or a dropped copy of the outbox.
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	p.publication.noteUnconfigured(ctx, rel, root, exists, c.LSN)
 	return nil, nil
 }
@@ -191,7 +190,7 @@ func (p *tablePlans) adopt(ctx context.Context, rel *decoder.Relation, name slot
 	if !ok {
 		return false, nil
 	}
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	return adopter.Adopt(ctx, rel, name.Schema, name.Name)
 }
 
@@ -206,7 +205,7 @@ func (p *tablePlans) compileOutbox(ctx context.Context, rel *decoder.Relation, t
 
 // compile makes a plan. For that, a connector's translator asks the catalog, until it has an answer.
 func (p *tablePlans) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	plan, err := p.opt.Translator.Compile(ctx, rel, table)
 	if err == nil {
 		p.headers.note(p.log, p.opt.Translator.Tables()[table], plan)
@@ -217,7 +216,7 @@ func (p *tablePlans) compile(ctx context.Context, rel *decoder.Relation, table i
 // findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an
 // answer.
 func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		root, published, exists, err = p.monitor.Root(ctx, rel.OID)
@@ -225,6 +224,7 @@ func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root 
 			return root, published, exists, err
 		}
 		p.log.Warn("cannot look up a relation", zap.String("relation", rel.Namespace+"."+rel.Name), zap.Error(err))
+		pg.TellWait(ctx, pg.Describe(err))
 		if err := retry.Wait(ctx, backoff.Next()); err != nil {
 			return slot.Table{}, false, false, err
 		}

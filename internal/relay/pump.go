@@ -45,9 +45,9 @@ type pump struct {
 // receive reads the stream until it ends.
 func (p *pump) receive(intake, waiting, delivery context.Context, stream Stream) error {
 	for {
-		p.waitsForServer.Store(true)
+		p.wait.Store(forServer)
 		msg, err := stream.Receive()
-		p.waitsForServer.Store(false)
+		p.wait.Store(nil)
 		p.turns.Add(1)
 		if err != nil {
 			return p.describeStreamError(err)
@@ -60,8 +60,8 @@ func (p *pump) receive(intake, waiting, delivery context.Context, stream Stream)
 		}
 		if msg.Keepalive {
 			err = p.handleKeepalive(&msg)
-		} else {
-			err = p.handleData(intake, waiting, delivery, &msg)
+		} else if err = p.handleData(intake, waiting, delivery, &msg); err != nil {
+			err = p.describeHeld(waiting, err)
 		}
 		if err != nil {
 			return err
@@ -229,9 +229,9 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 		}
 	}
 	p.record.Committed = t.CommitTime
-	p.blocked.Store(true)
+	p.wait.Store(forSink)
 	err := p.handOver(delivery, p.last.tx, t.CommitLSN, at.ordinal(), refusal)
-	p.blocked.Store(false)
+	p.wait.Store(nil)
 	if err == nil {
 		p.last.advance(at)
 	}

@@ -15,31 +15,32 @@ import (
 
 // activity is what other goroutines may read of a pump.
 type activity struct {
-	turns          atomic.Uint64 // counts the messages and table rows that it has read
-	waitsForServer atomic.Bool   // it is in Receive, or has no session
-	blocked        atomic.Bool   // it waits for something else, such as the sink, and does not read the stream
-	inTransaction  atomic.Bool   // it is receiving a transaction or a standalone message
-	discarding     atomic.Bool   // see discardRest
+	turns         atomic.Uint64 // counts the messages and table rows that it has read
+	pieces        atomic.Uint64 // counts the pieces of large rows that it has read or stored
+	wait          currentWait
+	held          pulse       // of turns and pieces; see pumpWait
+	inTransaction atomic.Bool // it is receiving a transaction or a standalone message
+	discarding    atomic.Bool // see discardRest
 }
 
 func newPump(t *term) *pump {
 	p := &pump{env: t.env, term: t, tracker: t.tracker, sink: t.sink, quarantine: t.quarantine, decoder: decoder.New()}
 	p.proof = walProof{confirmer: t.confirmer}
-	p.heartbeats = heartbeats{env: t.env, sink: t.sink, blocked: &p.blocked}
+	p.heartbeats = heartbeats{env: t.env, sink: t.sink, wait: &p.wait}
 	p.plans = tablePlans{
 		env: t.env, tables: t.tables, monitor: t.monitor, publication: t.publication, quarantine: p.quarantine,
-		headers: &t.status.headers, blocked: &p.blocked,
+		headers: &t.status.headers, wait: &p.wait,
 	}
-	p.large = largeRows{log: t.log, quarantine: p.quarantine, blocked: &p.blocked}
+	p.large = largeRows{log: t.log, quarantine: p.quarantine, wait: &p.wait, pieces: &p.pieces}
 	p.refusals = refusals{
 		env: t.env, sink: t.sink, quarantine: p.quarantine, status: t.status,
-		large: &p.large, record: &p.record, blocked: &p.blocked,
+		large: &p.large, record: &p.record, wait: &p.wait,
 	}
 	p.observer, _ = t.opt.Translator.(route.Observer)
 	if extras, ok := t.opt.Translator.(route.Extras); ok && extras.HasExtras() {
 		p.extras = extras
 	}
-	p.waitsForServer.Store(true)
+	p.wait.Store(forServer)
 	return p
 }
 
@@ -59,16 +60,15 @@ func (p *pump) beginSession(h slot.History, published *slot.Published, needsProo
 // run starts the term in its first session, and then reads the stream until it ends. stored may be nil.
 func (p *pump) run(intake, delivery context.Context, stream Stream, stored *checkpoint.Checkpoint) error {
 	defer p.endTransaction()
-	defer p.waitsForServer.Store(true)
-	waiting, cancel := withEither(intake, delivery)
+	defer p.wait.Store(forServer)
+	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
 	if stored != nil && stored.SystemID == stream.History().SystemID && slot.MarkedOwnNames(stored.Publication) {
 		p.plans.ownNames = true // rows of the earlier publication may still be in the WAL
 	}
 	p.plans.backlogEnd = stream.WALEnd()
-	p.blocked.Store(true)
+	p.wait.Store(forStart)
 	err := p.term.begin(waiting, origin{history: stream.History(), walEnd: stream.WALEnd(), stored: stored})
-	p.blocked.Store(false)
 	if err != nil && !isDraining(intake, delivery) {
 		return err
 	}

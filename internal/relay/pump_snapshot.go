@@ -16,12 +16,10 @@ import (
 // snapshot starts the term and submits the selected rows, as if one transaction had inserted them.
 func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot, selected backfill.Selection, scan backfill.Scan) (backfill.Result, error) {
 	s := snapshotRun{pump: p, rows: rows, selected: selected, result: backfill.Result{Topics: make(map[string]bool)}}
-	waiting, cancel := withEither(intake, delivery)
+	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
-	p.blocked.Store(true)
-	defer p.blocked.Store(false)
-	p.waitsForServer.Store(false)
-	defer p.waitsForServer.Store(true)
+	p.wait.Store(forStart)
+	defer p.wait.Store(forServer)
 
 	history, start := rows.History(), rows.Start()
 	stored, err := p.term.checkpointer.load(waiting)
@@ -77,7 +75,9 @@ func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) e
 	}
 	placed, _ := plan.(route.PlacedPlan)
 	c.New = make([]decoder.Value, len(table.Columns))
+	s.wait.Store(forServer)
 	return s.rows.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
+		defer s.wait.Store(s.wait.Swap(forSink))
 		s.turns.Add(1)
 		c.Ordinal++
 		rowchange.Fill(c, row, long)

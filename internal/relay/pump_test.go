@@ -111,7 +111,7 @@ func TestDrainWaitsForTheMessageUnderWay(t *testing.T) {
 		b.awaitRecords(1)
 		at := b.message("two")
 		b.await("the second message", func() bool {
-			return b.relay.current().pump.inTransaction.Load() && b.relay.current().pump.blocked.Load()
+			return b.relay.current().pump.inTransaction.Load() && b.relay.current().pump.wait.isBlocked()
 		})
 		b.kafka.ack(0)
 		b.stop(nil)
@@ -155,7 +155,7 @@ func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 		b.raw(insert(20003, row{"1", "a", "one"}))
 		b.raw(commitMessage(500, 508))
 		<-s.asked
-		if !b.relay.current().pump.blocked.Load() {
+		if !b.relay.current().pump.wait.isBlocked() {
 			t.Error("the pump does not say that it waits")
 		}
 		b.stop(nil)

@@ -59,7 +59,7 @@ func (t quarantineTerm) Ended() bool               { return t.ended() }
 func (t quarantineTerm) Ignore(reason string)      { t.status.ignore(reason) }
 
 func (t quarantineTerm) PumpProgress() (turns uint64, blocked bool) {
-	return t.pump.turns.Load(), t.pump.blocked.Load()
+	return t.pump.turns.Load(), t.pump.wait.isBlocked()
 }
 
 func (t quarantineTerm) NoteStandbyRow(ctx context.Context) error {

@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -24,7 +23,7 @@ type refusals struct {
 	status     *status
 	large      *largeRows
 	record     *sink.Record // the pump's
-	blocked    *atomic.Bool // the pump's
+	wait       *currentWait // the pump's
 
 	warnings      rejectLog
 	warnedUnasked bool
@@ -149,8 +148,7 @@ func (r *refusals) stall(ctx context.Context, c *decoder.Change, cause error) er
 	r.log.Error("event cannot be published; the relay is stalled", zap.String("event_id", poison.EventID),
 		zap.String("table", poison.Table), zap.Stringer("commit_lsn", poison.CommitLSN),
 		zap.Uint32("ordinal", poison.Ordinal), zap.Error(cause))
-	r.blocked.Store(true)
-	defer r.blocked.Store(false)
+	defer r.wait.Store(r.wait.Swap(forOperator))
 	<-ctx.Done()
 	return context.Cause(ctx)
 }

@@ -27,6 +27,7 @@ func (r *refusals) applyStreamDecision(ctx context.Context, c *decoder.Change, p
 // applyDecision applies an operator's earlier decision about a quarantined event to the pump's record. refusal is nil unless
 // that is a stand-in. If the decision cannot be applied, the row is quarantined for a new one.
 func (r *refusals) applyDecision(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, refusal error) (handling, error) {
+	defer r.wait.Store(r.wait.Swap(forQuarantine))
 	publish, replaced, err := r.quarantine.ApplyDecision(ctx, c, r.record, refusal != nil)
 	_, inDoubt := errors.AsType[*event.Reject](err)
 	switch {

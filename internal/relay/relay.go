@@ -92,6 +92,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 		return err
 	})
 	group.Go(func() error { r.releaseQuarantine(delivery, intake); return nil })
+	group.Go(func() error { r.watchPump(intake); return nil })
 	group.Go(func() error { r.compareKafka(intake); return nil })
 	group.Go(func() error { r.checkAdvancedSlots(intake); return nil })
 

@@ -153,11 +153,11 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 		case <-r.stopping:
 			// A blocked pump reads nothing, so the server could neither finish sending nor stop. A pump
 			// that is blocked only for a moment is left alone.
-			if t.pump.blocked.Load() {
+			if t.pump.wait.isBlocked() {
 				stuck = time.After(time.Second)
 			}
 		case <-stuck:
-			if stuck = nil; t.pump.blocked.Load() {
+			if stuck = nil; t.pump.wait.isBlocked() {
 				r.log.Info("PostgreSQL is shutting down or ending replication; closing the stream")
 				stream.Abort()
 			}

@@ -84,7 +84,8 @@ type Snapshot struct {
 	// InitialRows counts the rows that the initial snapshot has read; nil: none is running.
 	InitialRows     *uint64
 	InitialTotal    uint64 // all its rows; zero: not known
-	followsSnapshot bool   // see term.followsSnapshot
+	pump            health.PumpWait
+	followsSnapshot bool // see term.followsSnapshot
 
 	Sink   sink.Status
 	Poison *Poison

@@ -108,7 +108,7 @@ func (s *status) ended(now time.Time, streamed bool, mark pglogrepl.LSN, reason 
 	if s.locked = nil; pg.IsLocked(err) {
 		s.locked = err
 	}
-	f := &failure{mark: max(mark, failedCommit(err)), reason: reason, err: err, recurs: streamed && reason.Recurs(), since: now, last: now}
+	f := &failure{mark: max(mark, failedCommit(err)), reason: reason, err: err, recurs: streamed && recurs(reason, err), since: now, last: now}
 	switch old := s.unresolved(mark); {
 	case old == nil:
 	case old.reason == reason:
@@ -247,6 +247,13 @@ func (s *status) acked(now, newest time.Time) {
 		s.newest = newest
 	}
 	s.mu.Unlock()
+}
+
+// ackedAt returns when the sink last settled a record.
+func (s *status) ackedAt() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastAck
 }
 
 // brought notes a transaction with events that comes from the stream. All that was committed before it has come.

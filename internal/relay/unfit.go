@@ -37,7 +37,7 @@ func (p *tablePlans) planUnfit(ctx context.Context, rel *decoder.Relation, table
 	if !hasOtherTables || !canQuarantine {
 		return nil, cause
 	}
-	defer p.blocked.Store(p.blocked.Swap(true))
+	defer p.wait.Store(p.wait.Swap(forCatalog))
 	layout, err := p.opt.FittingLayout(ctx, rel)
 	if err != nil {
 		return nil, err

@@ -184,6 +184,9 @@ var (
 	StatusLocked = define("status_locked", Kind{Relay, Stops, Page, false, byOperator, "the relay does not report its status",
 		"The relay did not report its status in time.",
 		problem.Do(`Restart it if this persists or "/livez" fails too`)})
+	Stalled = define("stalled", Kind{Relay, Stops, Page, true, byOperator, "the relay is making no progress",
+		"The relay has been working on one change for 30 s, and Kafka has acknowledged nothing in that time. The detail shows what the relay waits for, and the last error.",
+		problem.Do("Check the logs of the relay and of PostgreSQL").Or("If they show no cause, restart the relay, which loses no events")})
 	Unexpected = define("unexpected", Kind{Relay, Stops, Page, false, byOperator, "the relay encountered an unexpected error",
 		"Any other error. The relay retries at least once a minute.",
 		problem.Do("Read the detail, and report it as a bug")})

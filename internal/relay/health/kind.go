@@ -95,7 +95,7 @@ func (c Code) Kind() Kind {
 
 // Recurs reports whether a new session starts well despite this fault, and fails when it reaches the same position.
 func (c Code) Recurs() bool {
-	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses, DiskFull}, c)
+	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses, DiskFull, TableLocked}, c)
 }
 
 // finding fills in what the code implies.

@@ -66,6 +66,7 @@ type Process struct {
 	Events            int       // pending
 	Moved             time.Time // of the last acknowledgement or the oldest pending event, whichever is later
 	LastServerMessage time.Time
+	Pump              PumpWait
 
 	Sink              *sink.Status
 	Slot              *slot.Info // nil before the first poll
@@ -171,6 +172,7 @@ func (p *Process) refineState() {
 // findReason says why a relay that is not stalled is not ready either, if it is not.
 func (p *Process) findReason() {
 	now, k := p.Now, p.Sink
+	stall := p.Pump.Stall(now)
 	switch {
 	case k.LastContact.IsZero():
 		p.tell(KafkaConnecting, "no broker has responded yet", problem.Do("check kafka.brokers, and that the brokers are running; the relay keeps retrying"))
@@ -221,9 +223,23 @@ func (p *Process) findReason() {
 		p.explain(CheckpointDenied, p.Unread)
 	case p.Slot != nil && p.Slot.SyncStandby && p.Streaming:
 		p.tell(SynchronousStandby, slot.SyncStandbyText, problem.Plain(slot.SyncStandbyHint))
+	case stall != nil:
+		p.State = Holding
+		p.Since = stall.Since
+		p.tell(stall.Code, stall.Text, stall.Hint)
 	default:
 		p.Ready = true
 	}
+}
+
+// OutrankedStall returns the pump's stall if the relay has a reason under which events would flow, such as a gap.
+func (p *Process) OutrankedStall(reason Code) *Finding {
+	stall := p.Pump.Stall(p.Now)
+	if stall == nil || !p.connected() || reason.Kind().Impact == Stops {
+		return nil
+	}
+	stall.Origin = RelayOnly
+	return stall
 }
 
 // isServerSilent reports whether a message from PostgreSQL is overdue. None is due while the stream is closed for a
@@ -252,7 +268,7 @@ func (r Readiness) WithStandby(stream, commit error, hintOf func(error) *problem
 	if commit != nil {
 		why = commit
 	}
-	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable}, r.Reason)
+	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable, Stalled}, r.Reason)
 	if why != nil && (r.Ready || r.Reason == Gap || r.Reason == GapUnproven || follows) {
 		r.Ready, r.StandbyReady = false, false
 		r.tell(StandbyMissing, why.Error(), hintOf(why))
