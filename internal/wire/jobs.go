@@ -4,8 +4,11 @@ import (
 	"context"
 	"sync"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source/cleanup"
@@ -46,10 +49,21 @@ func (w *wiring) listJobs() []job.Job {
 			jobs = append(jobs, g.SurveyJob(w.relay.Snapshot, w.resurvey))
 		}
 		if g.Config.Postgres.Shares <= 1 { // an instance with shares records its faults in a table
-			jobs = append(jobs, g.StallJob(w.relay.Snapshot, w.opt.RelayFlags))
+			jobs = append(jobs, g.StallJob(w.relay.Snapshot, w.opt.RelayFlags, w.openConnections()))
 		}
 	}
 	return jobs
+}
+
+// openConnections returns lenders of the connections that the relay keeps open.
+func (w *wiring) openConnections() []pg.Lender {
+	open := []pg.Lender{func(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+		return pg.Borrow(ctx, w.store, do)
+	}}
+	if w.slotMonitor != nil {
+		open = append(open, w.queryCatalog)
+	}
+	return open
 }
 
 // watchZones sets up the detector of local times, and returns relay.Source.Inserted for a slot.

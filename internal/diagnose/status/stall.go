@@ -41,42 +41,34 @@ const (
 var unannounced = []health.Code{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, health.PostgresSilent}
 
 // StallJob returns the job that announces the relay's findings in pg_stat_activity, once one has lasted for stallAfter.
-func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, flags problem.Flags) job.Job {
-	return g.announceJob("announce stalls", flags, func() (string, []health.Finding) {
+// open lends the relay's open connections, for when no login succeeds. One that is closed may return net.ErrClosed.
+func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, flags problem.Flags, open []pg.Lender) job.Job {
+	return g.announceJob("announce stalls", flags, open, func() (string, []health.Finding) {
 		s := snapshot()
 		return stallPrefix + url.QueryEscape(s.Instance) + "/", findingsToAnnounce(&s)
 	})
 }
 
 // announceJob returns a job that announces the findings of current, under an application_name with its prefix.
-func (g *Gatherer) announceJob(name string, flags problem.Flags, current func() (prefix string, found []health.Finding)) job.Job {
-	db := &job.Conn{Dial: g.connect}
-	var announced string // the connection's last query; empty: there is no connection
-	var announcedAt time.Time
+func (g *Gatherer) announceJob(name string, flags problem.Flags, open []pg.Lender, current func() (prefix string, found []health.Finding)) job.Job {
+	a := &announcer{own: &job.Conn{Dial: g.connect}, open: open}
 	run := func(ctx context.Context, turn *job.Turn) ([]health.Finding, error) {
 		prefix, found := current()
-		if !slices.ContainsFunc(found, func(f health.Finding) bool { return announced != "" || time.Since(f.Since) >= stallAfter }) {
-			announced = ""
-			db.Close(ctx)
+		if !slices.ContainsFunc(found, func(f health.Finding) bool { return a.active || time.Since(f.Since) >= stallAfter }) {
+			a.withdraw(ctx)
 			return nil, nil
 		}
 		for i := range found {
 			found[i] = found[i].WithFlags(flags)
 		}
-		conn, err := db.Open(ctx)
-		if sql := stallQuery(prefix, found); err == nil && (sql != announced || time.Since(announcedAt) > pg.PingInterval) { // a ping would replace the texts
-			_, err = conn.PgConn().Exec(ctx, sql).ReadAll()
-			announced, announcedAt = sql, time.Now()
-		}
-		if err != nil {
-			announced = ""
-			db.Close(ctx)
+		eventsWait := slices.ContainsFunc(found, func(f health.Finding) bool { return f.Impact >= health.Delays })
+		if err := a.show(ctx, stallQuery(prefix, found), eventsWait); err != nil {
 			return nil, err
 		}
 		turn.Next = stallTick
 		return nil, nil
 	}
-	return job.Job{Name: name, When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: db, Run: run}
+	return job.Job{Name: name, When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: a.own, Run: run}
 }
 
 // findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.

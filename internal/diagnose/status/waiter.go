@@ -28,7 +28,7 @@ func waitPrefix(slot string) string {
 
 // WaitJob returns the job that announces the waits between two instances, in the way of StallJob.
 func (g *Gatherer) WaitJob(wait func() (health.WaitKind, relay.Snapshot), flags problem.Flags) job.Job {
-	return g.announceJob("announce waits", flags, func() (string, []health.Finding) {
+	return g.announceJob("announce waits", flags, nil, func() (string, []health.Finding) {
 		kind, s := wait()
 		code := health.ParseCode(s.Reason)
 		if kind == "" || code == health.TooManyConnections {
