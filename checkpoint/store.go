@@ -145,6 +145,9 @@ func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *p
 	defer s.listener.Add(ctx)()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := ctx.Err(); err != nil { // a failed call closes the connection, and the next login may be refused
+		return fmt.Errorf("%s: %w", doing, s.explainTimeout(pg.Describe(err)))
+	}
 	ctx, cancel := silence.WithTimeout(ctx, silenceLimit)
 	defer cancel()
 	defer s.listener.Add(ctx)()
@@ -152,12 +155,7 @@ func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *p
 	if err != nil {
 		return s.explainTimeout(err)
 	}
-	if pg.IsPooled(s.connConfig) {
-		err = pg.InTransaction(pg.OnWait(ctx, s.noteStandbyWait), s.conn, func() error { return f(ctx, s.conn) })
-	} else {
-		err = f(ctx, s.conn)
-	}
-	switch err = classify(err); {
+	switch err = classify(s.run(ctx, s.conn, f)); {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrTakenOver):
@@ -167,6 +165,14 @@ func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *p
 	}
 	s.disconnect(context.WithoutCancel(ctx))
 	return fmt.Errorf("%s: %w", doing, s.explainTimeout(pg.Describe(err)))
+}
+
+// run calls f. Behind a pooler it does so in a transaction, which has the settings, including the lock timeout.
+func (s *Store) run(ctx context.Context, conn *pgx.Conn, f func(context.Context, *pgx.Conn) error) error {
+	if !pg.IsPooled(s.config.Load()) {
+		return f(ctx, conn)
+	}
+	return pg.InTransaction(pg.OnWait(ctx, s.noteStandbyWait), conn, func() error { return f(ctx, conn) })
 }
 
 // fetch is Store.do for a function with a result.
@@ -327,7 +333,12 @@ func (s *Store) detectLostClaim(ctx context.Context, conn *pgx.Conn) error {
 	if s.epoch <= 0 {
 		return nil
 	}
-	switch last, err := one[claimRow](ctx, conn, s.bind("readClaim", nil)); {
+	var last claimRow
+	err := s.run(ctx, conn, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		last, err = one[claimRow](ctx, conn, s.bind("readClaim", nil))
+		return err
+	})
+	switch {
 	case errors.Is(err, pgx.ErrNoRows), errors.Is(err, ErrNoStore): // the next statement reports it
 	case err != nil:
 		return err
