@@ -145,10 +145,8 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		return nil, pg.Describe(err)
 	}
 	f.At = f.At.UTC()
-	if !pg.IsPooled(at) { // several queries can wait for the same lock
-		if _, err := conn.Exec(ctx, "set lock_timeout = '2s'"); err != nil {
-			return nil, pg.Describe(err)
-		}
+	if err := limitLockWaits(ctx, conn); err != nil {
+		return nil, pg.Describe(err)
 	}
 	each := &source.Queries{Conn: conn, Facts: f}
 	if left = source.Read(ctx, each, "the checkpoint", checkpoint.Read); each.Err != nil {
@@ -197,6 +195,21 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		g.expose(ctx, conn, f, gaps)
 	}
 	return left, nil
+}
+
+// awaitTablesSQL waits for the locks on walpost's tables, and needs no privilege on them.
+const awaitTablesSQL = `select count(pg_relation_size(oid)) from pg_class where relnamespace = to_regnamespace('walpost') and relkind = 'r'`
+
+// limitLockWaits shortens the lock timeout, because several queries can wait for the same lock. A pooled connection has
+// a timeout only within a transaction, so there it returns an error if one of walpost's tables stays locked.
+func limitLockWaits(ctx context.Context, conn *pgx.Conn) error {
+	if !pg.IsPooled(conn.Config()) {
+		_, err := conn.Exec(ctx, "set lock_timeout = '2s'")
+		return err
+	}
+	return pg.InTransaction(ctx, conn, func() error {
+		return pg.InquireRow(ctx, conn, awaitTablesSQL).Scan(nil)
+	})
 }
 
 // operationsSQL takes the row that each command writes before it acts.
