@@ -136,7 +136,11 @@ func (l *link) write(d Direction, to *net.TCPConn, data []byte) error {
 		dial.dropAfter -= int64(len(data))
 	}
 	dial.bytes += int64(len(data))
+	rate := dial.rate
 	p.mu.Unlock()
+	if rate > 0 {
+		time.Sleep(time.Duration(len(data)) * time.Second / time.Duration(rate))
+	}
 	if _, err := to.Write(data); err != nil {
 		return err
 	}

@@ -41,6 +41,7 @@ type Proxy struct {
 type dials struct {
 	stalled   bool
 	delay     time.Duration
+	rate      int   // bytes per second on each connection; zero: no limit
 	dropAfter int64 // bytes until the connection breaks, if dropping
 	dropping  bool
 	bytes     int64 // forwarded so far
@@ -131,6 +132,13 @@ func (p *Proxy) Delay(delay time.Duration) {
 	defer p.mu.Unlock()
 	p.dials[ToServer].delay = delay
 	p.dials[ToClient].delay = delay
+}
+
+// Throttle limits each connection to that many bytes per second in one direction. Zero ends the limit.
+func (p *Proxy) Throttle(rate int, d Direction) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dials[d].rate = rate
 }
 
 // DropAfter closes the connection that forwards the n-th byte from now in that

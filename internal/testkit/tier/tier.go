@@ -27,6 +27,7 @@ const (
 	Partitions Shard = "partitions" // partitions without a leader or replicas, and clusters of brokers
 	Commands   Shard = "commands"   // verify, replay, cleanup, drain and the other operator commands
 	Sources    Shard = "sources"    // polling, WAL messages, snapshots and Debezium's files
+	Stalls     Shard = "stalls"     // locks, refused logins and silent connections that a running relay waits for
 	Limits     Shard = "limits"     // large data and hostile input, with bounds on memory
 	Timing     Shard = "timing"     // bounds on wall time; few tests run at once
 	Chaos      Shard = "chaos"      // the chaos test, conformance, drills and all simulator seeds
