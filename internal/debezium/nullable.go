@@ -11,18 +11,22 @@ import (
 // The catalog can be ahead of the stream, and call a column NOT NULL that was nullable when a row was written. A NULL
 // in the row proves that, so such a row is built from the facts that its column had before.
 
-// keepNullable sets WhenNullable in each column of current that is NOT NULL and was once seen nullable.
+// keepNullable sets WhenNullable in each column of current that is NOT NULL, and was once seen nullable or is new. The
+// server describes a new column only with its first row, when the migration may already have filled it.
 func keepNullable(current, known []column.Info) {
 	for i := range current {
 		c := &current[i]
-		at := slices.IndexFunc(known, func(old column.Info) bool { return old.Name == c.Name })
-		if at < 0 || !c.NotNull {
+		if !c.NotNull || len(known) == 0 {
 			continue
 		}
-		if old := known[at]; old.NotNull {
+		old := *c
+		old.NotNull = false
+		if at := slices.IndexFunc(known, func(old column.Info) bool { return old.Name == c.Name }); at >= 0 {
+			old = known[at]
+		}
+		c.WhenNullable = &old
+		if old.NotNull {
 			c.WhenNullable = old.WhenNullable
-		} else {
-			c.WhenNullable = &old
 		}
 	}
 }

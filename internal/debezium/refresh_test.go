@@ -1,6 +1,7 @@
 package debezium
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,6 +114,25 @@ func TestNullBeforeSetNotNull(t *testing.T) {
 		if newer := row(t, dsn, "out", "order"); p.planOf(newer) != p.current {
 			t.Errorf("%s session: a row without NULL gets the earlier facts", session)
 		}
+	}
+}
+
+func TestNullInAColumnThatWasAddedAndFilled(t *testing.T) {
+	t.Parallel()
+	tr, dsn, err := startTranslator(t, func(o *Options) {
+		o.Spec.Router.Placement = "added:header"
+	})
+	must.OK(t, err)
+	testkit.Exec(t, dsn, "alter table out add added int", "alter table out alter added set not null")
+	c := row(t, dsn, "out", "order")
+	c.New = append(c.New, decoder.Value{Kind: decoder.Null})
+	compiled, err := tr.Compile(t.Context(), c.Relation, 0)
+	must.OK(t, err)
+	var rec sink.Record
+	_, err = compiled.Record(c, &rec)
+	must.OK(t, err)
+	if at := slices.IndexFunc(rec.Headers, func(h sink.Header) bool { return h.Name == "added" }); at < 0 || rec.Headers[at].Value != nil {
+		t.Errorf("got the headers %q", rec.Headers)
 	}
 }
 

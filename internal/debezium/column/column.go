@@ -41,7 +41,7 @@ type Info struct {
 	ExpressionOID uint32
 	Comment       string
 	Type          TypeInfo
-	// WhenNullable has the last facts from before SET NOT NULL, if this process has seen them.
+	// WhenNullable has the facts from before SET NOT NULL, if that may have run while this process did.
 	WhenNullable *Info
 }
 
