@@ -197,8 +197,10 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	return left, nil
 }
 
-// awaitTablesSQL waits for the locks on walpost's tables, and needs no privilege on them.
-const awaitTablesSQL = `select count(pg_relation_size(oid)) from pg_class where relnamespace = to_regnamespace('walpost') and relkind = 'r'`
+// awaitTablesSQL waits for the locks on walpost's tables, except those that status does not read. It needs no privilege on them.
+const awaitTablesSQL = `
+select count(pg_relation_size(oid)) from pg_class
+ where relnamespace = to_regnamespace('walpost') and relkind = 'r' and relname not in ('cleaned', 'hold', 'readers', 'replay')`
 
 // limitLockWaits shortens the lock timeout, because several queries can wait for the same lock. A pooled connection has
 // a timeout only within a transaction, so there it returns an error if one of walpost's tables stays locked.
