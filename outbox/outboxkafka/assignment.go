@@ -12,6 +12,8 @@ import (
 // assignment is a partition that this member owns for one generation and one database server.
 type assignment struct {
 	runner      *Runner
+	group       *membership
+	client      *kafka.Client // for requests to the partition's leader
 	log         *slog.Logger
 	topic       string
 	partition   int
@@ -35,10 +37,12 @@ type dispatcher interface {
 	flush(intake context.Context)
 }
 
-func newAssignment(r *Runner, topic string, partition int) *assignment {
+func newAssignment(group *membership, client *kafka.Client, topic string, partition int) *assignment {
 	return &assignment{
-		runner:    r,
-		log:       r.log.With("topic", topic, "partition", partition),
+		runner:    group.runner,
+		group:     group,
+		client:    client,
+		log:       group.runner.log.With("topic", topic, "partition", partition),
 		topic:     topic,
 		partition: partition,
 		begun:     map[int64]begunEvent{},

@@ -21,7 +21,8 @@ const (
 	maxResends = 4
 )
 
-// newClient returns a client for the runner's topics, and the function that closes its connections.
+// newClient returns a client of one listed broker, and the function that closes its connections.
+// It serves a single lookup, because that broker may be cut off from the controller, and then answers with old metadata.
 func (r *Runner) newClient() (*kafka.Client, func()) {
 	return r.newClientAt(r.opt.Brokers, r.opt.Topics, metadataInterval)
 }

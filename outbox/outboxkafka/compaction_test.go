@@ -46,7 +46,7 @@ func TestCompactedRangeIsSkipped(t *testing.T) {
 		"batch of 5,000": {compacted{empty: emptied, event: 20_000}, 17},
 	} {
 		a, _, _ := scripted(t, Options{}, nil)
-		a.runner.client = &kafka.Client{Transport: &c.broker}
+		a.client = &kafka.Client{Transport: &c.broker}
 		b, err := (&fetcher{assignment: a, sample: noSample}).fetchBatch(t.Context())
 		if err != nil || b.next != c.broker.event || c.broker.fetches > c.maxFetches {
 			t.Errorf("%s: at %d after %d fetches, want %d: %v", name, b.next, c.broker.fetches, c.broker.event, err)

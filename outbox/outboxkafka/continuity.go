@@ -6,6 +6,8 @@ import (
 	"hash/fnv"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/outbox"
 )
 
 // sample identifies a record. It stands in for the topic's id, which kafka-go's protocol versions lack.
@@ -26,8 +28,6 @@ func sampleOf(record *kafka.Message) sample {
 	return sample{record.Offset, int64(hash.Sum64())}
 }
 
-const recreatedHint = "events that were already applied are deduplicated; replay from the outbox table any that only the old topic had"
-
 // verifyTopic returns a rewound batch if the partition no longer continues the one from which the sample was taken.
 func (f *fetcher) verifyTopic(ctx context.Context) (batch, error) {
 	if f.verified || f.sample == noSample {
@@ -47,8 +47,18 @@ func (f *fetcher) verifyTopic(ctx context.Context) (batch, error) {
 	if err != nil {
 		return batch{}, err
 	}
-	f.log.ErrorContext(ctx, "the topic was recreated or lost records; reading from the start",
-		"offset", f.next, "start", start, "end", end, "hint", recreatedHint)
+	return f.rewind(ctx, start, end)
+}
+
+// rewind returns the batch that restarts a recreated or truncated partition. A former leader's log also ends
+// early, so the coordinator that named the leader must first accept a commit, which shows that it is not cut off.
+func (f *fetcher) rewind(ctx context.Context, start, end int64) (batch, error) {
+	_, err := f.group.commit(ctx, map[*assignment]outbox.Bookmark{f.assignment: f.bookmarks().finished})
+	if err != nil {
+		return batch{}, fmt.Errorf("the partition seems to have lost records, but the coordinator may be out of date: commit: %w", err)
+	}
+	f.log.ErrorContext(ctx, "the topic was recreated or lost records; reading from the start", "offset", f.next, "start", start, "end", end,
+		"hint", "events that were already applied are deduplicated; replay from the outbox table any that only the old topic had")
 	return batch{next: start, sample: noSample, rewound: true}, nil
 }
 
@@ -76,9 +86,7 @@ func (f *fetcher) returnToRange(ctx context.Context) (batch, error) {
 		f.reportLoss(ctx, f.next, first)
 		return batch{next: first, sample: noSample}, nil
 	case f.next > end:
-		f.log.ErrorContext(ctx, "the group's offset is past the end of the partition; reading from the start",
-			"offset", f.next, "start", first, "end", end, "hint", "the topic was recreated or lost records; "+recreatedHint)
-		return batch{next: first, sample: noSample, rewound: true}, nil
+		return f.rewind(ctx, first, end)
 	}
 	return batch{next: f.next}, nil // records have arrived since the fetch
 }

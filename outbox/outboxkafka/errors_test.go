@@ -32,7 +32,7 @@ func (b *throttling) RoundTrip(context.Context, net.Addr, kafka.Request) (kafka.
 func TestQuotaIsNoError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, _ := scripted(t, Options{}, nil)
-		a.runner.client = &kafka.Client{Transport: &throttling{}}
+		a.client = &kafka.Client{Transport: &throttling{}}
 		began := time.Now()
 		if _, err := (&fetcher{assignment: a}).fetchRecords(t.Context(), 0, maxFetch); err != nil || time.Since(began) != time.Minute {
 			t.Errorf("after %v: %v", time.Since(began), err)
@@ -71,9 +71,6 @@ func TestLoginRateLimitIsRetried(t *testing.T) {
 			go refuseLogin(server, message)
 			return client, nil
 		}
-		client, closeClient := a.runner.newClient()
-		t.Cleanup(closeClient)
-		a.runner.client = client
 		a.runner.partitionCounts = map[string]int{"t": 1}
 		if err := step(a.runner, t.Context()); !errors.Is(err, kafka.SASLAuthenticationFailed) || !strings.Contains(err.Error(), "denied") {
 			t.Errorf("%s: %v", name, err)

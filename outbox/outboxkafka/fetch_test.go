@@ -25,7 +25,7 @@ func TestFetchCountsDecompressedBytes(t *testing.T) {
 			}
 		}
 		a, _, _ := scripted(t, Options{}, nil)
-		a.runner.client = r.client
+		a.client = r.client
 		a.topic = r.topic
 		a.partition = partition
 		f := &fetcher{assignment: a, maxBytes: maxBytes, requestBytes: minFetch, sample: noSample}
@@ -64,7 +64,7 @@ func TestOversizedBatchStopsPrefetching(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			broker := &endlessBacklog{valueBytes: valueBytes}
 			a, _, _ := scripted(t, Options{}, nil)
-			a.runner.client = &kafka.Client{Transport: broker}
+			a.client = &kafka.Client{Transport: broker}
 			batches := make(chan batch)
 			go (&fetcher{assignment: a, maxBytes: minFetch, sample: noSample}).run(t.Context(), batches)
 			<-batches

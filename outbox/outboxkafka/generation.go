@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/consumer"
 )
 
@@ -27,25 +28,35 @@ func (r *Runner) runGeneration(ctx context.Context, group *membership, partition
 	}
 	r.log.InfoContext(ctx, "partitions assigned", "partitions", names, "generation", group.generation)
 
+	// Metadata comes from the coordinator, whose commits show that it is current. Reads have
+	// their own connections, because a quota makes the broker ignore those for a while.
+	coordinator := group.coordinator.Addr.String()
+	client, closeClient := r.newClientAt([]string{coordinator}, r.opt.Topics, metadataInterval)
+	defer closeClient()
 	assigned, revoke := context.WithCancelCause(ctx)
 	defer revoke(nil)
 	var watching sync.WaitGroup
 	watching.Go(func() { revoke(group.sendHeartbeats(assigned)) })
-	watching.Go(func() { revoke(r.watchTopics(assigned)) })
+	watching.Go(func() { revoke(group.watchCoordinator(assigned)) })
+	watching.Go(func() { revoke(r.watchTopics(assigned, client)) })
 	for assigned.Err() == nil {
-		r.runOnServer(assigned, group, r.newAssignments(partitions))
+		r.runOnServer(assigned, group, newAssignments(group, client, partitions))
 		sleep(assigned, reopenPause)
 	}
 	watching.Wait()
 	r.setAssignments(nil)
 	r.log.InfoContext(ctx, "partitions released", "partitions", names, "generation", group.generation, "cause", context.Cause(assigned))
+	if isRejoinRequest(context.Cause(assigned)) {
+		group.nextAddress = coordinator
+	}
+	r.refreshPartitionCounts(ctx, client) // the change that ended this generation must not end the next one too
 }
 
-func (r *Runner) newAssignments(partitions []consumer.TopicPartition) []*assignment {
+func newAssignments(group *membership, client *kafka.Client, partitions []consumer.TopicPartition) []*assignment {
 	var assignments []*assignment
 	for _, topic := range partitions {
 		for _, partition := range topic.Partitions {
-			assignments = append(assignments, newAssignment(r, topic.Topic, int(partition)))
+			assignments = append(assignments, newAssignment(group, client, topic.Topic, int(partition)))
 		}
 	}
 	return assignments

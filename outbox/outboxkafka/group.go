@@ -34,7 +34,6 @@ func (r *Runner) runMember(ctx context.Context) error {
 			continue
 		}
 		r.runGeneration(ctx, group, partitions)
-		r.refreshPartitionCounts(ctx) // the change that ended this generation must not end the next one too
 	}
 	return nil
 }
@@ -48,9 +47,7 @@ func isRejoinRequest(err error) bool {
 // because a token may have just expired, or the broker may have been shutting down.
 func (r *Runner) joinRefusal(ctx context.Context, err error) error {
 	if errors.Is(err, kafka.SASLAuthenticationFailed) {
-		client, closeClient := r.newClient()
-		defer closeClient()
-		_, err = r.countPartitions(ctx, client)
+		_, err = r.lookUpPartitions(ctx)
 	}
 	return r.refusal("join", err)
 }

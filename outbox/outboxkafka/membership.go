@@ -5,14 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 	"time"
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/consumer"
-	"github.com/segmentio/kafka-go/protocol/findcoordinator"
 	"github.com/segmentio/kafka-go/protocol/heartbeat"
 	"github.com/segmentio/kafka-go/protocol/joingroup"
 	"github.com/segmentio/kafka-go/protocol/leavegroup"
@@ -36,6 +33,8 @@ type membership struct {
 	disconnect  func()
 	memberID    string
 	generation  int32
+	nextAddress string    // the coordinator for the next join, if it needs no lookup
+	lastCommit  time.Time // when commitOffsets last sent a request
 }
 
 // join takes part in a rebalance, and returns this member's partitions.
@@ -64,22 +63,6 @@ func (m *membership) join(ctx context.Context) ([]consumer.TopicPartition, error
 		}
 	}
 	return m.requestSync(ctx, joined.ProtocolName, plan)
-}
-
-// connect creates a client for the group's current coordinator.
-func (m *membership) connect(ctx context.Context) error {
-	r := m.runner
-	found, err := send[*findcoordinator.Response](ctx, r.client, lookupTimeout, &findcoordinator.Request{Key: r.opt.Group})
-	if err != nil {
-		return err
-	}
-	if found.ErrorCode != 0 {
-		return kafka.Error(found.ErrorCode)
-	}
-	m.disconnect()
-	address := net.JoinHostPort(found.Host, strconv.Itoa(int(found.Port)))
-	m.coordinator, m.disconnect = r.newClientAt([]string{address}, m.topics, requestTimeout)
-	return nil
 }
 
 // requestJoin sends the subscription, and waits for the other members. It also returns a response that has an error code.

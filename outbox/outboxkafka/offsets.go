@@ -43,20 +43,22 @@ func (a *assignment) finishBelow(next int64) {
 	})
 }
 
-// commitOffsets commits the offsets that have moved. After a failure the next call repeats
-// them, or else the next owner deduplicates their events.
+// commitOffsets commits the offsets that have moved, or all of them after recommitInterval without a commit.
+// After a failure the next call repeats them, or else the next owner deduplicates their events.
 func (r *Runner) commitOffsets(ctx context.Context, group *membership, assignments []*assignment) {
+	isIdle := time.Since(group.lastCommit) >= recommitInterval
 	sent := map[*assignment]outbox.Bookmark{}
 	for _, a := range assignments {
-		if b := a.bookmarks(); b.uncommitted {
+		if b := a.bookmarks(); b.uncommitted || b.opened && isIdle {
 			sent[a] = b.finished
 		}
 	}
 	if len(sent) == 0 {
 		return
 	}
+	group.lastCommit = time.Now()
 	accepted, err := group.commit(ctx, sent)
-	if err != nil {
+	if r.noteCommit(err) {
 		r.log.WarnContext(ctx, "cannot commit offsets", "err", err)
 	}
 	for a, committed := range sent {

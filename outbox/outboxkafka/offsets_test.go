@@ -99,7 +99,7 @@ func TestAnswersWithoutRecords(t *testing.T) {
 	})
 	broker := &slow{RoundTripper: r.client.Transport}
 	broker.left.Store(2)
-	l.runner.client = &kafka.Client{Addr: r.client.Addr, Transport: broker}
+	l.client = &kafka.Client{Addr: r.client.Addr, Transport: broker}
 	l.topic = r.topic
 	l.run(ctx, serialDispatcher{l, t.Context()}, maxFetch)
 	if !slices.Equal(s.seen, []int64{0, 1, 2}) {

@@ -53,9 +53,8 @@ func TestPanicLeavesTheLane(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runner.client = r.client
 	// The test runs the lane itself, so that it can survive the panic.
-	a := newAssignment(runner, r.topic, 0)
+	a := newAssignment(&membership{runner: runner}, r.client, r.topic, 0)
 	var left atomic.Bool
 	go func() {
 		defer func() { left.Store(recover() == "bug") }()

@@ -62,7 +62,7 @@ func (a *assignment) queryOffsetAt(ctx context.Context, since time.Time, fallbac
 func (a *assignment) listOffsets(ctx context.Context, requests ...kafka.OffsetRequest) (kafka.PartitionOffsets, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	response, err := a.runner.client.ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{a.topic: requests}})
+	response, err := a.client.ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{a.topic: requests}})
 	if err != nil {
 		return kafka.PartitionOffsets{}, err
 	}
@@ -87,7 +87,7 @@ type fetchResult struct {
 
 // requestRecords sends one fetch request. It bypasses kafka.Client.Fetch, which reports a throttled answer as a missing topic.
 func (f *fetcher) requestRecords(ctx context.Context, from, maxBytes int64) (fetchResult, error) {
-	response, err := send[*fetch.Response](ctx, f.runner.client, longPoll+requestTimeout, &fetch.Request{
+	response, err := send[*fetch.Response](ctx, f.client, longPoll+requestTimeout, &fetch.Request{
 		ReplicaID: -1, SessionID: -1, SessionEpoch: -1,
 		MaxWaitTime: int32(longPoll.Milliseconds()), MinBytes: 1, MaxBytes: int32(maxBytes),
 		Topics: []fetch.RequestTopic{{Topic: f.topic, Partitions: []fetch.RequestPartition{{

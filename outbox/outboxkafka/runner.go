@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/segmentio/kafka-go"
-
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -20,7 +18,6 @@ type Runner struct {
 	log       *slog.Logger
 	consumer  *outbox.Consumer
 	processor processor
-	client    *kafka.Client
 
 	retryEvery    time.Duration // the interval between checks for due parked events
 	bookmarkEvery time.Duration // the least time between two writes of a partition's bookmark
@@ -34,6 +31,7 @@ type Runner struct {
 	mu          sync.Mutex
 	assignments []*assignment
 	outside     lastError // what keeps the runner out of the group
+	commits     lastError // of the assignments' offsets
 }
 
 // Run applies the topics' events until ctx ends. It combines New and Runner.Run.
@@ -118,9 +116,6 @@ func (r *Runner) Run(ctx context.Context) error {
 	upkeep.Go(func() { r.retryParked(ctx) })
 	upkeep.Go(func() { r.sweep(ctx) })
 
-	client, closeClient := r.newClient()
-	defer closeClient()
-	r.client = client
 	for {
 		if err := r.awaitTopics(ctx); err != nil || ctx.Err() != nil {
 			return err

@@ -52,7 +52,7 @@ func scripted(t *testing.T, o Options, do func(int64) error) (*assignment, *scri
 		t.Fatal(err)
 	}
 	r.log = lines.logger()
-	s := &script{assignment: newAssignment(r, "t", 0), do: do}
+	s := &script{assignment: newAssignment(&membership{runner: r}, nil, "t", 0), do: do}
 	r.processor = s
 	return s.assignment, s, lines
 }

@@ -51,6 +51,7 @@ func (r *Runner) progress() outbox.Progress {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	total := outbox.Progress{Lost: r.lost.Load(), Blocked: age(r.outside.since), MissingTopics: int(r.missingTopics.Load())}
+	total.Blocked = max(total.Blocked, age(r.commits.since))
 	for _, a := range r.assignments {
 		p, blocked := a.status()
 		total.Lag += p.End - p.Next
@@ -63,6 +64,20 @@ func (r *Runner) setAssignments(assignments []*assignment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.assignments = assignments
+	r.commits = lastError{}
+}
+
+// noteCommit records the result of a commit, and reports whether it is a new error.
+func (r *Runner) noteCommit(err error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.commits.update(err)
+}
+
+func (r *Runner) areCommitsFailing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.commits.err != nil
 }
 
 // noteJoinStep records the result of a step towards joining the group, and reports whether it is a new error.

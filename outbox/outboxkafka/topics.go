@@ -18,7 +18,7 @@ var errTopicsChanged = errors.New("the topics or their partitions have changed")
 func (r *Runner) awaitTopics(ctx context.Context) error {
 	var reported []string
 	for wait := newBackoff(); ; {
-		counts, err := r.countPartitions(ctx, r.client)
+		counts, err := r.lookUpPartitions(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -39,6 +39,13 @@ func (r *Runner) awaitTopics(ctx context.Context) error {
 		}
 		sleep(ctx, wait.next())
 	}
+}
+
+// lookUpPartitions is countPartitions on a new connection to a listed broker.
+func (r *Runner) lookUpPartitions(ctx context.Context) (map[string]int, error) {
+	client, closeClient := r.newClient()
+	defer closeClient()
+	return r.countPartitions(ctx, client)
 }
 
 // countPartitions returns the number of partitions of each topic that exists, and notes how many topics do not.
@@ -76,9 +83,9 @@ func listPartitions(ctx context.Context, client *kafka.Client, topics []string) 
 }
 
 // watchTopics waits until ctx ends or the topics' partitions change, and returns the reason.
-func (r *Runner) watchTopics(ctx context.Context) error {
+func (r *Runner) watchTopics(ctx context.Context, client *kafka.Client) error {
 	for sleep(ctx, r.opt.WatchEvery) {
-		if r.refreshPartitionCounts(ctx) {
+		if r.refreshPartitionCounts(ctx, client) {
 			return errTopicsChanged
 		}
 	}
@@ -86,10 +93,10 @@ func (r *Runner) watchTopics(ctx context.Context) error {
 }
 
 // refreshPartitionCounts updates partitionCounts if a broker answers quickly, and reports whether they changed.
-func (r *Runner) refreshPartitionCounts(ctx context.Context) bool {
+func (r *Runner) refreshPartitionCounts(ctx context.Context, client *kafka.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	counts, err := r.countPartitions(ctx, r.client)
+	counts, err := r.countPartitions(ctx, client)
 	if err != nil || maps.Equal(counts, r.partitionCounts) {
 		return false
 	}

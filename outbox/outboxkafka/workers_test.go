@@ -40,7 +40,7 @@ func runPool(t *testing.T, o Options, handle processorFunc, partitions ...string
 	t.Cleanup(running.Wait)
 	pool := startWorkerPool(t.Context(), t.Context(), r, len(partitions), &running)
 	for partition, keys := range partitions {
-		a := newAssignment(r, "t", partition)
+		a := newAssignment(&membership{runner: r}, nil, "t", partition)
 		a.noteEnd(int64(len(keys)))
 		r.assignments = append(r.assignments, a)
 		records := make([]kafka.Message, len(keys))
