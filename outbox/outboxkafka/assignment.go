@@ -107,7 +107,7 @@ func retryBlocking(ctx context.Context, step func() error, blocked ...*assignmen
 
 // retryRead calls read until it succeeds, and reports its errors as the partition's. It returns false if ctx ends first.
 func (a *assignment) retryRead(ctx context.Context, read func() error) bool {
-	for wait := newBackoff(); ctx.Err() == nil; sleep(ctx, wait.next()) {
+	for wait := newReadBackoff(); ctx.Err() == nil; sleep(ctx, wait.next()) {
 		err := read()
 		a.noteRead(ctx, err)
 		if err == nil {

@@ -11,8 +11,11 @@ type backoff struct{ bound, limit time.Duration }
 
 func newBackoff() backoff { return backoff{50 * time.Millisecond, 15 * time.Second} }
 
+// newReadBackoff returns the backoff for requests to a partition's leader, which Kafka replaces within seconds.
+func newReadBackoff() backoff { return backoff{50 * time.Millisecond, 2 * time.Second} }
+
 func (b *backoff) next() time.Duration {
-	wait := rand.N(b.bound) + time.Millisecond
+	wait := max(rand.N(b.bound), time.Millisecond)
 	b.bound = min(2*b.bound, b.limit)
 	return wait
 }
