@@ -27,8 +27,11 @@ groups:
                 unless last_over_time(walpost_consumer_lost_records_total[1h] offset 1h)))
         labels: {severity: page}
         annotations:
-          summary: Kafka removed records before consumer {{ $labels.consumer }} read them.
-          description: Publish them again with "walpost replay". This alert ends after an hour, whether or not you do.
+          summary: Consumer {{ $labels.consumer }} may have missed records.
+          description: >-
+            Its log names the cause. If "records were removed before they were read", publish them again with "walpost replay".
+            If "the database has no copy of the group's offset", reset the offsets after a restore, and do nothing after a move
+            to another database. This alert ends after an hour in every case.
 
       # A topic is often created with its first event, so this does not page.
       - alert: WalpostConsumerMissingTopics

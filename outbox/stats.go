@@ -48,7 +48,8 @@ type Progress struct {
 	Lag int64
 	// Blocked is the longest time for which one event has been running or failing, or the loop has been unable to read.
 	Blocked time.Duration
-	// Lost counts the records that Kafka removed before they were read.
+	// Lost counts the records that Kafka removed before they were read, and those whose effects may be missing because
+	// the database has no bookmark for their partition. The loop's log names the cause and its remedy.
 	Lost int64
 	// MissingTopics counts the loop's topics that do not exist.
 	MissingTopics int

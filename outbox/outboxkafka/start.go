@@ -32,7 +32,7 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
 	switch {
 	case a.groupOffset.marked && stored.Next < 0:
-		ok = retryBlocking(ctx, func() error { return f.rewindWithoutBookmark(ctx) }, a)
+		ok = retryBlocking(ctx, func() error { return a.reportMissingBookmark(ctx) }, a)
 	case a.groupOffset.marked:
 		f.next = min(f.next, stored.Next)
 	case a.groupOffset.next >= 0:
@@ -59,29 +59,40 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 	return true
 }
 
-// rewindWithoutBookmark returns to the consumer's registration if the database has never seen the partition, as after the
-// restore of an older backup. A fresh database rewinds nothing if its registration is newer than the committed records.
-func (f *fetcher) rewindWithoutBookmark(ctx context.Context) error {
-	since, err := f.runner.consumer.UnreadSince(ctx, f.topic, int32(f.partition))
+// reportMissingBookmark logs that a runner's offset has no bookmark, and counts the records since the consumer's registration
+// as possibly lost. A restore loses their effects and a move keeps them, and only the operator knows which has happened.
+func (a *assignment) reportMissingBookmark(ctx context.Context) error {
+	to := a.groupOffset.next
+	from, err := a.queryFirstUnread(ctx, to)
 	if err != nil {
 		return err
 	}
-	if !since.IsZero() {
-		offset, err := f.queryOffsetAt(ctx, since, f.next)
-		if err != nil {
-			return err
-		}
-		postdated, err := f.queryOffsetAt(ctx, time.Now(), f.next)
-		if err != nil {
-			return err
-		}
-		if offset < postdated { // a timestamp in the future does not show when its record was written
-			f.next = min(f.next, offset)
-		}
+	const hint = "after a move to another database, do nothing; after a restore, stop the group and reset this partition's offset, but replay nothing"
+	if from >= to {
+		a.log.WarnContext(ctx, "the database has no copy of the group's offset", "offset", to, "hint", hint)
+		return nil
 	}
-	f.log.WarnContext(ctx, "the database has no copy of the group's offset", "offset", f.groupOffset.next, "start", f.next,
-		"hint", "if the database was restored or replaced, and lacks the effects of records before this start, stop the group and reset its offsets")
+	a.runner.lost.Add(to - from)
+	a.log.ErrorContext(ctx, "the database has no copy of the group's offset, and may lack the effects of earlier records",
+		"from", from, "to", to, "records", to-from, "hint", hint)
 	return nil
+}
+
+// queryFirstUnread returns the offset of the first record since Consumer.UnreadSince, or else the fallback.
+func (a *assignment) queryFirstUnread(ctx context.Context, fallback int64) (int64, error) {
+	since, err := a.runner.consumer.UnreadSince(ctx, a.topic, int32(a.partition))
+	if err != nil || since.IsZero() {
+		return fallback, err
+	}
+	offset, err := a.queryOffsetAt(ctx, since, fallback)
+	if err != nil {
+		return 0, err
+	}
+	postdated, err := a.queryOffsetAt(ctx, time.Now(), fallback)
+	if offset >= postdated { // a timestamp in the future does not show when its record was written
+		return fallback, err
+	}
+	return offset, err
 }
 
 // dropReplacedSample forgets a sample from another log, which would overrule an operator's reset.

@@ -93,7 +93,7 @@ func TestResetWithTheMarkIsUndone(t *testing.T) {
 	r.check(6)
 }
 
-func TestPostdatedRecordDoesNotRewindAFreshDatabase(t *testing.T) {
+func TestPostdatedRecordIsNoLossInAFreshDatabase(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
 	records := r.some(1, 3)
@@ -104,7 +104,9 @@ func TestPostdatedRecordDoesNotRewindAFreshDatabase(t *testing.T) {
 	r.consumeTo(3, Options{})
 	r.exec("select reset_consumer(consumer) from consumer_groups")
 	r.publish(r.some(4, 4)...)
-	r.consumeTo(4, Options{})
+	if lost := r.consumeTo(4, Options{}).progress().Lost; lost != 0 {
+		t.Errorf("%d records were reported lost", lost)
+	}
 	r.check(4)
 }
 
@@ -112,13 +114,13 @@ func TestPostdatedRecordDoesNotRewindAFreshDatabase(t *testing.T) {
 func TestStartWithoutBookmark(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change  string
-		effects int // of each partition, in the second run
+		change string
+		lost   int64 // records of each partition
 	}{
-		"backup from before the topic": {"delete from consumer_starts", 3},
-		"fresh database":               {"select reset_consumer(consumer) from consumer_groups", 1},
-		"tables just migrated":         {"update consumer_starts set next_offset = null, sample_offset = null, sample_checksum = null", 1},
-		"tables without bookmarks":     {"delete from consumer_starts; alter table consumer_starts drop column failing", 1},
+		"older backup, or early start": {"delete from consumer_starts", 2},
+		"fresh database":               {"select reset_consumer(consumer) from consumer_groups", 0},
+		"tables just migrated":         {"update consumer_starts set next_offset = null, sample_offset = null, sample_checksum = null", 0},
+		"tables without bookmarks":     {"delete from consumer_starts; alter table consumer_starts drop column failing", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -134,10 +136,20 @@ func TestStartWithoutBookmark(t *testing.T) {
 			m.stop()
 			r.exec("truncate effects, processed_events, consumer_positions; " + c.change)
 			r.publish(r.some(4, 4)...)
-			r.start(Options{})
+			m = r.start(Options{})
 			awaitOffsets(4)
-			if got := r.scalar("select count(*) from effects"); got != 3*c.effects {
-				t.Errorf("got %d effects, want %d", got, 3*c.effects)
+			m.stop()
+			if got := m.progress().Lost; got != 3*c.lost {
+				t.Errorf("%d records were reported lost, want %d", got, 3*c.lost)
+			}
+			r.publish(r.some(5, 5)...)
+			m = r.start(Options{})
+			awaitOffsets(5)
+			if got := m.progress().Lost; got != 0 {
+				t.Errorf("%d records were reported lost again", got)
+			}
+			if got := r.scalar("select count(*) from effects"); got != 3*2 {
+				t.Errorf("got %d effects, want those of versions 4 and 5 in three partitions", got)
 			}
 		})
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
+const lostHelp = "Records that expired unread (replay them), or that the database has no bookmark for " +
+	"(after a restore, reset the offsets; after a move, do nothing). The log names the cause."
+
 // Metrics of one or more consumers. It is safe for concurrent use.
 type Metrics struct {
 	messages, attempts                   *prometheus.CounterVec
@@ -72,7 +75,7 @@ func newMetrics() *Metrics {
 		lag:        gauge("lag_records", "Records from the first unfinished offset to the end, over this instance's partitions."),
 		blocked:    gauge("blocked_seconds", "Longest time for which one event has been running or failing, or the instance has been unable to read."),
 		missing:    gauge("missing_topics", "Topics of this instance that do not exist in Kafka."),
-		lost:       counter("lost_records_total", "Records that Kafka removed before they were read."),
+		lost:       counter("lost_records_total", lostHelp),
 		now:        time.Now,
 	}
 }
