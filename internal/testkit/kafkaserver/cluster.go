@@ -25,6 +25,8 @@ type Cluster struct {
 	certs    *certs.Files
 	brokers  []*broker
 	keeper   *zooKeeper // nil where the brokers need none
+
+	controller *separateController // nil without Options.SeparateController
 }
 
 // ErrNotOurs says that a broker of an external cluster cannot be stopped or started.
@@ -93,6 +95,11 @@ func (c *Cluster) prepare(jvm []string) error {
 		}
 		c.brokers = append(c.brokers, b)
 	}
+	if c.opts.SeparateController {
+		if err := c.addController(jvm); err != nil {
+			return err
+		}
+	}
 	// Only now are the ports of all known.
 	if err := c.Configure(nil); err != nil {
 		return err
@@ -106,7 +113,7 @@ func (c *Cluster) format() error {
 	if err != nil {
 		return err
 	}
-	for _, b := range c.brokers {
+	for _, b := range c.nodes() {
 		if err := os.RemoveAll(b.data); err != nil {
 			return err
 		}
@@ -124,7 +131,7 @@ func (c *Cluster) Configure(settings map[string]string) error {
 		return ErrNotOurs
 	}
 	c.opts.Settings = proc.Changed(c.opts.Settings, settings)
-	for _, b := range c.brokers {
+	for _, b := range c.nodes() {
 		if err := os.WriteFile(b.config, []byte(c.properties(b)), 0o600); err != nil {
 			return fmt.Errorf("configure the brokers: %w", err)
 		}
@@ -227,6 +234,11 @@ func (c *Cluster) StartAgain(ctx context.Context, which ...int) error {
 			which = append(which, i)
 		}
 	}
+	if c.controller != nil {
+		if err := c.controller.node.start(); err != nil {
+			return err
+		}
+	}
 	for _, i := range which {
 		if err := c.brokers[i].start(); err != nil {
 			return err
@@ -241,8 +253,8 @@ func (c *Cluster) Replace(ctx context.Context) error {
 	if c.external != nil {
 		return ErrNotOurs
 	}
-	for i := range c.brokers {
-		if err := c.Kill9(ctx, i); err != nil {
+	for _, b := range c.nodes() {
+		if err := b.kill(ctx); err != nil {
 			return err
 		}
 	}
@@ -313,7 +325,7 @@ func (c *Cluster) Close() error {
 	var mu sync.Mutex
 	var errs []error
 	var all sync.WaitGroup
-	for _, b := range c.brokers {
+	for _, b := range c.nodes() {
 		all.Go(func() {
 			if err := b.close(); err != nil {
 				mu.Lock()
@@ -323,6 +335,11 @@ func (c *Cluster) Close() error {
 		})
 	}
 	all.Wait()
+	if c.controller != nil {
+		for _, link := range c.controller.links {
+			link.Close()
+		}
+	}
 	if c.keeper != nil {
 		errs = append(errs, c.keeper.close())
 	}

@@ -37,6 +37,9 @@ type Options struct {
 	// SASL_PLAINTEXT listener if there is SASL (SASL_SSL with TLS), and advertises it.
 	// See Cluster.Proxy.
 	Proxied bool
+	// SeparateController runs one controller in a further JVM, instead of one in each
+	// broker. See Cluster.ControllerLink.
+	SeparateController bool
 	// Advertised is what the plain listener says that its address is; "" is the truth. To
 	// mend it, set advertised.listeners with Cluster.Configure.
 	Advertised string
@@ -131,6 +134,9 @@ func (c *Cluster) properties(b *broker) string {
 	}
 	if c.install.zooKeeper {
 		c.withZooKeeper(p, b)
+	}
+	if c.controller != nil {
+		c.separateRoles(p, b)
 	}
 	maps.Copy(p, c.opts.Settings)
 	var out strings.Builder
