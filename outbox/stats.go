@@ -46,7 +46,8 @@ func (c *Consumer) Stats(ctx context.Context) (Stats, error) {
 type Progress struct {
 	// Lag is the distance from the first unfinished offset to the end offset, summed over the assigned partitions.
 	Lag int64
-	// Blocked is the longest time for which one event has been running or failing, or the loop has been unable to read.
+	// Blocked is the longest time for which one event has been running or failing, or the loop has been unable to read or commit.
+	// A rebalance counts too, so a health check should allow a minute.
 	Blocked time.Duration
 	// Lost counts the records that Kafka removed before they were read, and those whose effects may be missing because
 	// the database has no bookmark for their partition. The loop's log names the cause and its remedy.

@@ -41,7 +41,8 @@
 //   - Records expire unread. The runner logs and counts them, even if the group's offsets have expired too.
 //     Publish them again with "walpost replay". After a crash, the count can include the last seconds' applied events.
 //   - The database is restored, or fails over to a lagging standby. The runner returns to the offsets that
-//     it has stored there, and applies the lost events again. docs/reference/go-runner.md has the limits.
+//     it has stored there, and applies the lost events again. For a partition without a stored offset, it only
+//     logs and counts the possible loss. docs/reference/go-runner.md has the steps and the limits.
 //   - A topic is recreated. The runner logs that, finishes what it has fetched, and reads the new topic from its start.
 //   - The consumer's tables grow. Set Options.Sweep.
 //
@@ -50,7 +51,8 @@
 //
 // # Monitoring
 //
-// Create the runner with [New] or [NewSQL]. [Runner.Partitions] serves health checks. Package outboxprom exports
+// Create the runner with [New] or [NewSQL]. A health check should fail when Progress().Blocked exceeds a minute, as in
+// the example of [Runner.Consumer]. [Runner.Partitions] shows each partition's error. Package outboxprom exports
 // the lag, the blocked time, missing topics, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
 //
 // # Kafka clients

@@ -82,15 +82,11 @@ func ExampleOptions_security() {
 	_ = options // group, topics and handler are set as in the example of Run
 }
 
-// A health check: partitions that stand still for a minute need an operator.
-func ExampleRunner_Partitions() {
+// A health check: a consumer that is blocked for a minute needs an operator.
+func ExampleRunner_Consumer() {
 	healthy := func(runner *outboxkafka.Runner) bool {
-		for _, p := range runner.Partitions() {
-			if p.Err != nil && time.Since(p.Since) > time.Minute {
-				return false
-			}
-		}
-		return true
+		progress, _ := runner.Consumer().Progress()
+		return progress.Blocked < time.Minute
 	}
 	_ = healthy
 }

@@ -39,6 +39,10 @@ func (r *Runner) runGeneration(ctx context.Context, group *membership, partition
 	watching.Go(func() { revoke(group.sendHeartbeats(assigned)) })
 	watching.Go(func() { revoke(group.watchCoordinator(assigned)) })
 	watching.Go(func() { revoke(r.watchTopics(assigned, client)) })
+	watching.Go(func() {
+		<-assigned.Done()
+		r.noteOutside()
+	})
 	for assigned.Err() == nil {
 		r.runOnServer(assigned, group, newAssignments(group, client, partitions))
 		sleep(assigned, reopenPause)

@@ -17,6 +17,7 @@ const joinBackoff = time.Second
 func (r *Runner) runMember(ctx context.Context) error {
 	group := &membership{runner: r, topics: r.existingTopics(), disconnect: func() {}}
 	defer group.leave(ctx)
+	r.noteOutside()
 	counts := maps.Clone(r.partitionCounts)
 	for ctx.Err() == nil && maps.Equal(r.partitionCounts, counts) {
 		partitions, err := group.join(ctx)
@@ -35,6 +36,7 @@ func (r *Runner) runMember(ctx context.Context) error {
 		}
 		r.runGeneration(ctx, group, partitions)
 	}
+	r.noteJoinStep(nil) // a runner that was stopped is not blocked
 	return nil
 }
 

@@ -32,7 +32,8 @@ type begunEvent struct {
 	logged  bool
 }
 
-// Partitions returns the status of this member's partitions, for health checks. A member without partitions is healthy too.
+// Partitions returns the status of this member's partitions. It is no health check, because a member that cannot reach
+// Kafka or its database has none: use Progress().Blocked of [Runner.Consumer].
 func (r *Runner) Partitions() []Partition {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,6 +79,13 @@ func (r *Runner) areCommitsFailing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.commits.err != nil
+}
+
+// noteOutside starts the blocked time, unless it is already running. A successful join step ends it.
+func (r *Runner) noteOutside() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.outside.since = cmp.Or(r.outside.since, time.Now())
 }
 
 // noteJoinStep records the result of a step towards joining the group, and reports whether it is a new error.

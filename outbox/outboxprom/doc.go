@@ -8,7 +8,7 @@
 // consumers share one Metrics.
 //
 //	walpost_consumer_lag_records{consumer}              records from the first unfinished offset to the end, in this instance's partitions
-//	walpost_consumer_blocked_seconds{consumer}          how long one event has been running or failing, or reading has failed
+//	walpost_consumer_blocked_seconds{consumer}          how long one event has been running or failing, or the instance cannot read or commit
 //	walpost_consumer_lost_records_total{consumer}       records that expired unread, or whose effects a restored database may lack
 //	walpost_consumer_missing_topics{consumer}           topics of this instance that do not exist in Kafka
 //	walpost_consumer_messages_total{consumer,outcome}   events dealt with

@@ -73,7 +73,7 @@ func newMetrics() *Metrics {
 		processed:  gauge("processed_rows", "Estimated rows in processed_events, across all consumers."),
 		floor:      gauge("dedup_floor_seconds", "Maximum age at which an event can be deduplicated; older events are refused."),
 		lag:        gauge("lag_records", "Records from the first unfinished offset to the end, over this instance's partitions."),
-		blocked:    gauge("blocked_seconds", "Longest time for which one event has been running or failing, or the instance has been unable to read."),
+		blocked:    gauge("blocked_seconds", "Longest time for which one event has been running or failing, or the instance has been unable to read or commit."),
 		missing:    gauge("missing_topics", "Topics of this instance that do not exist in Kafka."),
 		lost:       counter("lost_records_total", lostHelp),
 		now:        time.Now,
