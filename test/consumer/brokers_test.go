@@ -80,3 +80,24 @@ func TestGroupOnOldestKafka(t *testing.T) {
 	s.checkApplied(6)
 	k.expire() // fails unless both members have left
 }
+
+// TestTruncatedTopic sets a running consumer's broker back to an earlier state, whose offsets new events then reuse.
+func TestTruncatedTopic(t *testing.T) {
+	tier.Long(t, tier.Brokers)
+	t.Parallel()
+	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})
+	s := newService(t, native)
+	k := newTopicOn(t, cluster.Addr(), 1)
+	s.start(k.options(0), apply)
+	k.publish(1, 1, 5, nil)
+	s.awaitApplied(5)
+	setBack, err := cluster.Snapshot(0)
+	must.OK(t, err)
+	k.publish(1, 6, 10, nil)
+	testkit.Await(t, "the bookmark", func() bool { return s.count("consumer_starts where next_offset = 10") == 1 })
+	must.OK(t, setBack(t.Context()))
+	must.OK(t, cluster.StartAgain(t.Context()))
+	k.publish(1, 11, 20, nil)
+	s.awaitApplied(20)
+	s.checkApplied(20)
+}

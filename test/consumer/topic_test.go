@@ -49,6 +49,11 @@ func (k *topic) options(workers int) outboxkafka.Options {
 // publish sends a range of versions for each of the aggregates 0 to aggregates-1.
 func (k *topic) publish(aggregates, firstVersion, lastVersion int, value []byte) {
 	k.t.Helper()
+	must.OK(k.t, k.client.ProduceSync(k.t.Context(), k.records(aggregates, firstVersion, lastVersion, value)...).FirstErr())
+}
+
+// records returns the records that publish sends.
+func (k *topic) records(aggregates, firstVersion, lastVersion int, value []byte) []*kgo.Record {
 	var records []*kgo.Record
 	for version := firstVersion; version <= lastVersion; version++ {
 		for aggregate := range aggregates {
@@ -58,7 +63,7 @@ func (k *topic) publish(aggregates, firstVersion, lastVersion int, value []byte)
 			})
 		}
 	}
-	must.OK(k.t, k.client.ProduceSync(k.t.Context(), records...).FirstErr())
+	return records
 }
 
 // committed returns the group's offsets by partition.
