@@ -100,5 +100,6 @@
 // where a duplicate takes two, or one after another duplicate. It adds one on any other [Beginner] or with a BeginQuery,
 // two with pgx's driver for database/sql, and three statements with other drivers.
 //
-// Everything works behind PgBouncer in transaction mode, if pgx's connection string has default_query_exec_mode=exec.
+// Everything works behind PgBouncer in transaction mode. Use version 1.21 or later, with max_prepared_statements above 0.
+// Otherwise add default_query_exec_mode=exec to pgx's connection string, which costs CPU time: see docs/reference/go-runner.md.
 package outbox

@@ -152,7 +152,7 @@ func missing(text string, err error) *Error {
 	case "25P02":
 		e.setHint("an earlier statement of this transaction failed: roll it back and retry")
 	case "26000", "42P05": // a prepared statement that is not there, or there already
-		e.setHint("behind a pooler in transaction mode set default_query_exec_mode=exec in the connection string")
+		e.setHint("behind PgBouncer set max_prepared_statements (1.21 or later), or else default_query_exec_mode=exec in the connection string")
 	}
 	return e
 }

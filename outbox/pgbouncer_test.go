@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ import (
 
 // bouncer puts PgBouncer in transaction mode before the database, with fewer
 // connections than clients, so that transactions change places.
-func bouncer(t *testing.T, dsn string) string {
+func bouncer(t testing.TB, dsn string, settings ...string) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs real servers: run without -short")
@@ -54,7 +55,8 @@ pool_mode = transaction
 default_pool_size = 3
 max_client_conn = 100
 ignore_startup_parameters = extra_float_digits
-`, cfg.Database, cfg.Host, cfg.Port, cfg.User, port)
+%s
+`, cfg.Database, cfg.Host, cfg.Port, cfg.User, port, strings.Join(settings, "\n"))
 	if os.Geteuid() == 0 { // PgBouncer refuses to run as root
 		if _, err := user.Lookup("nobody"); err != nil {
 			t.Fatal("pgbouncer does not run as root, and there is no user nobody")
@@ -97,12 +99,51 @@ ignore_startup_parameters = extra_float_digits
 	}
 }
 
-// Writer, migrations and consumer work through PgBouncer's transaction mode, in
-// both of the modes that pgx has for it.
+// bouncerMode is a way to use pgx behind PgBouncer.
+type bouncerMode struct {
+	name string
+	exec pgx.QueryExecMode
+}
+
+var bouncerModes = []bouncerMode{
+	{"prepared", pgx.QueryExecModeCacheStatement}, // pgx's default
+	{"exec", pgx.QueryExecModeExec},
+	{"simple protocol", pgx.QueryExecModeSimpleProtocol},
+}
+
+// useBouncer replaces the pool by one that connects through PgBouncer. It skips the test if that is too old for the mode.
+func (b *bench) useBouncer(mode bouncerMode) {
+	b.Helper()
+	var settings []string
+	if mode.exec == pgx.QueryExecModeCacheStatement {
+		if version := bouncerVersion(b); slices.Compare(version, []int{1, 21}) < 0 {
+			b.Skipf("max_prepared_statements needs PgBouncer 1.21 or later on the PATH, not %d.%d", version[0], version[1])
+		}
+		settings = []string{"max_prepared_statements = 200"}
+	}
+	b.pool = newPool(b, bouncer(b, b.dsn, settings...))
+	b.pool.mode = mode.exec
+}
+
+// bouncerVersion returns PgBouncer's major and minor version.
+func bouncerVersion(t testing.TB) []int {
+	t.Helper()
+	binary, libraries := testkit.PgBouncer(t)
+	cmd := exec.Command(binary, "--version")
+	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries)
+	out, err := cmd.Output()
+	okOrFatal(t, err)
+	version := make([]int, 2)
+	_, err = fmt.Sscanf(string(out), "PgBouncer %d.%d", &version[0], &version[1])
+	okOrFatal(t, err)
+	return version
+}
+
+// TestThroughPgBouncer runs the writer, the migrations and the consumer through PgBouncer's transaction mode.
 func TestThroughPgBouncer(t *testing.T) {
 	t.Parallel()
-	for name, mode := range map[string]pgx.QueryExecMode{"exec": pgx.QueryExecModeExec, "simple protocol": pgx.QueryExecModeSimpleProtocol} {
-		t.Run(name, func(t *testing.T) {
+	for _, mode := range bouncerModes {
+		t.Run(mode.name, func(t *testing.T) {
 			t.Parallel()
 			for i, check := range []invariant{
 				func(b *bench, _ variant) error { return invariantO1(b, b.writer(WriterOptions{}).Write) },
@@ -112,8 +153,7 @@ func TestThroughPgBouncer(t *testing.T) {
 				// A subtest closes its connections before the next check opens more.
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					b := setup(t)
-					b.pool = newPool(t, bouncer(t, b.dsn))
-					b.pool.mode = mode
+					b.useBouncer(mode)
 					if err := check(b, variant{}); err != nil {
 						t.Error(err)
 					}
@@ -121,6 +161,30 @@ func TestThroughPgBouncer(t *testing.T) {
 						t.Errorf("%+v, %v", r, err)
 					}
 				})
+			}
+		})
+	}
+}
+
+// TestJoinThroughPgBouncer creates the tables after statements have failed to be prepared, as in a service's first start.
+func TestJoinThroughPgBouncer(t *testing.T) {
+	t.Parallel()
+	for _, mode := range bouncerModes {
+		t.Run(mode.name, func(t *testing.T) {
+			b := setup(t)
+			b.exec("create schema billing")
+			b.useBouncer(mode)
+			consumer, err := NewConsumer(b.pool, ConsumerOptions{Name: "billing", Schema: "billing"})
+			okOrFatal(t, err)
+			okOrFatal(t, consumer.Join(b.ctx, "billing"))
+			_, err = consumer.PinServer(b.ctx, nil)
+			okOrFatal(t, err)
+			_, err = consumer.OpenPartition(b.ctx, "orders", 0, 7)
+			okOrFatal(t, err)
+			want := Bookmark{Topic: "orders", Next: 7, SampleOffset: -1}
+			okOrFatal(t, consumer.SaveBookmark(b.ctx, want))
+			if got, err := consumer.OpenPartition(b.ctx, "orders", 0, 7); got != want || err != nil {
+				t.Errorf("got %+v, %v; want %+v", got, err, want)
 			}
 		})
 	}
