@@ -15,7 +15,7 @@ import (
 
 // Options configure a Runner. Brokers, Group, Topics and a handler are required.
 type Options struct {
-	// Brokers are host:port addresses. List several, since one of them must be reachable for metadata and rebalances.
+	// Brokers are host:port addresses. List several, since one of them must be reachable to find the group's coordinator.
 	Brokers []string
 	// Group is the consumer group, and by default the consumer's name in the database.
 	Group  string
@@ -44,7 +44,7 @@ type Options struct {
 	// MaxBytes bounds the fetched, unfinished records of all partitions, by their decompressed size. The default is 64 MiB.
 	// Kafka returns only whole record batches, so each partition can exceed its share by one batch.
 	MaxBytes int64
-	// CommitEvery is the interval between offset commits. The default is 1 s.
+	// CommitEvery is the interval between offset commits. The default is 1 s. Unchanged offsets are committed every 5 s at most.
 	CommitEvery time.Duration
 	// Drain is how long running handlers may continue at a rebalance or shutdown. The default is 5 s. Then
 	// their context ends and their transactions are rolled back. A handler that ignores its context loses its transaction
