@@ -6,8 +6,6 @@ import (
 	"hash/fnv"
 
 	"github.com/segmentio/kafka-go"
-
-	"github.com/walpost/walpost/outbox"
 )
 
 // sample identifies a record. It stands in for the topic's id, which kafka-go's protocol versions lack.
@@ -53,8 +51,7 @@ func (f *fetcher) verifyTopic(ctx context.Context) (batch, error) {
 // rewind returns the batch that restarts a recreated or truncated partition. A former leader's log also ends
 // early, so the coordinator that named the leader must first accept a commit, which shows that it is not cut off.
 func (f *fetcher) rewind(ctx context.Context, start, end int64) (batch, error) {
-	_, err := f.group.commit(ctx, map[*assignment]outbox.Bookmark{f.assignment: f.bookmarks().finished})
-	if err != nil {
+	if err := f.group.recommit(ctx, f.assignment); err != nil {
 		return batch{}, fmt.Errorf("the partition seems to have lost records, but the coordinator may be out of date: commit: %w", err)
 	}
 	f.log.ErrorContext(ctx, "the topic was recreated or lost records; reading from the start", "offset", f.next, "start", start, "end", end,

@@ -59,6 +59,29 @@ func TestTopicRecreatedWhileBlocked(t *testing.T) {
 	}
 }
 
+// TestRecreatedTopicGetsNoOldOffset uses SharedName, where no bookmark would show the next member that the offset is old.
+func TestRecreatedTopicGetsNoOldOffset(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	shared := outbox.ConsumerOptions{SharedName: true}
+	r.publish(r.some(1, 3)...)
+	r.consumeTo(3, Options{Consumer: shared})
+	r.publish(r.some(4, 4)...)
+	m := r.start(Options{Consumer: shared, Handler: func(context.Context, pgx.Tx, outbox.Message) error { return errDown }})
+	m.awaitLog("is blocked")
+	time.Sleep(time.Second) // for the commit that follows a fetch
+	r.recreateTopic()
+	r.publish(r.some(4, 13)...)
+	m.awaitLog("the topic was recreated")
+	time.Sleep(recommitInterval + time.Second)
+	m.stop()
+	if got := r.committed()[0]; got > 0 {
+		t.Fatalf("committed %d, although no record of the new topic is finished", got)
+	}
+	r.consumeTo(10, Options{Consumer: shared})
+	r.check(13)
+}
+
 // TestOldOffsetInRecreatedTopic starts a member after another has committed an offset of the deleted topic.
 func TestOldOffsetInRecreatedTopic(t *testing.T) {
 	t.Parallel()

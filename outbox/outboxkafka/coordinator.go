@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -40,6 +41,20 @@ func (r *Runner) findCoordinator(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return net.JoinHostPort(found.Host, strconv.Itoa(int(found.Port))), errorOfCode(found.ErrorCode)
+}
+
+// checkCoordinator recommits after recommitInterval without a commit. It leaves out
+// the partitions that are not open, whose offsets must not get the runner's mark yet.
+func (m *membership) checkCoordinator(ctx context.Context, assignments []*assignment) {
+	if time.Since(m.lastCommit) < recommitInterval {
+		return
+	}
+	m.lastCommit = time.Now()
+	opened := slices.DeleteFunc(slices.Clone(assignments), func(a *assignment) bool { return !a.bookmarks().opened })
+	err := m.recommit(ctx, opened...)
+	if ctx.Err() == nil && m.runner.noteCommit(err) {
+		m.runner.log.WarnContext(ctx, "cannot commit offsets", "err", err)
+	}
 }
 
 // watchCoordinator waits until ctx ends, or commits fail and a broker names another coordinator, and returns the reason.

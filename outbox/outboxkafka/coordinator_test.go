@@ -10,6 +10,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/offsetcommit"
+	"github.com/segmentio/kafka-go/protocol/offsetfetch"
 )
 
 // committer is a coordinator that answers each commit with one code.
@@ -18,7 +19,12 @@ type committer struct {
 	commits int
 }
 
-func (c *committer) RoundTrip(context.Context, net.Addr, kafka.Request) (kafka.Response, error) {
+func (c *committer) RoundTrip(_ context.Context, _ net.Addr, request kafka.Request) (kafka.Response, error) {
+	if fetch, ok := request.(*offsetfetch.Request); ok {
+		return &offsetfetch.Response{Topics: []offsetfetch.ResponseTopic{
+			{Name: fetch.Topics[0].Name, Partitions: []offsetfetch.ResponsePartition{{}}},
+		}}, nil
+	}
 	c.commits++
 	return &offsetcommit.Response{Topics: []offsetcommit.ResponseTopic{
 		{Name: "t", Partitions: []offsetcommit.ResponsePartition{{ErrorCode: int16(c.code)}}},
@@ -35,7 +41,7 @@ func TestRewindNeedsACommit(t *testing.T) {
 	} {
 		coordinator := &committer{code: kafka.RequestTimedOut}
 		f.assignment, _, _ = scripted(t, Options{}, nil)
-		f.group.coordinator = &kafka.Client{Transport: coordinator}
+		f.group.coordinator = &kafka.Client{Addr: kafka.TCP("localhost:1"), Transport: coordinator}
 		f.client = r.client
 		f.topic = r.topic
 		f.requestBytes = minFetch
@@ -55,7 +61,7 @@ func TestIdleMemberNoticesFailingCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		coordinator := &committer{}
 		a, _, _ := scripted(t, Options{}, nil)
-		a.group.coordinator = &kafka.Client{Transport: coordinator}
+		a.group.coordinator = &kafka.Client{Addr: kafka.TCP("localhost:1"), Transport: coordinator}
 		a.place.opened = true
 		idleForAMinute := func() time.Duration {
 			for range 60 {

@@ -28,8 +28,33 @@ func (o *Options) commitMark() string {
 
 // loadOffsets sets the group's offset in each assignment.
 func (m *membership) loadOffsets(ctx context.Context, assignments []*assignment) error {
+	offsets, err := m.fetchOffsets(ctx, assignments)
+	for a, offset := range offsets {
+		a.groupOffset = offset
+		a.updateBookmarks(func(b *bookmarks) { b.finished.Next = max(offset.next, 0) })
+	}
+	return err
+}
+
+// recommit commits the group's offsets unchanged, which fails if the coordinator is cut off. It asks Kafka
+// for them, because a recreated topic has none, and the member's own would skip that topic's first records.
+func (m *membership) recommit(ctx context.Context, assignments ...*assignment) error {
+	offsets, err := m.fetchOffsets(ctx, assignments)
+	if len(offsets) == 0 {
+		return err
+	}
+	unchanged := map[*assignment]outbox.Bookmark{}
+	for a, offset := range offsets {
+		unchanged[a] = outbox.Bookmark{Next: offset.next}
+	}
+	_, err = m.commit(ctx, unchanged)
+	return err
+}
+
+// fetchOffsets returns the group's offsets of all the assignments, or none and an error.
+func (m *membership) fetchOffsets(ctx context.Context, assignments []*assignment) (map[*assignment]groupOffset, error) {
 	if len(assignments) == 0 {
-		return nil
+		return nil, nil
 	}
 	o := &m.runner.opt
 	request := &kafka.OffsetFetchRequest{GroupID: o.Group, Topics: map[string][]int{}}
@@ -43,24 +68,22 @@ func (m *membership) loadOffsets(ctx context.Context, assignments []*assignment)
 		err = response.Error
 	}
 	if err != nil {
-		return fmt.Errorf("fetch the group's offsets: %w", err)
+		return nil, fmt.Errorf("fetch the group's offsets: %w", err)
 	}
+	offsets := map[*assignment]groupOffset{}
 	for _, a := range assignments {
 		partitions := response.Topics[a.topic]
 		i := slices.IndexFunc(partitions, func(p kafka.OffsetFetchPartition) bool { return p.Partition == a.partition })
 		if i < 0 {
-			return fmt.Errorf("the coordinator returned no offset for %s/%d", a.topic, a.partition)
+			return nil, fmt.Errorf("the coordinator returned no offset for %s/%d", a.topic, a.partition)
 		}
 		p := partitions[i]
 		if p.Error != nil {
-			return fmt.Errorf("fetch the group's offset for %s/%d: %w", a.topic, a.partition, p.Error)
+			return nil, fmt.Errorf("fetch the group's offset for %s/%d: %w", a.topic, a.partition, p.Error)
 		}
-		a.groupOffset = groupOffset{next: p.CommittedOffset, marked: p.Metadata != "" && p.Metadata == o.commitMark()}
+		offsets[a] = groupOffset{next: p.CommittedOffset, marked: p.Metadata != "" && p.Metadata == o.commitMark()}
 	}
-	for _, a := range assignments {
-		a.updateBookmarks(func(b *bookmarks) { b.finished.Next = max(a.groupOffset.next, 0) })
-	}
-	return nil
+	return offsets, nil
 }
 
 // commit commits the offsets with the runner's mark. It returns the partitions that Kafka accepted, also after an error.

@@ -34,7 +34,7 @@ type membership struct {
 	memberID    string
 	generation  int32
 	nextAddress string    // the coordinator for the next join, if it needs no lookup
-	lastCommit  time.Time // when commitOffsets last sent a request
+	lastCommit  time.Time // when commitOffsets last sent a commit or checked the coordinator
 }
 
 // join takes part in a rebalance, and returns this member's partitions.

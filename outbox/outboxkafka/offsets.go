@@ -43,17 +43,17 @@ func (a *assignment) finishBelow(next int64) {
 	})
 }
 
-// commitOffsets commits the offsets that have moved, or all of them after recommitInterval without a commit.
+// commitOffsets commits the offsets that have moved, or else checks the coordinator.
 // After a failure the next call repeats them, or else the next owner deduplicates their events.
 func (r *Runner) commitOffsets(ctx context.Context, group *membership, assignments []*assignment) {
-	isIdle := time.Since(group.lastCommit) >= recommitInterval
 	sent := map[*assignment]outbox.Bookmark{}
 	for _, a := range assignments {
-		if b := a.bookmarks(); b.uncommitted || b.opened && isIdle {
+		if b := a.bookmarks(); b.uncommitted {
 			sent[a] = b.finished
 		}
 	}
 	if len(sent) == 0 {
+		group.checkCoordinator(ctx, assignments)
 		return
 	}
 	group.lastCommit = time.Now()
