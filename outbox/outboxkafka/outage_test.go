@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -110,5 +111,24 @@ func TestOneCall(t *testing.T) {
 	o.Consumer.Name, o.Group = o.Group, testkit.Unique("mail")
 	if err := Run(t.Context(), r.db, o); !errors.Is(err, outbox.ErrNameTaken) {
 		t.Errorf("a second group with the name of the first: %v", err)
+	}
+}
+
+// TestBlockedWhileTheDatabaseHangs covers a start that waits without an error, as for a lock on the consumer's tables.
+func TestBlockedWhileTheDatabaseHangs(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	tx, err := r.db.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = tx.Rollback(t.Context()) }()
+	if _, err := tx.Exec(t.Context(), "lock consumer_groups"); err != nil {
+		t.Fatal(err)
+	}
+	m := r.start(Options{})
+	time.Sleep(time.Second)
+	if m.progress().Blocked == 0 {
+		t.Error("a member that cannot register is not blocked")
 	}
 }

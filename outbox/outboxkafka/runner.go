@@ -106,6 +106,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		return r.opt.invalid("already running", "create a separate runner with New for each group member")
 	}
 	defer r.running.Store(false)
+	r.noteOutside()
 	if err := r.awaitDatabase(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
