@@ -12,6 +12,8 @@ import (
 // assignment is a partition that this member owns for one generation and one database server.
 type assignment struct {
 	runner      *Runner
+	group       *membership
+	client      *kafka.Client // for requests to the partition's leader
 	log         *slog.Logger
 	topic       string
 	partition   int
@@ -35,10 +37,12 @@ type dispatcher interface {
 	flush(intake context.Context)
 }
 
-func newAssignment(r *Runner, topic string, partition int) *assignment {
+func newAssignment(group *membership, client *kafka.Client, topic string, partition int) *assignment {
 	return &assignment{
-		runner:    r,
-		log:       r.log.With("topic", topic, "partition", partition),
+		runner:    group.runner,
+		group:     group,
+		client:    client,
+		log:       group.runner.log.With("topic", topic, "partition", partition),
 		topic:     topic,
 		partition: partition,
 		begun:     map[int64]begunEvent{},
@@ -103,7 +107,7 @@ func retryBlocking(ctx context.Context, step func() error, blocked ...*assignmen
 
 // retryRead calls read until it succeeds, and reports its errors as the partition's. It returns false if ctx ends first.
 func (a *assignment) retryRead(ctx context.Context, read func() error) bool {
-	for wait := newBackoff(); ctx.Err() == nil; sleep(ctx, wait.next()) {
+	for wait := newReadBackoff(); ctx.Err() == nil; sleep(ctx, wait.next()) {
 		err := read()
 		a.noteRead(ctx, err)
 		if err == nil {

@@ -17,6 +17,7 @@ const joinBackoff = time.Second
 func (r *Runner) runMember(ctx context.Context) error {
 	group := &membership{runner: r, topics: r.existingTopics(), disconnect: func() {}}
 	defer group.leave(ctx)
+	r.noteOutside()
 	counts := maps.Clone(r.partitionCounts)
 	for ctx.Err() == nil && maps.Equal(r.partitionCounts, counts) {
 		partitions, err := group.join(ctx)
@@ -34,8 +35,8 @@ func (r *Runner) runMember(ctx context.Context) error {
 			continue
 		}
 		r.runGeneration(ctx, group, partitions)
-		r.refreshPartitionCounts(ctx) // the change that ended this generation must not end the next one too
 	}
+	r.noteJoinStep(nil) // a runner that was stopped is not blocked
 	return nil
 }
 
@@ -48,9 +49,7 @@ func isRejoinRequest(err error) bool {
 // because a token may have just expired, or the broker may have been shutting down.
 func (r *Runner) joinRefusal(ctx context.Context, err error) error {
 	if errors.Is(err, kafka.SASLAuthenticationFailed) {
-		client, closeClient := r.newClient()
-		defer closeClient()
-		_, err = r.countPartitions(ctx, client)
+		_, err = r.lookUpPartitions(ctx)
 	}
 	return r.refusal("join", err)
 }

@@ -43,8 +43,8 @@ func (a *assignment) finishBelow(next int64) {
 	})
 }
 
-// commitOffsets commits the offsets that have moved. After a failure the next call repeats
-// them, or else the next owner deduplicates their events.
+// commitOffsets commits the offsets that have moved, or else checks the coordinator.
+// After a failure the next call repeats them, or else the next owner deduplicates their events.
 func (r *Runner) commitOffsets(ctx context.Context, group *membership, assignments []*assignment) {
 	sent := map[*assignment]outbox.Bookmark{}
 	for _, a := range assignments {
@@ -53,10 +53,12 @@ func (r *Runner) commitOffsets(ctx context.Context, group *membership, assignmen
 		}
 	}
 	if len(sent) == 0 {
+		group.checkCoordinator(ctx, assignments)
 		return
 	}
+	group.lastCommit = time.Now()
 	accepted, err := group.commit(ctx, sent)
-	if err != nil {
+	if r.noteCommit(err) {
 		r.log.WarnContext(ctx, "cannot commit offsets", "err", err)
 	}
 	for a, committed := range sent {

@@ -32,7 +32,8 @@ type begunEvent struct {
 	logged  bool
 }
 
-// Partitions returns the status of this member's partitions, for health checks. A member without partitions is healthy too.
+// Partitions returns the status of this member's partitions. It is no health check, because a member that cannot reach
+// Kafka or its database has none: use Progress().Blocked of [Runner.Consumer].
 func (r *Runner) Partitions() []Partition {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,6 +52,7 @@ func (r *Runner) progress() outbox.Progress {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	total := outbox.Progress{Lost: r.lost.Load(), Blocked: age(r.outside.since), MissingTopics: int(r.missingTopics.Load())}
+	total.Blocked = max(total.Blocked, age(r.commits.since))
 	for _, a := range r.assignments {
 		p, blocked := a.status()
 		total.Lag += p.End - p.Next
@@ -63,6 +65,27 @@ func (r *Runner) setAssignments(assignments []*assignment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.assignments = assignments
+	r.commits = lastError{}
+}
+
+// noteCommit records the result of a commit, and reports whether it is a new error.
+func (r *Runner) noteCommit(err error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.commits.update(err)
+}
+
+func (r *Runner) areCommitsFailing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.commits.err != nil
+}
+
+// noteOutside starts the blocked time, unless it is already running. A successful join step ends it.
+func (r *Runner) noteOutside() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.outside.since = cmp.Or(r.outside.since, time.Now())
 }
 
 // noteJoinStep records the result of a step towards joining the group, and reports whether it is a new error.
