@@ -206,7 +206,7 @@ func (c *converter) write(dst []byte, known *schema, latest *node, v kafkaconnec
 		}
 		return out, nil
 	case latest != nil:
-		out, err := c.dialect.as(dst, latest, known.from, known.record, v)
+		out, err := c.dialect.as(dst, latest, known.from, v)
 		if err != nil {
 			return dst, c.fail("the registered schema does not match: "+err.Error(), "register a version that has the payload's fields in the same order, or register schemas automatically")
 		}

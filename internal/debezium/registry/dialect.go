@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/url"
 	"strings"
+	"unicode"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
@@ -13,6 +14,7 @@ type dialect struct {
 	metadata bool                   // connect.meta.data
 	space    string                 // avro.namespace
 	scrub    bool                   // scrub.invalid.names
+	letters  bool                   // names may have any letter or digit
 	textKeys bool                   // allow.optional.map.keys
 	keepNull bool                   // ignore.default.for.nullables
 	optional bool                   // optional.for.nullables
@@ -24,12 +26,28 @@ func (d *dialect) plainMap(s *kafkaconnect.Schema) bool {
 	return s.Key.Type == kafkaconnect.String && (!s.Key.Optional || d.textKeys)
 }
 
+// asURLEncoder corrects the two characters that Java's URLEncoder and url.QueryEscape treat differently.
+var asURLEncoder = strings.NewReplacer("~", "%7E", "%2A", "*")
+
+// checkName returns an error if the converter does not accept a name. Java tests UTF-16 units, so it knows no letter above U+FFFF.
+func (d *dialect) checkName(name string) error {
+	if !d.letters || name == "" {
+		return validName(name)
+	}
+	for i, c := range name {
+		if c > 0xFFFF || c != '_' && !unicode.IsLetter(c) && (i == 0 || !unicode.IsDigit(c)) {
+			return validName(name)
+		}
+	}
+	return nil
+}
+
 // clean makes a name one that Avro takes, if the converter does so.
 func (d *dialect) clean(name string) string {
 	if !d.scrub || name == "" || validName(name) == nil {
 		return name
 	}
-	name = url.QueryEscape(name) // Java's URLEncoder leaves ~ and * as they are: here they become _, too
+	name = asURLEncoder.Replace(url.QueryEscape(name))
 	if name[0] >= '0' && name[0] <= '9' {
 		name = "x" + name
 	}

@@ -22,12 +22,13 @@ func parseLatest(text string, known *schema, strict bool) (*node, error) {
 	return n, nil
 }
 
-// as writes v with another schema than its own; name has that of its record, and is nil where it is none.
-func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, name *node, v kafkaconnect.Value) ([]byte, error) {
+// as writes v with another schema than its own.
+func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
 	if to.kind == "union" {
+		name := d.recordName(s)
 		for i, branch := range to.union {
 			if isBranch(branch, s, name, v) {
-				return d.as(binary.AppendVarint(dst, int64(i)), branch, s, name, v)
+				return d.as(binary.AppendVarint(dst, int64(i)), branch, s, v)
 			}
 		}
 		return dst, errors.New("no type in the union matches the value")
@@ -52,7 +53,7 @@ func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, name *node, v
 		}
 		var err error
 		for _, e := range v.List {
-			if dst, err = d.as(dst, to.items, s.Elem, d.recordName(s.Elem), e); err != nil {
+			if dst, err = d.as(dst, to.items, s.Elem, e); err != nil {
 				return dst, err
 			}
 		}
@@ -73,7 +74,7 @@ func (d *dialect) recordAs(dst []byte, to *node, s *kafkaconnect.Schema, v kafka
 		if d.clean(own.Name) != f.name {
 			return dst, fmt.Errorf("field %d is %s in the schema but %s in the value, so Debezium would write it under the wrong name", i+1, f.name, own.Name)
 		}
-		if dst, err = d.as(dst, f.schema, own.Schema, d.recordName(own.Schema), d.get(own.Schema, v.List[i])); err != nil {
+		if dst, err = d.as(dst, f.schema, own.Schema, d.get(own.Schema, v.List[i])); err != nil {
 			return dst, inField(f.name, err)
 		}
 	}

@@ -31,6 +31,7 @@ func New(class string, role kafkaconnect.Role, options map[string]string, o kafk
 	case ClassApicurioAvro, ClassApicurioJSON:
 		c.extended = class == ClassApicurioJSON
 		c.dialect.space = r.text("avro.namespace")
+		c.dialect.letters = true
 		c.apicurio(r, !o.Inner)
 	case ClassConfluentAvro, ClassProtobuf:
 		c.dialect.optional = class == ClassProtobuf && r.flag("optional.for.nullables", false)

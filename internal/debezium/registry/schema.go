@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,8 @@ type node struct {
 	items       *node   // of an array or a map
 	union       []*node // of a union
 	props       []byte  // members after its own, each with a comma before it
+
+	from []kafkaconnect.Field // of a record that a builder has made
 }
 
 type member struct {
@@ -120,6 +123,9 @@ func hasDefault(s *kafkaconnect.Schema) bool { return s.Default != nil && s.Defa
 func (b *builder) again(s *kafkaconnect.Schema) (*node, error) {
 	if s != nil && s.Name != "" {
 		if n := b.records[s.Name]; n != nil {
+			if !slices.EqualFunc(n.from, s.Fields, b.isSameField) {
+				return nil, fmt.Errorf("two objects with different members have the name %s", n.fullName())
+			}
 			if s.Optional {
 				return optional(s, n), nil
 			}
@@ -127,6 +133,10 @@ func (b *builder) again(s *kafkaconnect.Schema) (*node, error) {
 		}
 	}
 	return b.schema(s)
+}
+
+func (b *builder) isSameField(x, y kafkaconnect.Field) bool {
+	return x.Name == y.Name && b.number(x.Schema) == b.number(y.Schema)
 }
 
 func (b *builder) base(s *kafkaconnect.Schema) (*node, error) {
@@ -141,11 +151,11 @@ func (b *builder) base(s *kafkaconnect.Schema) (*node, error) {
 	case kafkaconnect.Map:
 		return b.table(s)
 	case kafkaconnect.Struct:
-		n := &node{kind: "record"}
+		n := &node{kind: "record", from: s.Fields}
 		if b.named(n, s); s.Name != "" {
 			b.records[s.Name] = n
 		}
-		if err := validName(n.name); err != nil {
+		if err := b.opt.checkName(n.name); err != nil {
 			return nil, err
 		}
 		return n, b.members(n, s.Fields)
@@ -210,7 +220,7 @@ func (b *builder) table(s *kafkaconnect.Schema) (*node, error) {
 func (b *builder) members(n *node, fields []kafkaconnect.Field) error {
 	for _, f := range fields {
 		m := member{name: b.opt.clean(f.Name)}
-		if err := validName(m.name); err != nil {
+		if err := b.opt.checkName(m.name); err != nil {
 			return err
 		}
 		var err error
