@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -39,6 +40,13 @@ type Recovery struct {
 	// IgnoreTraces matches another tool's records without the headers traceparent and tracestate, which it may
 	// have omitted or filled with a span of its own.
 	IgnoreTraces bool
+	// KeySchemaID and ValueSchemaID say where records have a schema registry's id, which can differ between two sends.
+	// An event whose id is a UUID and that has no exact copy also matches a copy that differs only in these ids.
+	KeySchemaID, ValueSchemaID struct {
+		Prefix int    // the length of a prefix of a zero byte and the id
+		Header string // the name of a header with the id
+		JSON   bool   // the id is the first member of a JSON object, schemaId
+	}
 	// InFlightBytes is the largest Options.LimitBytes of the predecessors whose records may come again. It lets
 	// Progress pass the scanned records before ReplayOver. Leave it zero unless they all submitted the same
 	// records as this sink will, in the same order.
@@ -123,8 +131,8 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: rekey[client.Partition](r.Inherited),
-		IgnoreTraces: r.IgnoreTraces,
-		Own:          own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
+		IgnoreTraces: r.IgnoreTraces, SchemaIDs: codec.SchemaIDs{Key: r.KeySchemaID, Value: r.ValueSchemaID},
+		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
 	})
 	if err != nil {
 		return err

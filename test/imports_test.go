@@ -93,7 +93,8 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows",
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
+		"internal/record/event", "internal/record/route", "internal/record/rows",
 		"internal/relay/health", "internal/source/setup", "outbox", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
@@ -136,21 +137,22 @@ var mayImport = map[string][]string{
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
-		"internal/record/route", "internal/record/tables", "sink", "slot",
+		"internal/kafka/codec", "internal/record/route", "internal/record/tables", "sink", "slot",
 	},
 	"internal/debezium/catalog": {"internal/debezium/column"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
 	"internal/debezium/connectorconfig": {
-		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "sink",
+		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/registry", "internal/debezium/router",
+		"internal/debezium/transform", "sink",
 	},
 	"internal/debezium/expand":       {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex":    {},
-	"internal/debezium/kafkaconnect": {},
+	"internal/debezium/kafkaconnect": {"internal/kafka/codec"},
 	"internal/debezium/offsets":      {},
-	"internal/debezium/registry":     {"internal/debezium/kafkaconnect"},
+	"internal/debezium/registry":     {"internal/debezium/kafkaconnect", "internal/kafka/codec"},
 	"internal/debezium/router": {
 		"decoder", "internal/debezium/column", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/kafkaconnect",
-		"internal/debezium/transform", "internal/record/event", "internal/record/route", "sink",
+		"internal/debezium/transform", "internal/kafka/codec", "internal/record/event", "internal/record/route", "sink",
 	},
 	"internal/debezium/start": {
 		"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg",
@@ -198,7 +200,7 @@ var mayImport = map[string][]string{
 	"internal/record/event":     {"decoder", "internal/config/template"},
 	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
 	"internal/record/zone":      {"decoder", "internal/pg", "slot"},
-	"internal/record/route":     {"decoder", "internal/config/template", "internal/record/event", "sink"},
+	"internal/record/route":     {"decoder", "internal/config/template", "internal/kafka/codec", "internal/record/event", "sink"},
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",

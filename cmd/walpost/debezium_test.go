@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -40,6 +41,22 @@ func workerFile(t *testing.T, text string) string {
 
 const stringConverters = "bootstrap.servers=kafka:9092\n" +
 	"key.converter=org.apache.kafka.connect.storage.StringConverter\nvalue.converter=org.apache.kafka.connect.storage.StringConverter\n"
+
+// versionSentence is the end of explain's verdict.
+var versionSentence = regexp.MustCompile(`\sRecords\sare\D*\d\.\d+(\s\([^)]*\))?\.`)
+
+func TestExplainNamesTheVersion(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{"": "3.6", "2.7": "2.7"} {
+		got := execute(t, []string{"DB_PASSWORD=p", "WALPOST_DEBEZIUM_VERSION=" + given},
+			"debezium", "explain", connectorFile(t), "--worker", workerFile(t, stringConverters), "-o", "json")
+		var e explanation
+		must.OK(t, json.Unmarshal([]byte(got.stdout), &e))
+		if assumed := given == ""; e.Assumed != assumed || !strings.Contains(e.Verdict, want) || strings.Contains(e.Verdict, "assumed") != assumed {
+			t.Errorf("version %q: assumed %t, verdict %q", given, e.Assumed, e.Verdict)
+		}
+	}
+}
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
@@ -116,7 +133,7 @@ func TestExplain(t *testing.T) {
 				env = nil
 			}
 			got := execute(t, env, args...)
-			if got.code != test.code || !strings.HasPrefix(got.stdout, test.want) || got.stderr != "" {
+			if got.code != test.code || !strings.HasPrefix(versionSentence.ReplaceAllString(got.stdout, ""), test.want) || got.stderr != "" {
 				t.Errorf("got code %d, want %d; stderr\n%s\nstdout\n%s", got.code, test.code, got.stderr, got.stdout)
 			}
 			for line := range strings.Lines(got.stdout) {

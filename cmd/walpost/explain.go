@@ -45,6 +45,7 @@ type explanation struct {
 	File    string                  `json:"file"`
 	Worker  string                  `json:"worker,omitempty"`
 	Version string                  `json:"version"`
+	Assumed bool                    `json:"version_assumed"`
 	Result  string                  `json:"result"`
 	Verdict string                  `json:"verdict"`
 	Status  string                  `json:"status,omitempty"` // of a connector that is named by its address
@@ -77,8 +78,13 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 			verdict = "Does not run here yet: " + count + " to resolve, and " + health.Plural(int64(report.Differences()), "difference") + "."
 		}
 	}
+	verdict += " Records are those of Debezium " + report.Version
+	if report.VersionAssumed {
+		verdict += " (assumed; --debezium-version selects another)"
+	}
+	verdict += "."
 	if a.JSON() {
-		err = cli.WriteJSON(a.Stdout, explanation{file, d.Worker, report.Version, result, verdict, a.ConnectorState, entries})
+		err = cli.WriteJSON(a.Stdout, explanation{file, d.Worker, report.Version, report.VersionAssumed, result, verdict, a.ConnectorState, entries})
 	} else {
 		err = printExplanation(cli.Verbatim(a.Stdout), verdict, file, entries, all)
 		if a.ConnectorState != "" {
@@ -119,7 +125,7 @@ func (a *app) startProblems(cmd *cobra.Command, file string, spec *connectorconf
 // printExplanation writes what needs attention, and how much does not.
 func printExplanation(w io.Writer, verdict, file string, entries []connectorconfig.Entry, all bool) error {
 	var b strings.Builder
-	b.WriteString(verdict + "\n")
+	b.WriteString(cli.Wrap("", verdict) + "\n")
 	shown := slices.Clone(entries)
 	if !all {
 		shown = slices.DeleteFunc(shown, func(e connectorconfig.Entry) bool { return !e.NeedsAttention() })

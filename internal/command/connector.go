@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"slices"
+	"strconv"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -67,6 +68,7 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 		Config: d.Config, Worker: d.Worker, HasDSN: d.HasDSN, Version: d.Version, Properties: d.Properties, PropertiesName: d.PropertiesOrigin,
 		TraceColumn: d.TraceColumn, NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.ReadFile, Environ: a.Environ,
 	}
+	opt.ApicurioVersion, _ = strconv.Atoi(d.ApicurioVersion) // it is valid or empty
 	if !isAddress(d.Config) {
 		return opt, nil
 	}

@@ -219,7 +219,8 @@ type Debezium struct {
 	Worker           string // the Connect worker's file
 	Version          string // the version whose records are emulated
 	ContextHeaders   bool
-	JavaVersion      int // whose text of numbers is reproduced
+	JavaVersion      int    // whose text of numbers is reproduced
+	ApicurioVersion  string // of Apicurio's converters; empty: inferred
 	ReproduceText    bool
 	TraceColumn      string            // a copy of Records.TraceColumn, for Sources.Foreign
 	HasDSN           bool              // walpost's own configuration sets postgres.dsn

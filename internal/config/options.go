@@ -432,6 +432,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Debezium.JavaVersion },
 		},
 		{
+			Name: "debezium.apicurio_version", Flag: "debezium-apicurio-version", Group: groupDebezium, Enum: []string{"2", "3"},
+			Help: "major version of Apicurio's converters, which write different schema ids; by default 2, unless the connector's options are those of 3",
+			at:   func(c *Config) any { return &c.Debezium.ApicurioVersion },
+		},
+		{
 			Name: "debezium.reproduce_debug_text", Flag: "debezium-reproduce-debug-text", Group: groupDebezium, Default: "false",
 			Help: "accept configurations that produce Java's debug text as the value, and reproduce it",
 			at:   func(c *Config) any { return &c.Debezium.ReproduceText },

@@ -7,6 +7,7 @@ var (
 	_ route.Adopter      = (*Translator)(nil)
 	_ route.Extras       = (*Translator)(nil)
 	_ route.Observer     = (*Translator)(nil)
+	_ route.RegistryUser = (*Translator)(nil)
 	_ route.Unasked      = (*Translator)(nil)
 	_ route.CatalogPlan  = (*plan)(nil)
 	_ route.LookupPlan   = (*plan)(nil)

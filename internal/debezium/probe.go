@@ -25,7 +25,7 @@ func (c *connector) Probe(rel *decoder.Relation, routedBy string) []route.Probe 
 		opt.Spec.Key = connectorconfig.ConverterSpec{Class: kafkaconnect.ClassJSON, Options: map[string]string{"schemas.enable": "false"}}
 	}
 	table, selected := c.adopted.Lookup(rel.Namespace, rel.Name)
-	r, err := newRouter(opt)
+	r, err := newRouter(opt, nil)
 	if err != nil || !selected {
 		return nil
 	}

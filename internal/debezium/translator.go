@@ -55,6 +55,7 @@ type Translator struct {
 	opt    Options
 	router *router.Router
 	allow  route.Allow
+	caller kafkaconnect.Caller // the converters point to it
 
 	lend        pg.Lender         // runs the lookups in the catalog
 	expressions map[uint32]string // of generated columns, by OID; only those lookups use it
@@ -88,7 +89,7 @@ func newTranslator(opt Options, adopted *adoptedTables, streams bool) (t *Transl
 	if t.allow, err = route.NewAllow(opt.Allow); err != nil {
 		return nil, err
 	}
-	if t.router, err = newRouter(opt); err != nil {
+	if t.router, err = newRouter(opt, &t.caller); err != nil {
 		return nil, err
 	}
 	t.selection, err = start.Compile(opt.Spec)
@@ -104,9 +105,11 @@ func (t *adoptedTables) add(table slot.Table, columns []column.Info) {
 	}
 }
 
-func newRouter(opt Options) (*router.Router, error) {
+func newRouter(opt Options, caller *kafkaconnect.Caller) (*router.Router, error) {
 	o := opt.Spec.Router
-	converters := kafkaconnect.Options{JavaVersion: opt.JavaVersion, Limit: opt.ExpandLimit, Other: registry.New}
+	converters := kafkaconnect.Options{
+		JavaVersion: opt.JavaVersion, ApicurioVersion: opt.Spec.ApicurioVersion, Limit: opt.ExpandLimit, Other: registry.New, Caller: caller,
+	}
 	if opt.Spec.RegistersNothing {
 		converters.Other = registry.NewReadOnly
 	}

@@ -55,7 +55,7 @@ func (p *pump) receive(intake, waiting, delivery context.Context, stream Stream)
 		if p.discarding.Load() {
 			continue
 		}
-		if err := p.heartbeats.sendIfDue(delivery, p.last.commit); err != nil {
+		if err := p.heartbeats.sendIfDue(delivery, p.last.commit); err != nil && !isDraining(intake, delivery) {
 			return err
 		}
 		if msg.Keepalive {

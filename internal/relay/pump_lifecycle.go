@@ -63,6 +63,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, stored *chec
 	defer p.wait.Store(forServer)
 	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
+	defer route.BindRegistry(waiting, p.opt.Translator, p.wait.awaitRegistry)()
 	if stored != nil && stored.SystemID == stream.History().SystemID && slot.MarkedOwnNames(stored.Publication) {
 		p.plans.ownNames = true // rows of the earlier publication may still be in the WAL
 	}

@@ -18,6 +18,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 	s := snapshotRun{pump: p, rows: rows, selected: selected, result: backfill.Result{Topics: make(map[string]bool)}}
 	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
+	defer route.BindRegistry(waiting, p.opt.Translator, p.wait.awaitRegistry)()
 	p.wait.Store(forStart)
 	defer p.wait.Store(forServer)
 

@@ -8,14 +8,16 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // wait is what a pump waits for. It is immutable, so that announcing one allocates nothing.
 type wait struct {
-	what        string // completes "the relay is waiting for"
-	usesMonitor bool   // it also lasts while the monitor has no connection
-	err         error  // of the last attempt, or nil
+	what        string      // completes "the relay is waiting for"
+	usesMonitor bool        // it also lasts while the monitor has no connection
+	err         error       // of the last attempt, or nil
+	reason      health.Code // makes the relay unready at once; zero: only a stall does
 }
 
 // The waits of a pump.
@@ -50,6 +52,12 @@ func (c *currentWait) keepingErrors(ctx context.Context) context.Context {
 	})
 }
 
+// awaitRegistry announces that a schema registry's response is overdue, until over is called.
+func (c *currentWait) awaitRegistry(why error) (over func()) {
+	before := c.Swap(&wait{what: "the schema registry", err: why, reason: health.RegistryUnreachable})
+	return func() { c.Store(before) }
+}
+
 // heldError is a failure of PostgreSQL while the pump held a message. The next session gets that message again, and
 // needs the same table or login for it.
 type heldError struct {
@@ -61,6 +69,9 @@ func (e *heldError) Unwrap() error { return e.error }
 
 // describeHeld wraps the error of handling a message in a heldError, if it is one. ctx is that of the pump's waits.
 func (p *pump) describeHeld(ctx context.Context, err error) error {
+	if ctx.Err() != nil && event.IsRegistryAway(err) {
+		return context.Cause(ctx) // it has cancelled the request
+	}
 	if ctx.Err() != nil || !health.FromPostgres(err) {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -97,6 +98,9 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
+	ids := route.SchemaIDs(t.opt.Translator)
+	plan.KeySchemaID = ids.Key
+	plan.ValueSchemaID = ids.Value
 	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
 		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
 	}

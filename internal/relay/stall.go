@@ -21,6 +21,7 @@ func (r *Relay) pumpWait(now time.Time) health.PumpWait {
 	}
 	found.What = w.what
 	found.Err = w.err
+	found.Reason = w.reason
 	if err := r.monitor.Latest().Err; err != nil && w.usesMonitor {
 		found.Err = err
 	}

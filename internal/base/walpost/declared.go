@@ -64,6 +64,7 @@ var (
 
 // The quarantine.
 var (
+	Discard            = declare("quarantine discard", "ID --reason WHY")
 	QuarantineList     = declare("quarantine list", "")
 	QuarantineListCode = declare("quarantine list", "--code CODE")
 	QuarantineListSlot = declare("quarantine list", "--slot NAME")

@@ -78,6 +78,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	if !t.selected && b.Connector == nil {
 		return nil, nil
 	}
+	defer route.BindRegistry(ctx, b.translator, nil)()
 	var rec sink.Record
 	var publish bool
 	switch {
@@ -89,7 +90,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		publish, err = t.plan.Record(row, &rec)
 	}
 	if event.IsRegistryAway(err) {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), err)
 	}
 	if !publish && (!t.selected || row.Kind == decoder.KindUpdate && err == nil) {
 		return nil, nil
@@ -102,6 +103,8 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		e.setRecord(&rec, b.payloads)
 		if b.Connector == nil {
 			e.row, e.fingerprint = row, fingerprint(rec.Value)
+		} else if b.Connector.Key.IsApicurio() || b.Connector.Value.IsApicurio() {
+			e.bodies = bodiesOf(rec.Key, rec.Value, route.SchemaIDs(b.translator))
 		}
 		if e.unselected {
 			kind := "dropped"

@@ -107,7 +107,9 @@ func (e *expected) differences(r *dedup.Record, value digest) []*Difference {
 	if !e.dated && r.Time.Before(e.committed.Add(-time.Hour)) { // only a column explains that
 		add("timestamp", r.Time.UTC().Format(time.RFC3339Nano), "the time of publishing")
 	}
-	return append(found, headerDifferences(r.Headers, ours.Headers)...)
+	found = append(found, headerDifferences(r.Headers, ours.Headers)...)
+	e.bodies.blameSchemaID(r, found)
+	return found
 }
 
 // ownDifferences compares an event's record with a hand-written relay's, whose bytes walpost need not reproduce.

@@ -21,7 +21,8 @@ type expected struct {
 	partition   int32
 	record      codec.Record // has the value only if it is shown or can vary
 	value       digest
-	dated       bool // a column supplies the timestamp
+	bodies      *bodies // nil unless a converter is Apicurio's
+	dated       bool    // a column supplies the timestamp
 	payloads    bool
 	variation   variation
 	fingerprint uint64 // of the value, for a hand-written relay

@@ -19,7 +19,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -34,6 +36,8 @@ type replacing struct {
 	topic, key *string
 	payload    []byte
 	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
+	schemaID   codec.SchemaID // of the connector's values
+	converts   bool           // payload is a column's value, which a registry's converter has to serialize
 	// For the plan:
 	bare    bool   // an event is made of the flags alone
 	moved   bool   // an event leaves its topic or its key
@@ -61,6 +65,9 @@ func (r *Selected) Replace(ctx context.Context) error {
 			Code: cli.Findings, Err: fmt.Errorf("nothing was replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
 			Fix: problem.Do("name the events by their IDs, or select the others with --code; %s", checkpoint.ErrNewerInKafka.Remedy()),
 		}
+	}
+	if err := f.checkFormat(); err != nil {
+		return err
 	}
 	if op.Plan, err = f.plan(ctx); err != nil {
 		return err
@@ -112,7 +119,7 @@ func (f *replacing) read() (err error) {
 			return cli.UsageError(err.Error(), "pass a readable file to --payload")
 		}
 		if looksCutOff(f.payload) {
-			r.Warn(r.flags.Payload+" is empty or looks like malformed JSON", problem.Do("the payload is published unchanged; use --plan to check a file without publishing it"))
+			r.Warn(r.flags.Payload+" is empty or looks like malformed JSON", problem.Do("the payload is used as it is; use --plan to check a file without publishing it"))
 		}
 	}
 	switch {
@@ -215,6 +222,9 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	if f.joins && len(types) > 1 {
 		steps = append(steps, fmt.Sprintf("publish events of several aggregate types to that topic, such as %q: --aggregate-type selects one", slices.Sorted(maps.Keys(types))))
 	}
+	if f.remaking != nil && f.converts {
+		steps = append(steps, "convert the file as the row's payload; the schema registry may still refuse its schema")
+	}
 	if f.bare {
 		steps = append(steps, "publish it with only its id header, without type, version and tenant: its row or message is not a valid event")
 	}
@@ -260,7 +270,7 @@ func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement
 			case err == nil && f.run.flags.OfType != "" && aggregateType(&one.Quarantined) != f.run.flags.OfType:
 			case err == nil:
 				list, size = append(list, one), size+len(one.Value)
-			case errors.Is(err, errNoTranslation):
+			case errors.Is(err, errNoTranslation), errors.Is(err, errNotSerialized):
 				return n, unfit, err
 			default:
 				unfit = append(unfit, err)
@@ -281,7 +291,7 @@ func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement
 const replacedAtOnce = 4 << 20
 
 func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkpoint.Replacement, error) {
-	if q.Row { // the event is made of its value, which a list does not have
+	if q.Row || f.converts { // both need the value, which a list does not have
 		read, err := checkpoint.ReadQuarantined(ctx, f.run.Conn, f.run.slot, q.Number)
 		if err != nil {
 			return checkpoint.Replacement{}, errors.Join(errNoTranslation, err)
@@ -293,10 +303,15 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 	one := checkpoint.Replacement{Quarantined: *q, SameValue: !q.Row && f.payload == nil}
 	if q.Row {
 		err := f.remake(ctx, &one)
-		if errors.Is(err, errNoTranslation) || err != nil && (f.payload == nil || f.key == nil || f.topic == nil && q.Topic == "") {
+		if reject, ok := errors.AsType[*event.Reject](err); ok && reject.SchemaRefused && f.converts && f.run.flags.Plan {
+			err = nil // a plan registers nothing
+		}
+		if errors.Is(err, errNoTranslation) || err != nil && (f.converts || f.payload == nil || f.key == nil || f.topic == nil && q.Topic == "") {
 			return one, err
 		}
 		f.bare = f.bare || err != nil
+	} else if f.converts && f.breaksFormat(q.Value) {
+		return one, errNotSerialized
 	}
 	if f.topic != nil {
 		one.Topic = *f.topic
@@ -304,7 +319,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 	if f.key != nil {
 		one.Key, one.Partition = []byte(*f.key), sink.ByKey
 	}
-	if f.payload != nil {
+	if f.payload != nil && (!q.Row || !f.converts) {
 		one.Value = f.payload
 	}
 	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
@@ -329,7 +344,7 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 			return errors.Join(errNoTranslation, err)
 		}
 		f.remaking = &rows.Remaking{
-			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
+			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload, Convert: f.converts,
 			Parts: func(ctx context.Context, at checkpoint.Position) ([]byte, error) {
 				return checkpoint.ReadParts(ctx, r.Conn, r.slot, at)
 			},
@@ -361,12 +376,15 @@ func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 	}
 	if f.topic != nil {
 		cfg.Topic, cfg.Topics.Map, cfg.Topics.Allow = *f.topic, nil, nil
-		if was := app.Connector; was != nil {
-			defer func() { app.Connector = was }()
-			spec := *was
+	}
+	if was := app.Connector; was != nil {
+		defer func() { app.Connector = was }()
+		spec := *was
+		spec.RegistersNothing = f.run.flags.Plan && f.converts
+		if f.topic != nil {
 			spec.Router.TopicRegex, spec.Router.TopicReplace = "(?s).*", *f.topic
-			app.Connector = &spec
 		}
+		app.Connector = &spec
 	}
 	translator, err := app.NewOutbox(&cfg, f.run.Conn.Config()).Translator(ctx, f.run.Conn)
 	return translator, command.KeepExitCode(err)

@@ -174,6 +174,9 @@ func (s *Spec) writeProperties(b *bytes.Buffer, named bool) {
 		fmt.Fprintf(b, "records:\n  trace_column: %s\n", config.YAMLText(column))
 	}
 	fmt.Fprintf(b, "debezium:\n  version: %s\n", quoted(s.Version))
+	if s.ApicurioVersion != 0 {
+		fmt.Fprintf(b, "  apicurio_version: %d\n", s.ApicurioVersion)
+	}
 	if s.noContextHeaders {
 		b.WriteString("  context_headers: false\n")
 	}

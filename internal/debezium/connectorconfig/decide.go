@@ -24,6 +24,7 @@ func (r *reading) decide() {
 	}
 	r.router()
 	r.converters()
+	r.noteApicurioVersion()
 	r.prepareTables()
 	for _, s := range r.connector.order {
 		r.enter(s, r.table(s), explained(s, r.decideOne(s)))

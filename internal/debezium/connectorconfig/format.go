@@ -3,6 +3,8 @@ package connectorconfig
 import (
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/debezium/registry"
 )
 
 // Debezium Server names formats instead of converters.
@@ -92,7 +94,7 @@ func (r *reading) format(kind string) ConverterSpec {
 		}
 	}
 	if spec.Class == classApicurioAvro && !strings.EqualFold(spec.Options["apicurio.registry.headers.enabled"], "false") &&
-		!strings.HasSuffix(strings.TrimSuffix(spec.Options["apicurio.registry.url"], "/"), "/v3") && // where that is the default
+		registry.ApicurioVersion(r.opt.ApicurioVersion, spec.Options) == 2 && // it is off by default in version 3
 		strings.EqualFold(r.value(serverFormat+"header", "json"), "json") {
 		if s := r.connector.byKey[name]; s != nil {
 			r.verdicts[s] = refused("the schema id is in a header that Debezium Server converts to text, which corrupts ids of 128 and above",

@@ -23,6 +23,7 @@ type Options struct {
 	// Version of Debezium that is to be reproduced; empty: DefaultVersion, or an older one
 	// for a connector that DefaultVersion does not run.
 	Version          string
+	ApicurioVersion  int    // debezium.apicurio_version, or 0
 	NoContextHeaders bool   // leave the __debezium.context.* headers out
 	TraceColumn      string // records.trace_column
 	// ReproduceDebugText lets StringConverter write structs and bytes as Java
@@ -79,8 +80,8 @@ func Read(opt Options) (*Spec, *Report, error) {
 	r := &reading{
 		opt: opt, version: v, env: map[string]string{},
 		connector: newSettings(), worker: newSettings(), verdicts: map[*setting]verdict{},
-		spec:   &Spec{ReproduceDebugText: opt.ReproduceDebugText, noContextHeaders: opt.NoContextHeaders},
-		report: &Report{file: opt.Config},
+		spec:   &Spec{ApicurioVersion: opt.ApicurioVersion, ReproduceDebugText: opt.ReproduceDebugText, noContextHeaders: opt.NoContextHeaders},
+		report: &Report{VersionAssumed: opt.Version == "", file: opt.Config},
 	}
 	if opt.Config == "" && opt.ConfigData == nil {
 		r.report.file = opt.PropertiesName

@@ -1,15 +1,18 @@
 package connectorconfig
 
-import "strings"
+import (
+	"strings"
 
-// The converters that keep their schemas in a registry. Package registry has the same names: neither of the
-// two may import the other.
+	"github.com/walpost/walpost/internal/debezium/registry"
+)
+
+// The converters that keep their schemas in a registry.
 const (
-	classApicurioAvro  = "io.apicurio.registry.utils.converter.AvroConverter"
-	classApicurioJSON  = "io.apicurio.registry.utils.converter.ExtJsonConverter"
-	classConfluentAvro = "io.confluent.connect.avro.AvroConverter"
-	classProtobuf      = "io.confluent.connect.protobuf.ProtobufConverter"
-	classJSONSchema    = "io.confluent.connect.json.JsonSchemaConverter"
+	classApicurioAvro  = registry.ClassApicurioAvro
+	classApicurioJSON  = registry.ClassApicurioJSON
+	classConfluentAvro = registry.ClassConfluentAvro
+	classProtobuf      = registry.ClassProtobuf
+	classJSONSchema    = registry.ClassJSONSchema
 )
 
 func usesRegistry(class string) bool {

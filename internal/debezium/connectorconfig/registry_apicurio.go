@@ -1,6 +1,10 @@
 package connectorconfig
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/walpost/walpost/internal/debezium/registry"
+)
 
 // The tables follow the configuration classes of Apicurio's converters 2.6 and 3.3.
 
@@ -148,9 +152,31 @@ func withHeaders(rule optionRule) optionRule {
 	}
 }
 
-// apicurio3 reports whether the address is one for version 3 of the converters.
+// apicurio3 reports whether walpost reproduces version 3 of the option's converter.
 func (o registryOption) apicurio3() bool {
-	return strings.HasSuffix(strings.TrimSuffix(o.beside("apicurio.registry.url"), "/"), "/v3") || o.beside("apicurio.registry.url.version") != ""
+	return registry.ApicurioVersion(o.r.opt.ApicurioVersion, o.all()) == 3
+}
+
+// noteApicurioVersion reports that version 2 of the converters is assumed, if Debezium's image contains version 3.
+func (r *reading) noteApicurioVersion() {
+	assumes2 := func(c ConverterSpec) bool {
+		options := map[string]string{}
+		for name, value := range c.Options {
+			options[strings.TrimPrefix(name, delegateOption+".")] = value
+		}
+		return c.IsApicurio() && registry.ApicurioVersion(0, options) == 2
+	}
+	if r.opt.ApicurioVersion == 0 && r.version.atLeast(3, 6) && (assumes2(r.spec.Key) || assumes2(r.spec.Value)) {
+		r.enter(&setting{written: "debezium.apicurio_version", value: "2", origin: "default"}, nil, differs(Honoured,
+			"walpost assumes version 2 of Apicurio's converters",
+			"the images of Debezium 3.6 and later contain version 3, which by default writes a content id before the value",
+			"set debezium.apicurio_version to the version that Kafka Connect has, or to 2 to keep the records of a running relay"))
+	}
+}
+
+// IsApicurio reports whether the converter or its delegate is one of Apicurio's.
+func (c ConverterSpec) IsApicurio() bool {
+	return delegate(c) == classApicurioAvro || delegate(c) == classApicurioJSON
 }
 
 // inlined is the verdict on a converter that registers nested records as references.

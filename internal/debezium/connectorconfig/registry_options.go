@@ -94,8 +94,8 @@ func (o registryOption) is(values ...string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return strings.EqualFold(v, strings.TrimSpace(o.value)) })
 }
 
-// beside returns the value of another option of the same converter, or "".
-func (o registryOption) beside(name string) string {
+// all returns the options of the same converter.
+func (o registryOption) all() map[string]string {
 	in, prefix := o.r.connector, strings.TrimSuffix(o.key, o.name)
 	if o.worker {
 		in = o.r.worker
@@ -107,13 +107,19 @@ func (o registryOption) beside(name string) string {
 	case o.r.server:
 		prefixes = append(prefixes, serverFormat)
 	}
-	for _, p := range prefixes {
-		if value, ok := in.get(p + name); ok {
-			return strings.TrimSpace(value)
+	options := map[string]string{}
+	for _, p := range slices.Backward(prefixes) {
+		for key := range in.byKey {
+			if name, ok := strings.CutPrefix(key, p); ok {
+				options[name], _ = in.get(key)
+			}
 		}
 	}
-	return ""
+	return options
 }
+
+// beside returns the value of another option of the same converter, or "".
+func (o registryOption) beside(name string) string { return strings.TrimSpace(o.all()[name]) }
 
 // besideIs compares another option of the same converter with a value.
 func (o registryOption) besideIs(name, value string) bool {

@@ -137,3 +137,49 @@ func TestRegistrySecretsAreMasked(t *testing.T) {
 		t.Errorf("got %s", shown)
 	}
 }
+
+func TestApicurioVersion(t *testing.T) {
+	t.Parallel()
+	const second, third = "apicurio.registry.url=http://r/apis/registry/v2", "apicurio.registry.url=http://r/apis/registry/v3"
+	for name, test := range map[string]struct {
+		keys     map[string]string
+		debezium string
+		set      int
+		assumed  bool
+	}{
+		"unset":          {valueConverter(classApicurioAvro, second), "", 0, true},
+		"as a delegate":  {valueConverter(classBinary, delegateOption+"="+classApicurioJSON, delegateOption+"."+second), "3.7", 0, true},
+		"an older image": {valueConverter(classApicurioAvro, second), "3.5", 0, false},
+		"the URL tells":  {valueConverter(classApicurioAvro, third), "", 0, false},
+		"set":            {valueConverter(classApicurioAvro, second), "", 3, false},
+		"Confluent":      {valueConverter(classConfluentAvro, "schema.registry.url=http://r"), "", 0, false},
+	} {
+		spec, report, err := readMap(t, test.keys, func(o *Options) { o.Version, o.ApicurioVersion = test.debezium, test.set })
+		must.OK(t, err)
+		if found := entriesOf(report, "debezium.apicurio_version"); (len(found) == 1 && found[0].Severity == SeverityDiffers) != test.assumed {
+			t.Errorf("%s: %+v", name, found)
+		}
+		var converted strings.Builder
+		must.OK(t, Convert(&converted, spec, "c"))
+		if strings.Contains(converted.String(), "apicurio_version: 3\n") != (test.set == 3) {
+			t.Errorf("%s: converted to\n%s", name, &converted)
+		}
+	}
+}
+
+func TestTraceContextFormat(t *testing.T) {
+	t.Parallel()
+	for format, differs := range map[string]bool{"properties": false, "json": true} {
+		_, report, err := readMap(t, map[string]string{
+			"transforms": "trace,outbox", "transforms.trace.type": "io.debezium.transforms.tracing.ActivateTracingSpan",
+			"transforms.trace.tracing.span.context.format": format,
+		}, func(o *Options) { o.TraceColumn = "tracingspancontext" })
+		must.OK(t, err)
+		if e := entry(t, report, "transforms.trace.tracing.span.context.format"); e.Decision != Honoured {
+			t.Errorf("%s: %+v", format, e)
+		}
+		if e := entry(t, report, "transforms.trace.type"); (e.Severity == SeverityDiffers) != differs {
+			t.Errorf("%s: %+v", format, e)
+		}
+	}
+}

@@ -64,6 +64,8 @@ func (e *Entry) NeedsAttention() bool {
 type Report struct {
 	Version string // of Debezium that is reproduced
 	Entries []Entry
+	// VersionAssumed says that neither an option nor Kafka Connect has named Version.
+	VersionAssumed bool
 	// Unresolved counts the settings whose references Options.Lenient has left as they are.
 	Unresolved int
 

@@ -82,6 +82,7 @@ type Spec struct {
 	Router             router.Options // without the converters, RunID and DatabaseName
 	Modes              column.Modes
 	Version            string // emulated: see debezium.version
+	ApicurioVersion    int    // debezium.apicurio_version, or 0
 	// ReproduceDebugText allows StringConverter on what it prints as Java's debug
 	// text: bytea, and structs.
 	ReproduceDebugText bool

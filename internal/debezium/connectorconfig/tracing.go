@@ -13,6 +13,10 @@ const debeziumTraces = "Debezium adds traceparent and tracestate if OpenTelemetr
 func (r *reading) decideTracing(prefix string) verdict {
 	r.report.tracing = true
 	column := cmp.Or(strings.TrimSpace(r.value(prefix+"tracing.span.context.field", "")), config.UsualTraceColumn)
+	if r.is(prefix+"tracing.span.context.format", "", "json") {
+		return differs(Ignored, "tracing.span.context.format=json is not supported, so such a column produces no tracing headers", debeziumTraces,
+			"if consumers read them, write the column in the properties format, and set records.trace_column to "+column)
+	}
 	switch r.opt.TraceColumn {
 	case "":
 		return differs(Ignored, "no tracing headers are added", debeziumTraces, "if consumers read them, set records.trace_column to "+column)

@@ -40,6 +40,9 @@ type Options struct {
 
 // Expander expands payloads. It is not safe for concurrent use.
 type Expander struct {
+	// Narrow makes Expand use MergeMembers. It is for a payload whose merged schema was refused.
+	Narrow bool
+
 	opt    Options
 	infer  inference
 	root   string
@@ -106,13 +109,17 @@ var (
 	errMismatch = errors.New("a value does not match its inferred schema")
 )
 
+// ErrMembersLost accompanies an expanded payload that lacks nested members of an array's later elements. It may be
+// returned only for the first payload of a shape.
+var ErrMembersLost = errors.New("the elements of an array differ in their nested members, and cannot be given a merged schema")
+
 // Expand expands a payload's text. When the outcome is not Expanded, err says
 // why, in the words of a warning: it is no failure of Expand. Kept comes with
 // neither schema nor value; the schema of Replaced can be nil, which is Connect's
 // "no schema". The value points into the text and into the Expander: it is valid
 // until the next call.
 func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.Value, outcome Outcome, err error) {
-	if !e.scanner.scan(text) {
+	if e.Narrow || !e.scanner.scan(text) {
 		return e.parse(text, nil)
 	}
 	seen, ok := e.seen[string(e.scanner.signature)]
@@ -168,7 +175,7 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 		e.seen[string(signature)] = seenShape{r.form, kafkaconnect.ValueCost + 2*e.infer.longest}
 		e.infer.held += len(signature) + entryBytes
 	}
-	return s, r.value, Expanded, nil
+	return s, r.value, Expanded, r.warning
 }
 
 // result is what one pass over a document produces.
@@ -176,6 +183,7 @@ type result struct {
 	form     *shape
 	value    kafkaconnect.Value
 	err      error
+	warning  error
 	fallback bool // a smaller document with the same signature may get another form
 }
 
@@ -185,13 +193,23 @@ func (r *result) misfits() bool { return errors.Is(r.err, errRoot) || errors.Is(
 // expandTree expands a parsed document. MergeNested is a second pass, for documents in which
 // MergeMembers had a choice. If it fails, the first result stands, and so remains publishable.
 func (e *Expander) expandTree(root *node) result {
-	if e.opt.Merging != MergeNested {
-		return e.pass(root, e.opt.Merging, failPayload)
+	switch merging := e.opt.Merging; {
+	case e.Narrow:
+		return e.pass(root, MergeMembers, failPayload)
+	case merging == MergeMembers, merging == MergeAll, merging == MergeNone:
+		return e.pass(root, merging, failPayload)
 	}
 	parsed := e.infer.budget
 	narrow := e.pass(root, MergeMembers, failPayload)
 	if !e.infer.narrowed || narrow.err != nil && !narrow.misfits() {
 		return narrow
+	}
+	if e.opt.Merging == MergeMembersAndReport && narrow.err != nil {
+		return narrow
+	}
+	if e.opt.Merging != MergeNested && narrow.err == nil {
+		e.infer.budget = parsed
+		return e.widen(root, narrow)
 	}
 	conflicts := dropMember
 	if narrow.err != nil {
@@ -209,6 +227,21 @@ func (e *Expander) expandTree(root *node) result {
 		return narrow
 	}
 	return wide
+}
+
+// widen returns the result of MergeNested if that adds members and may be used, and otherwise narrow.
+func (e *Expander) widen(root *node, narrow result) result {
+	wide := e.pass(root, MergeNested, failPayload)
+	added := countValues(&wide.value) - countValues(&narrow.value)
+	switch {
+	case wide.err == nil && added == 0:
+		return narrow
+	case wide.err == nil && added <= maxScanValues && e.opt.Merging == MergeUnlessConflict:
+		return wide
+	}
+	narrow.warning = ErrMembersLost
+	narrow.fallback = e.opt.Merging == MergeUnlessConflict && (wide.err == nil || errors.Is(wide.err, kafkaconnect.ErrTooLarge))
+	return narrow
 }
 
 // pass infers a document's shape and builds its value.

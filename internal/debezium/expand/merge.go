@@ -19,6 +19,11 @@ const (
 	MergeAll
 	// MergeNone gives objects the schema of the last one, as Debezium does up to 2.3.3.
 	MergeNone
+	// MergeUnlessConflict is MergeNested for a schema that consumers see. It has the result of MergeMembers where
+	// nested members conflict, or none would be added.
+	MergeUnlessConflict
+	// MergeMembersAndReport is MergeMembers that reports the nested members which it leaves out.
+	MergeMembersAndReport
 )
 
 // onConflict is the treatment of a member whose shapes disagree.

@@ -1,6 +1,7 @@
 package expand
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -18,6 +19,33 @@ func published(t *testing.T, e *Expander, payload string) string {
 	out, _, err := plain(t).Convert(nil, s, v)
 	must.OK(t, err)
 	return string(out)
+}
+
+func TestMergingWithSchema(t *testing.T) {
+	t.Parallel()
+	const later, narrow = `[{"a":{}},{"a":{"x":1}}]`, `[{"a":{}},{"a":{}}]`
+	for _, test := range []struct {
+		merging     Merging
+		array, want string
+		warns       bool
+	}{
+		{MergeUnlessConflict, later, `[{"a":{"x":null}},{"a":{"x":1}}]`, false},
+		{MergeUnlessConflict, `[{"a":{}},{"a":{"x":1,"y":1}},{"a":{"x":"s"}}]`, `[{"a":{}},{"a":{}},{"a":{}}]`, true},
+		{MergeMembersAndReport, later, narrow, true},
+		{MergeMembersAndReport, `[{"a":{"x":1}},{"a":{}}]`, `[{"a":{"x":1}},{"a":{"x":null}}]`, false},
+	} {
+		for _, keepMisfit := range []bool{false, true} {
+			e, err := New(Options{Merging: test.merging, KeepMisfit: keepMisfit})
+			must.OK(t, err)
+			payload := `{"items":` + test.array + `}`
+			if _, _, _, err := e.Expand([]byte(payload)); errors.Is(err, ErrMembersLost) != test.warns {
+				t.Errorf("%d, %s: %v", test.merging, test.array, err)
+			}
+			if got := published(t, e, payload); got != `{"items":`+test.want+`}` {
+				t.Errorf("%d, %s: got %s", test.merging, test.array, got)
+			}
+		}
+	}
 }
 
 func TestMerging(t *testing.T) {

@@ -96,7 +96,7 @@ func newBinary(class string, role Role, options map[string]string, o Options) (C
 // registeredBinary is a binary whose delegate needs the topic.
 type registeredBinary struct {
 	binary
-	registered Registered
+	Registered
 }
 
 var _ Registered = registeredBinary{}
@@ -106,11 +106,13 @@ func (c registeredBinary) Check(s *Schema) error {
 	if s.Type == Bytes {
 		return nil
 	}
-	return c.registered.Check(s)
+	return c.Registered.Check(s)
 }
 
-// Topic implements Registered.
-func (c registeredBinary) Topic(name string) { c.registered.Topic(name) }
+// Convert implements Converter.
+func (c registeredBinary) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
+	return c.binary.Convert(dst, s, v)
+}
 
 // Headers implements Registered: the class does not hand them to its delegate.
 func (registeredBinary) Headers() []Header { return nil }

@@ -9,8 +9,10 @@ type Error struct {
 	Refused bool
 	// Passing says that something outside does not answer now, so that the same
 	// value may do later.
-	Passing  bool
-	HintText string
+	Passing bool
+	// SchemaRefused says that a registry has refused the value's subject or schema.
+	SchemaRefused bool
+	HintText      string
 }
 
 // Error names the converter and the problem.

@@ -1,6 +1,7 @@
 package kafkaconnect
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,6 +39,10 @@ type Options struct {
 	// JavaVersion is the major version of the Java whose number text is printed;
 	// 0 is DefaultJavaVersion.
 	JavaVersion int
+	// ApicurioVersion is the major version of Apicurio's converters; 0 infers it from their options.
+	ApicurioVersion int
+	// Caller is read at each request to a schema registry. It may be nil.
+	Caller *Caller
 	// Other makes the converters of classes that this package does not have; it may be
 	// nil, and gives nil for those that it does not know either.
 	Other func(class string, role Role, options map[string]string, o Options) (Converter, error)
@@ -46,6 +51,13 @@ type Options struct {
 	Inner bool
 	// Limit is that of a Budget. JSON, whose escapes multiply a text, stops at MaxRecord(Limit).
 	Limit int64
+}
+
+// Caller is the party that waits for a converter's requests. Either field may be nil.
+type Caller struct {
+	Context context.Context
+	// OnSlow is called when a response is overdue, and the function that it returns when that wait is over.
+	OnSlow func(why error) (over func())
 }
 
 // The classes that New knows.

@@ -1,5 +1,7 @@
 package kafkaconnect
 
+import "github.com/walpost/walpost/internal/kafka/codec"
+
 // Type of a Schema, by the names of Kafka Connect.
 type Type uint8
 
@@ -88,6 +90,10 @@ type Registered interface {
 	// Headers are those that the last call of Convert adds to the record. They are
 	// valid until the next.
 	Headers() []Header
+	// SchemaID says where the schema's id is written.
+	SchemaID() codec.SchemaID
+	// Registers reports whether the options make it register a schema that the registry lacks.
+	Registers() bool
 }
 
 // WritesSchema reports whether a converter writes schemas into records or registers them.

@@ -36,17 +36,23 @@ func (a *associations) subject(topic string, now func() time.Time) (string, erro
 		Subject string `json:"subject"`
 	}
 	path := "associations/resources/" + url.PathEscape(cmp.Or(a.cluster, "-")) + "/" + url.PathEscape(topic) + "?resourceType=topic&associationType=" + a.part
-	if err := a.client.askOptional(path, &found); err != nil {
+	var err error
+	if a.required {
+		_, err = a.client.ask(http.MethodGet, path, "", &found)
+	} else {
+		err = a.client.askOptional(path, &found)
+	}
+	if err != nil {
 		return "", err
 	}
 	name := ""
 	switch {
 	case len(found) > 1:
-		return "", &refusal{http.StatusConflict, "the topic is associated with several subjects"}
+		return "", &refusal{status: http.StatusConflict, message: "the topic is associated with several subjects"}
 	case len(found) == 1:
 		name = found[0].Subject
 	case a.required:
-		return "", &refusal{http.StatusNotFound, "the topic is associated with no subject, and subject.name.strategy.fallback.type is NONE"}
+		return "", &refusal{status: http.StatusNotFound, message: "the topic is associated with no subject, and subject.name.strategy.fallback.type is NONE"}
 	}
 	if len(a.subjects) >= maxAssociations {
 		clear(a.subjects)

@@ -9,10 +9,19 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
-// patience with a registry, for which the whole stream waits.
-const patience = 5 * time.Second
+const (
+	// patience is how long a request may take, as in Confluent's client. The whole stream waits meanwhile.
+	patience = time.Minute
+	// overdue is when a wait is reported, and the next address is asked too.
+	overdue = 5 * time.Second
+)
+
+// errOverdue is what a caller is told while it waits.
+var errOverdue = fmt.Errorf("no response for %s", overdue)
 
 // maxAnswer bounds what is read of a registry's answer.
 const maxAnswer = 1 << 20
@@ -23,13 +32,26 @@ var errNoNumber = errors.New("the registry's response contains no schema id")
 // errNotImplemented is the status 501.
 var errNotImplemented = errors.New("the registry returned HTTP 501")
 
-// refusal is a registry's answer that will be the same next time.
+// refusal is a response that rejects a request.
 type refusal struct {
 	status  int
 	message string
+	// outage says that it concerns the login or the route, and so every schema. Otherwise it will be the same next time.
+	outage bool
 }
 
 func (e *refusal) Error() string { return e.message }
+
+// isOutage reports whether a refusal is of the login, or comes from a proxy. Registries put an error_code in their own errors.
+func isOutage(status int, hasErrorCode bool) bool {
+	switch status {
+	case http.StatusUnauthorized, http.StatusProxyAuthRequired:
+		return true
+	case http.StatusForbidden, http.StatusNotFound:
+		return !hasErrorCode
+	}
+	return status < http.StatusBadRequest && !hasErrorCode
+}
 
 // refused says whether a status is an answer to the question, not a passing fault.
 func refused(status int) bool {
@@ -42,17 +64,14 @@ type client struct {
 	bases      []string // each ends with a slash
 	user, pass string
 	token      string
-	headers    []string // names and values
+	headers    []string             // names and values
+	caller     *kafkaconnect.Caller // may be nil
 }
 
 func (c *client) ask(method, path, body string, into any, headers ...string) (text []byte, err error) {
-	for _, base := range c.bases {
-		text, err = c.one(method, base+path, body, headers)
-		var no *refusal
-		if err == nil || errors.As(err, &no) {
-			break
-		}
-	}
+	text, err = c.askAll(func(ctx context.Context, base string) ([]byte, error) {
+		return c.one(ctx, method, base+path, body, headers)
+	})
 	if err != nil || into == nil {
 		return text, err
 	}
@@ -63,7 +82,7 @@ func (c *client) ask(method, path, body string, into any, headers ...string) (te
 }
 
 // askOptional gets a resource that not every registry has, or shows to every account.
-// A refusal or an answer of another shape leaves into empty; an outage is an error.
+// Any refusal, also a proxy's, or an answer of another shape leaves into empty. Other failures are errors.
 func (c *client) askOptional(path string, into any) error {
 	text, err := c.ask(http.MethodGet, path, "", nil)
 	if _, no := errors.AsType[*refusal](err); no || errors.Is(err, errNotImplemented) {
@@ -75,9 +94,7 @@ func (c *client) askOptional(path string, into any) error {
 	return err
 }
 
-func (c *client) one(method, address, body string, headers []string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
+func (c *client) one(ctx context.Context, method, address, body string, headers []string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -108,12 +125,15 @@ func (c *client) one(method, address, body string, headers []string) ([]byte, er
 	if err != nil || good {
 		return text, err
 	}
-	var said struct{ Message string }
+	var said struct {
+		Message string
+		Code    json.RawMessage `json:"error_code"`
+	}
 	if json.Unmarshal(text, &said) != nil || said.Message == "" {
 		said.Message = answer.Status
 	}
 	if refused(answer.StatusCode) {
-		return nil, &refusal{answer.StatusCode, said.Message}
+		return nil, &refusal{status: answer.StatusCode, message: said.Message, outage: isOutage(answer.StatusCode, said.Code != nil)}
 	}
 	if answer.StatusCode == http.StatusNotImplemented {
 		return nil, fmt.Errorf("%w: %s", errNotImplemented, said.Message)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
@@ -66,5 +67,6 @@ func TestSilentTokenEndpoint(t *testing.T) {
 		if _, err := c.ask(http.MethodGet, "", "", nil); err == nil {
 			t.Error("there is an answer")
 		}
+		time.Sleep(patience) // the request for the token ends by itself
 	})
 }

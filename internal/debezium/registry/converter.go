@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // The classes that New knows.
@@ -73,6 +75,7 @@ type converter struct {
 	json       *jsonSchemas // JSON Schema in place of Avro; nil: it is not
 	idSize     int          // bytes of the number before the value; 0: it is in a header
 	idHeader   string
+	registers  bool          // the options say so, whatever NewReadOnly makes of them
 	newest     bool          // write with the newest version, not with ours
 	strict     bool          // the newest version has to be compatible with ours
 	refresh    time.Duration // of what the registry answered; 0: never
@@ -128,6 +131,20 @@ func (c *converter) Topic(name string) { c.topic = name }
 
 // Headers implements kafkaconnect.Registered.
 func (c *converter) Headers() []kafkaconnect.Header { return c.headers }
+
+// Registers implements kafkaconnect.Registered.
+func (c *converter) Registers() bool { return c.registers }
+
+// SchemaID implements kafkaconnect.Registered.
+func (c *converter) SchemaID() codec.SchemaID {
+	switch {
+	case c.extended:
+		return codec.SchemaID{JSON: true}
+	case c.idSize > 0:
+		return codec.SchemaID{Prefix: 1 + c.idSize}
+	}
+	return codec.SchemaID{Header: c.idHeader}
+}
 
 // Convert implements kafkaconnect.Converter.
 func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, bool, error) {
@@ -346,6 +363,9 @@ func (c *converter) number(known *schema) (*written, error) {
 		err = errNoNumber
 	}
 	if err != nil {
+		if c.associations != nil { // the same fault may have hidden the topic's association
+			delete(c.associations.subjects, c.topic)
+		}
 		return nil, c.answer(at, err)
 	}
 	switch {
@@ -426,12 +446,17 @@ func (c *converter) answer(at subject, err error) error {
 		e.Refused, e.HintText = true, ruleHint
 	case !errors.As(err, &refusal):
 		e.Passing, e.HintText = true, "check that the schema registry is running and reachable; walpost retries automatically"
+	case refusal.outage:
+		e.Passing = true
+		e.Problem += fmt.Sprintf(" (HTTP %d)", refusal.status)
+		e.HintText = "check the schema registry's credentials and address, and any proxy before it; walpost retries automatically, but reads changed options only at startup"
 	case refusal.status == 404:
 		e.HintText = "register the schema, or switch automatic registration on"
-	case refusal.status == 401, refusal.status == 403, refusal.status == 407:
-		e.HintText = "check the credentials of the schema registry"
+	case refusal.status == 403:
+		e.HintText = "give walpost's account access to this subject"
 	default:
 		e.HintText = "check why the registry rejected the schema; the usual cause is its compatibility rule"
 	}
+	e.SchemaRefused = refusal != nil && !refusal.outage
 	return e
 }

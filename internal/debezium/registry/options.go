@@ -32,14 +32,14 @@ func New(class string, role kafkaconnect.Role, options map[string]string, o kafk
 		c.extended = class == ClassApicurioJSON
 		c.dialect.space = r.text("avro.namespace")
 		c.dialect.letters = true
-		c.apicurio(r, !o.Inner)
+		c.apicurio(r, o)
 	case ClassConfluentAvro, ClassProtobuf:
 		c.dialect.optional = class == ClassProtobuf && r.flag("optional.for.nullables", false)
 		c.confluent, c.proto = true, class == ClassProtobuf
-		c.schemaRegistry(r)
+		c.schemaRegistry(r, o.Caller)
 	case ClassJSONSchema:
 		c.confluent = true
-		c.schemaRegistry(r)
+		c.schemaRegistry(r, o.Caller)
 		if err := c.jsonSchema(r, o); err != nil {
 			return nil, err
 		}

@@ -7,25 +7,27 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
 const apicurioPrefix = "apicurio.registry."
 
 // apicurio reads the options of Apicurio's converters, versions 2 and 3.
-func (c *converter) apicurio(r *reader, headers bool) {
+func (c *converter) apicurio(r *reader, o kafkaconnect.Options) {
 	const own = apicurioPrefix
 	base := strings.TrimSuffix(r.text(own+"url"), "/")
 	if base == "" {
 		r.fail(own+"url", "", errors.New("no registry URL is set"), "set it to the address of the schema registry")
 	}
 	// A registry of version 3 also serves the API of version 2.
-	base, third := strings.CutSuffix(base, "/apis/registry/v3")
-	if third || !strings.Contains(base, "/apis/") {
+	base, hasV3 := strings.CutSuffix(base, "/apis/registry/v3")
+	if hasV3 || !strings.Contains(base, "/apis/") {
 		base += "/apis/registry/v2"
 	}
-	third = third || r.onlyThird()
+	third := ApicurioVersion(o.ApicurioVersion, r.options) == 3
 	a := &apicurio{
-		client:   client{bases: []string{base + "/"}},
+		client:   client{bases: []string{base + "/"}, caller: o.Caller},
 		register: r.flag(own+"auto-register", false), ifExists: strings.ToUpper(r.text(own + "auto-register.if-exists")),
 		canonical: r.flag(own+"canonicalize", false), contentID: third,
 	}
@@ -41,6 +43,7 @@ func (c *converter) apicurio(r *reader, headers bool) {
 	}
 	r.apicurioAccess(&a.client)
 	c.store = a
+	c.registers = a.register && strings.HasSuffix(a.ifExists, "UPDATE") // the other modes add no version
 	if c.newest = r.flag(own+"find-latest", false) && !a.register; c.newest {
 		c.refresh = cmp.Or(r.period(own+"check-period-ms", time.Millisecond), 30*time.Second)
 		if !r.flag(own+"cache-latest", true) {
@@ -64,7 +67,7 @@ func (c *converter) apicurio(r *reader, headers bool) {
 	four := r.flag(own+"as-confluent", false) || third && handler == "" ||
 		strings.HasSuffix(handler, "4ByteIdHandler") || strings.HasSuffix(handler, ".OptimisticFallbackIdHandler")
 	switch {
-	case r.flag(own+"headers.enabled", !third) && headers: // in a header, whatever the handler
+	case r.flag(own+"headers.enabled", !third) && !o.Inner: // in a header, whatever the handler
 	case four:
 		c.idSize = 4
 	default:
@@ -72,13 +75,22 @@ func (c *converter) apicurio(r *reader, headers bool) {
 	}
 }
 
+// ApicurioVersion returns the major version of Apicurio's converters: the configured one, or if that is 0, the one
+// that a converter's options suggest.
+func ApicurioVersion(configured int, options map[string]string) int {
+	if configured == 0 && (&reader{options: options}).onlyThird() {
+		return 3
+	}
+	return cmp.Or(configured, 2)
+}
+
 // onlyThird reports whether the options are for version 3 of the converters, whose
 // defaults differ: some exist only there, and none exists only in version 2.
 func (r *reader) onlyThird() bool {
-	if r.text(apicurioPrefix+"url.version") != "" {
+	const own = apicurioPrefix
+	if r.text(own+"url.version") != "" || strings.HasSuffix(strings.TrimSuffix(r.text(own+"url"), "/"), "/apis/registry/v3") {
 		return true
 	}
-	const own = apicurioPrefix
 	handler, ifExists := r.text(own+"id-handler"), r.text(own+"auto-register.if-exists")
 	secondHandler := strings.HasSuffix(handler, ".Legacy4ByteIdHandler") || strings.HasSuffix(handler, ".DefaultIdHandler")
 	secondMode := strings.HasPrefix(ifExists, "RETURN") || ifExists == "UPDATE"

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
 // schemaRegistry reads the options that Confluent's converters share.
-func (c *converter) schemaRegistry(r *reader) {
+func (c *converter) schemaRegistry(r *reader, caller *kafkaconnect.Caller) {
 	s := &confluent{
+		client:   client{caller: caller},
 		register: r.flag("auto.register.schemas", true), normalize: r.flag("normalize.schemas", false),
 		propagateTags: r.flag("propagate.schema.tags", false), rules: r.ruleOptions(),
 	}
@@ -21,6 +24,7 @@ func (c *converter) schemaRegistry(r *reader) {
 	}
 	r.confluentAccess(&s.client)
 	c.store, c.idSize = s, 4
+	c.registers = s.register
 	if c.newest = r.flag("use.latest.version", false) && !s.register; c.newest {
 		c.refresh = r.period("latest.cache.ttl.sec", time.Second)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -185,6 +186,27 @@ func TestBadKeyIsNotShown(t *testing.T) {
 		options := map[string]string{apicurioPrefix + "url": "http://127.0.0.1:1", apicurioPrefix + "tls.client-key": key}
 		if _, err := New(ClassApicurioAvro, kafkaconnect.RoleValue, options, kafkaconnect.Options{}); err == nil || strings.Contains(err.Error(), "swordfish") {
 			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestConfiguredApicurioVersion(t *testing.T) {
+	const url = "apicurio.registry.url"
+	header, prefix := codec.SchemaID{Header: "apicurio.value.globalId"}, codec.SchemaID{Prefix: 5}
+	for _, test := range []struct {
+		version int
+		options map[string]string
+		want    codec.SchemaID
+	}{
+		{0, map[string]string{url: "http://r/apis/registry/v2"}, header},
+		{3, map[string]string{url: "http://r/apis/registry/v2"}, prefix},
+		{3, map[string]string{url: "http://r/apis/registry/v2", "apicurio.registry.as-confluent": "true"}, prefix},
+		{0, map[string]string{url: "http://r/apis/registry/v3/"}, prefix},
+		{2, map[string]string{url: "http://r/apis/registry/v3"}, header},
+	} {
+		c := start(t, ClassApicurioAvro, kafkaconnect.RoleValue, test.options, kafkaconnect.Options{ApicurioVersion: test.version})
+		if got, content := c.SchemaID(), c.(*converter).store.(*apicurio).contentID; got != test.want || content != (got == prefix) {
+			t.Errorf("version %d, %v: %+v, content id %t", test.version, test.options, got, content)
 		}
 	}
 }

@@ -55,14 +55,15 @@ func Probe(of kafkaconnect.Converter) []Probed {
 		}
 		address.User = nil
 		p.Address, p.Registers = address.String(), registers
-		asked.Go(func() { p.judge(&via, base+path, option) })
+		asked.Go(func() { p.judge(via, base, path, option) })
 	}
 	asked.Wait()
 	return list
 }
 
-func (p *Probed) judge(via *client, address, option string) {
-	text, err := via.one(http.MethodGet, address, "", nil)
+func (p *Probed) judge(via client, base, path, option string) {
+	via.bases = []string{base}
+	text, err := via.ask(http.MethodGet, path, "", nil)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // without the URL and its user
 	}

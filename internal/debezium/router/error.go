@@ -31,3 +31,9 @@ func passing(err error) bool {
 	e, ok := errors.AsType[*kafkaconnect.Error](err)
 	return ok && e.Passing
 }
+
+// isSchemaRefused reports whether a registry has refused a record's subject or schema.
+func isSchemaRefused(err error) bool {
+	e, ok := errors.AsType[*kafkaconnect.Error](err)
+	return ok && e.SchemaRefused
+}

@@ -117,6 +117,7 @@ func (r *Router) Message(c *decoder.Change, rec *sink.Record) (made bool, err er
 func (m *messages) failed(c *decoder.Change, err error) error {
 	reject := m.reject(c, err.Error(), problem.HintOr(err, "set message.prefix.exclude.list to .*"))
 	reject.Passing = passing(err)
+	reject.SchemaRefused = isSchemaRefused(err)
 	return reject
 }
 

@@ -136,7 +136,7 @@ func (p *Plan) Columns() route.Columns {
 		}
 		return p.fields[i].column.Name
 	}
-	return route.Columns{ID: name(p.id), AggregateType: name(p.route), AggregateID: name(p.key)}
+	return route.Columns{ID: name(p.id), AggregateType: name(p.route), AggregateID: name(p.key), Payload: name(p.payload)}
 }
 
 // PartitionColumn names the column that gives a record's partition, or is empty.

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 )
@@ -59,6 +60,8 @@ func (away) Convert(dst []byte, _ *kafkaconnect.Schema, _ kafkaconnect.Value) ([
 	return dst, false, &kafkaconnect.Error{Converter: "AvroConverter", Problem: "no answer", Passing: true}
 }
 func (away) Check(*kafkaconnect.Schema) error { return nil }
+func (away) Registers() bool                  { return true }
+func (away) SchemaID() codec.SchemaID         { return codec.SchemaID{} }
 func (away) Topic(string)                     {}
 func (away) Headers() []kafkaconnect.Header   { return nil }
 
@@ -121,6 +124,7 @@ func TestPlace(t *testing.T) {
 		if !ok || topic != rec.Topic || !cmp.Equal(key, rec.Key) {
 			t.Errorf("%s: topic %q, key %q, %t; the record has %q, %q", name, topic, key, ok, rec.Topic, rec.Key)
 		}
+		test.want.Payload = "payload"
 		if diff := cmp.Diff(test.want, b.plan.Columns()); diff != "" {
 			t.Errorf("%s: columns (-want +got):\n%s", name, diff)
 		}

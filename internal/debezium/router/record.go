@@ -59,8 +59,25 @@ func (p *Plan) check(c *decoder.Change) error {
 	return nil
 }
 
-// publish makes the record of c.New; old is the tuple before a change of the key.
+// publish makes the record of c.New; old is the tuple before a change of the key. If a converter or a registry refuses
+// the merged schema of a payload's arrays, the payload gets the narrower one, as in some runs of Debezium.
 func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
+	outcome, refused := p.build(c, old, rec)
+	expander := p.router.expander
+	if refused == nil || expander == nil || event.IsRegistryAway(refused) || p.router.merging() != expand.MergeUnlessConflict {
+		return outcome, refused
+	}
+	expander.Narrow = true
+	defer func() { expander.Narrow = false }()
+	outcome, err := p.build(c, old, rec)
+	if err == nil {
+		p.warnOnce(&p.lossWarned, membersLost, refused)
+	}
+	return outcome, err
+}
+
+// build is one attempt of publish.
+func (p *Plan) build(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
 	p.reset(rec)
 	front := &p.fronts[0]
 	if old != nil {
@@ -325,7 +342,7 @@ func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.
 		return s, v, nil
 	}
 	if s.Type != kafkaconnect.String {
-		p.warnExpansion("payload is not a string and is not expanded", nil)
+		p.warnOnce(&p.expansionWarned, "payload is not a string and is not expanded", nil)
 		return s, v, nil
 	}
 	schema, value, outcome, err := p.router.expander.Expand(v.Bytes)
@@ -339,17 +356,22 @@ func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.
 		schema, value = s, v
 	}
 	if outcome != expand.Expanded {
-		p.warnExpansion("payload is not expanded", err)
+		p.warnOnce(&p.expansionWarned, "payload is not expanded", err)
+	} else if err != nil {
+		p.warnOnce(&p.lossWarned, membersLost, err)
 	}
 	return schema, value, nil
 }
 
-func (p *Plan) warnExpansion(message string, err error) {
+const membersLost = "payload is published without the nested members that only later elements of an array have"
+
+// warnOnce logs a warning about the current event, or a debug message if warned is set, and sets it.
+func (p *Plan) warnOnce(warned *bool, message string, err error) {
 	log := p.router.log.Warn
-	if p.expansionWarned {
+	if *warned {
 		log = p.router.log.Debug
 	}
-	p.expansionWarned = true
+	*warned = true
 	log(message, zap.String("table", p.table), zap.ByteString("event_id", p.eventID), zap.Error(err))
 }
 
@@ -391,6 +413,7 @@ func (p *Plan) failed(c *decoder.Change, column string, err error) error {
 	reject := p.reject(c, column, err.Error(), "correct the row")
 	reject.Fix = problem.RemedyOf(err)
 	reject.Passing, reject.TooLarge = passing(err), errors.Is(err, kafkaconnect.ErrTooLarge)
+	reject.SchemaRefused = isSchemaRefused(err)
 	return reject
 }
 

@@ -375,7 +375,7 @@ func TestIrregularPayloadsByRelease(t *testing.T) {
 		payload, want string
 	}{
 		{[3]int{2, 5, 4}, jsonValue, nested, `[{"attrs":{"size":null}},{"attrs":{"size":"x"}}]`},
-		{[3]int{3, 7, 1}, jsonSchema, nested, `[{"attrs":{}},{"attrs":{}}]`},
+		{[3]int{3, 7, 1}, jsonSchema, nested, `[{"attrs":{"size":null}},{"attrs":{"size":"x"}}]`},
 		{[3]int{3, 8, 0}, jsonSchema, nested, `[{"attrs":{"size":null}},{"attrs":{"size":"x"}}]`},
 		{[3]int{3, 7, 1}, jsonValue, prices, `[{\"price\":10},{\"price\":9.99}]`},
 		{[3]int{3, 7, 0}, jsonSchema, `[]`, `{"schema":null,`},

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -130,16 +131,19 @@ func New(o Options) (*Router, error) {
 	return r, err
 }
 
-// merging returns how the elements of expanded arrays are merged. Before 3.8, nested members are added
-// only where nothing can refuse the wider schema, as a registry or a versioned envelope could.
+// merging returns how the elements of expanded arrays are merged. Before 3.8, no nested members are added
+// to a schema that is fixed, because it is only looked up or belongs to a versioned envelope.
 func (r *Router) merging() expand.Merging {
+	registered, hasRegistry := r.opt.Value.(kafkaconnect.Registered)
 	switch o := &r.opt; {
 	case o.before(2, 3, 4):
 		return expand.MergeNone
 	case !o.before(3, 8):
 		return expand.MergeAll
-	case kafkaconnect.WritesSchema(o.Value), r.enveloped && o.FieldEventSchemaVersion != "":
-		return expand.MergeMembers
+	case hasRegistry && !registered.Registers(), r.enveloped && o.FieldEventSchemaVersion != "":
+		return expand.MergeMembersAndReport
+	case kafkaconnect.WritesSchema(o.Value):
+		return expand.MergeUnlessConflict
 	}
 	return expand.MergeNested
 }
@@ -235,6 +239,17 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 		list = append(list, sink.Header{Name: "__debezium.context." + h.name, Value: value})
 	}
 	return list, nil
+}
+
+// SchemaIDs returns where the converters put a schema registry's ids.
+func (r *Router) SchemaIDs() (ids codec.SchemaIDs) {
+	if c, ok := r.opt.Key.(kafkaconnect.Registered); ok {
+		ids.Key = c.SchemaID()
+	}
+	if c, ok := r.opt.Value.(kafkaconnect.Registered); ok {
+		ids.Value = c.SchemaID()
+	}
+	return ids
 }
 
 // address tells the converters with a schema registry where the next record goes.

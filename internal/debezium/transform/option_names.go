@@ -29,7 +29,7 @@ var optionNames = map[string]string{
 	"ExtractSchemaToNewRecord":  "",
 	"PartitionRouting":          "partition.payload.fields partition.topic.num partition.hash.function",
 	"SchemaChangeEventFilter":   "schema.change.event.exclude.list",
-	"ActivateTracingSpan":       "tracing.span.context.field tracing.operation.name tracing.with.context.field.only",
+	"ActivateTracingSpan":       "tracing.span.context.field tracing.span.context.format tracing.operation.name tracing.with.context.field.only",
 
 	"TopicNameMatches":  "pattern",
 	"HasHeaderKey":      "name",

@@ -49,7 +49,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 	var kafkaReport, registryReport health.CheckReport
 	postgres.Go(func() { db.gather(ctx) })
 	if opt.Connector != nil {
-		others.Go(func() { registryReport = health.CheckRegistries(probeRegistries(opt.Connector)) })
+		others.Go(func() { registryReport = health.CheckRegistries(probeRegistries(ctx, opt.Connector)) })
 	}
 	if kafka != nil {
 		cluster := kafka.Inspect(ctx, func() kafkafacts.Wanted {
@@ -71,10 +71,11 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 	return health.JoinChecks(health.CheckPostgres(db.facts), kafkaReport, registryReport), nil
 }
 
-func probeRegistries(connector *debezium.Options) []health.CheckRegistryFacts {
+func probeRegistries(ctx context.Context, connector *debezium.Options) []health.CheckRegistryFacts {
+	options := kafkaconnect.Options{JavaVersion: connector.JavaVersion, Caller: &kafkaconnect.Caller{Context: ctx}}
 	var key, value []health.CheckRegistryFacts
 	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []health.CheckRegistryFacts) {
-		converter, err := registry.New(spec.Class, role, spec.Options, kafkaconnect.Options{JavaVersion: connector.JavaVersion})
+		converter, err := registry.New(spec.Class, role, spec.Options, options)
 		if err != nil {
 			return []health.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
 		}

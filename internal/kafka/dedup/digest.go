@@ -62,6 +62,7 @@ type Digest [16]byte
 type Hasher struct {
 	hash    hash.Hash
 	scratch []byte
+	headers []codec.Header
 }
 
 // NewHasher returns a Hasher.

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Index counts the copies of events by their digest. Len and Has treat a nil Index as empty.
@@ -15,6 +17,9 @@ type Index struct {
 	epoch   int64 // of the stamps, in Unix milliseconds
 	// untraced reports that some copies were added by their digest without trace headers.
 	untraced bool
+	// aliases has the digests of copies by their digests without schemaIDs. A copy is counted under the former alone.
+	aliases   map[Digest]Digest
+	schemaIDs codec.SchemaIDs
 }
 
 // stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
@@ -27,7 +32,7 @@ const ownStamp stamp = math.MaxUint32
 func NewIndex() *Index {
 	return &Index{
 		newest: make(map[Digest]stamp), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
-		epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
+		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
 	}
 }
 
@@ -60,11 +65,19 @@ func (x *Index) Len() int {
 
 // DigestOf returns the digest under which the index has the copies of c, if it has any.
 func (x *Index) DigestOf(h *Hasher, c Content) Digest {
-	exact := h.Sum(c)
-	if !x.untraced || x.Has(exact) || !slices.ContainsFunc(c.Headers, isTraceHeader) {
+	d := x.find(h, c, false)
+	if !x.untraced || x.Has(d) || !slices.ContainsFunc(c.Headers, isTraceHeader) {
+		return d
+	}
+	return x.find(h, c, true)
+}
+
+// find returns the digest of c if there is such a copy, and otherwise that of a copy with other schema ids, or zero.
+func (x *Index) find(h *Hasher, c Content, ignoreTraces bool) Digest {
+	if exact := h.sum(c, ignoreTraces); x.Has(exact) {
 		return exact
 	}
-	return h.sum(c, true)
+	return x.aliases[h.sumWithoutSchemaIDs(c, x.schemaIDs, ignoreTraces)]
 }
 
 // Has reports whether there is a copy of the event.

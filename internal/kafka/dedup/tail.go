@@ -16,7 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
-// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 70 MB.
+// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 70 MB, and up to three times
+// as much with SchemaIDs.
 const DefaultMaxEvents = 2_000_000
 
 // TailOptions say which records a deduplication scan counts as delivered (I11).
@@ -31,6 +32,8 @@ type TailOptions struct {
 	Fence     *codec.Producer    // the producer of this startup's fence, or nil
 	// IgnoreTraces matches the records of other producers than Own without their trace headers.
 	IgnoreTraces bool
+	// SchemaIDs lets an event whose id is a UUID match a copy that differs only in these ids.
+	SchemaIDs codec.SchemaIDs
 	// Skip are ascending half-open ranges of offsets that are not read.
 	Skip map[Partition][][2]int64
 	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.
@@ -41,6 +44,12 @@ type TailOptions struct {
 
 func (o *TailOptions) trusts(p Partition, producer int64) bool {
 	return len(o.Trusted) == 0 || o.Trusted[producer] || o.Inherited[p]
+}
+
+// digests returns the digest of a scanned event, and its digest without schema ids or zero.
+func (o *TailOptions) digests(h *Hasher, c Content, own bool) (exact, alias Digest) {
+	ignoreTraces := o.IgnoreTraces && !own
+	return h.sum(c, ignoreTraces), h.sumWithoutSchemaIDs(c, o.SchemaIDs, ignoreTraces)
 }
 
 // Tail is the result of a deduplication scan: the records between the checkpoint's offsets and the partitions' ends.
@@ -63,8 +72,10 @@ type Tail struct {
 }
 
 func newTail(opt TailOptions) *Tail {
+	index := NewIndex()
+	index.schemaIDs = opt.SchemaIDs
 	return &Tail{
-		Index: NewIndex(), Ends: make(map[Partition]int64), LastOwn: make(map[Partition]Write),
+		Index: index, Ends: make(map[Partition]int64), LastOwn: make(map[Partition]Write),
 		opt: opt, ranges: make(map[Partition]client.Bounds),
 	}
 }
@@ -136,6 +147,7 @@ func (s *Survey) startOffset(p Partition, offset int64, b client.Bounds) int64 {
 type entry struct {
 	Write
 	digest        Digest
+	alias         Digest // without schema ids, or zero
 	time          time.Time
 	transactional bool
 	marker        codec.Marker
@@ -162,7 +174,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 			if t.opt.OnOwnEvent != nil && t.opt.Own[r.Producer.ID] {
 				t.opt.OnOwnEvent(p, r)
 			}
-			e.digest = hasher.sum(ContentOf(p.Topic, r), t.opt.IgnoreTraces && !t.opt.Own[r.Producer.ID])
+			e.digest, e.alias = t.opt.digests(hasher, ContentOf(p.Topic, r), t.opt.Own[r.Producer.ID])
 			e.time = r.Time
 		}
 		entries = append(entries, e)
@@ -231,5 +243,8 @@ func (t *Tail) addEvent(e entry, own bool) {
 	default:
 		t.Index.AddForeign(e.digest, e.time)
 		t.Index.untraced = t.opt.IgnoreTraces
+	}
+	if e.alias != (Digest{}) && !t.full {
+		t.Index.aliases[e.alias] = e.digest
 	}
 }

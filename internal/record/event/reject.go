@@ -23,6 +23,8 @@ type Reject struct {
 	Fix      *problem.Remedy // replaces HintText
 	// Passing says that something outside did not answer, so that the row may do later.
 	Passing bool
+	// SchemaRefused says that a schema registry has refused the subject or the schema.
+	SchemaRefused bool
 	// TooLarge says that the row is larger than an event may be.
 	TooLarge bool
 	// Unmapped says that the configuration does not name enough of the table's columns.

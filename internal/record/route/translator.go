@@ -65,7 +65,7 @@ type UnsurePlan interface {
 type LookupPlan interface{ Columns() Columns }
 
 // Columns are names of columns; empty: there is none.
-type Columns struct{ ID, AggregateType, AggregateID string }
+type Columns struct{ ID, AggregateType, AggregateID, Payload string }
 
 // SnapshotPlan is a Plan that treats rows of a snapshot in its own way. Where it
 // is not implemented, such a row is an insert.
@@ -232,7 +232,7 @@ func Forget(plan Plan) {
 // Columns implements LookupPlan.
 func (p *rowPlan) Columns() Columns {
 	id, aggregateType, aggregateID := p.plan.LookupColumns()
-	return Columns{id, aggregateType, aggregateID}
+	return Columns{ID: id, AggregateType: aggregateType, AggregateID: aggregateID}
 }
 
 // Place implements PlacedPlan.

@@ -36,6 +36,8 @@ type Remaking struct {
 	// stay.
 	Key     *string
 	Payload []byte
+	// Convert makes Payload the row's payload in any case, so that the record has its converted form.
+	Convert bool
 }
 
 // Record makes the record of a quarantined row. It returns false if the row makes none.
@@ -44,6 +46,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	if err != nil {
 		return nil, false, err
 	}
+	defer route.BindRegistry(ctx, r.Translator, nil)()
 	switch {
 	case c.Long > 0 && r.Payload != nil && (c.Long > r.Limit || was.Reason == sink.RowTooLarge):
 		for i := range c.New {
@@ -64,6 +67,9 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	}
 	record := &sink.Record{Partition: sink.ByKey}
 	if c.Kind == decoder.KindMessage {
+		if r.Convert {
+			c.Message.Content = r.Payload
+		}
 		needed, err := r.Translator.Message(c, record)
 		return record, needed, err
 	}
@@ -81,16 +87,25 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	return record, needed, nil
 }
 
-// apply makes the record of a row, with the operator's key.
+// apply makes the record of a row, with the operator's key and payload.
 func (r *Remaking) apply(plan route.Plan, c *decoder.Change) (*sink.Record, bool, error) {
 	record := &sink.Record{Partition: sink.ByKey}
-	if found, ok := plan.(route.LookupPlan); ok && r.Key != nil {
-		if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == found.Columns().AggregateID }); at >= 0 {
-			c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], []byte(*r.Key))}
-		}
+	found, hasColumns := plan.(route.LookupPlan)
+	if hasColumns && r.Key != nil {
+		setColumn(c, found.Columns().AggregateID, []byte(*r.Key))
+	}
+	if hasColumns && r.Convert {
+		setColumn(c, found.Columns().Payload, r.Payload)
 	}
 	needed, err := plan.Record(c, record)
 	return record, needed, err
+}
+
+// setColumn changes a value of a row, if the row has that column.
+func setColumn(c *decoder.Change, name string, value []byte) {
+	if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == name }); at >= 0 {
+		c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], value)}
+	}
 }
 
 // complete restores the values that were too large to store with the row. The parts are stored under the event's

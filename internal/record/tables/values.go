@@ -52,6 +52,7 @@ func (o *Outbox) Values() checkpoint.Values {
 // needs an open transaction.
 func (t Table) eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
 	def := t.Definition
+	defer route.BindRegistry(ctx, translator, nil)()
 	maker, err := rows.NewMaker(ctx, translator, def, Set{t}.FormerNames())
 	if err != nil {
 		return err

@@ -65,8 +65,8 @@ var (
 		problem.Do("Start the broker named in the hint").
 			Or("If its data is lost, follow the hint to elect a leader, then run %q", walpost.Recover)})
 	RegistryUnreachable = define("registry_unreachable", Kind{Registry, Stops, Page, true, byKafka, "the schema registry is unreachable",
-		"The schema registry of a Debezium connector is unreachable.",
-		problem.Do("Restore the registry").Then("The relay keeps retrying")})
+		"The schema registry of a Debezium connector is unreachable, has not responded for five seconds, or refuses the relay's login.",
+		problem.Do("Restore the registry, or the relay's access to it").Then("The relay keeps retrying")})
 	Gap = define("gap", Kind{Relay, Loses, Page, false, byRelay, "a gap is open, so events may be missing",
 		"Events are flowing, but a range of earlier events may be missing from Kafka. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
 		problem.Do("Run %q, then %q", walpost.RecoverPlan, walpost.Recover).Then("After an exit, restart the relay")})

@@ -16,11 +16,18 @@ type PumpWait struct {
 	Since time.Time // it has held the message since then, and Kafka has acknowledged nothing; zero: not known
 	What  string    // what it waits for; empty: it has not said
 	Err   error     // the last failure of that wait, or nil
+	// Reason is set for a wait that is known to be overdue, and so is reported at once.
+	Reason Code
 }
 
 // Stall returns the finding for a pump that has made no progress for Silence, or nil. Holding a message is the proof
 // that work waits, so this rule needs no list of faults.
 func (w PumpWait) Stall(now time.Time) *Finding {
+	if w.Reason != (Code{}) {
+		found := finding(w.Reason, fmt.Sprintf("the relay is waiting for %s: %v", w.What, w.Err), w.Reason.Kind().Next)
+		found.Since = w.Since
+		return &found
+	}
 	if w.Since.IsZero() || now.Sub(w.Since) < Silence {
 		return nil
 	}

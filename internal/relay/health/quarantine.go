@@ -18,6 +18,9 @@ import (
 // NotMappable is the quarantine reason of a row that makes no event.
 const NotMappable = "not_mappable"
 
+// SchemaRefused is the quarantine reason of a row whose subject or schema a registry has not accepted.
+const SchemaRefused = "schema_refused"
+
 // mostTopics is how many topics with the same fault get a finding each. More share one.
 const mostTopics = 3
 
@@ -170,6 +173,7 @@ var meanings = map[string]string{
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and can no longer be found there",
 	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
 	stored.TableUnfit:       "their table did not have the mapped columns",
+	SchemaRefused:           "the schema registry has not accepted their schema",
 	NotMappable:             "their rows cannot be mapped to events",
 }
 
@@ -177,7 +181,7 @@ var meanings = map[string]string{
 func Meaning(r *checkpoint.QuarantineReason) string {
 	why, _ := r.Words()
 	if text, ok := meanings[r.Reason]; ok {
-		if (r.Reason == NotMappable || r.Reason == stored.TableUnfit) && why != "" { // the code stands for many causes
+		if (r.Reason == NotMappable || r.Reason == SchemaRefused || r.Reason == stored.TableUnfit) && why != "" { // the code stands for many causes
 			text += ", for example " + oneLine(why)
 		}
 		return text + " (" + r.Reason + ")"
@@ -253,6 +257,9 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 			return hint.Warn("these rows have no key, so pause the table's writers until then, or newer events will overtake them")
 		}
 		return hint
+	case SchemaRefused:
+		return problem.Do("make the registry accept the schema: register it, change the subject's compatibility level, or grant access to the subject, then run %q", retry).
+			Or("or, if the payload is at fault, correct it with %q", walpost.ReplacePayload)
 	case NotMappable:
 		hint := problem.If("the configuration is at fault", "correct it and restart, then run %q", retry)
 		if r.Topic == "" {
@@ -286,6 +293,8 @@ func quarantineCause(reason, topic string) string {
 		return "a partition of topic " + topic + " is unavailable"
 	case stored.TableUnfit:
 		return "the table lacked a column"
+	case SchemaRefused:
+		return "the schema registry refuses a schema"
 	case NotMappable:
 		return "rows do not match the mapping"
 	}
@@ -295,7 +304,7 @@ func quarantineCause(reason, topic string) string {
 // quarantineRole is who takes the first step of Remedy.
 func quarantineRole(reason string) string {
 	switch reason {
-	case sink.TopicMissing, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.Unavailable, sink.InvalidTimestamp:
+	case sink.TopicMissing, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.Unavailable, sink.InvalidTimestamp, SchemaRefused:
 		return byKafka
 	case sink.RowTooLarge, NotMappable:
 		return byOperator

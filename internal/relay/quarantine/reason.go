@@ -22,6 +22,8 @@ func reasonOf(cause error) string {
 		return sink.RowTooLarge
 	} else if ok && reject.Unfit {
 		return stored.TableUnfit
+	} else if ok && (reject.SchemaRefused || reject.Passing) { // only a retry stores an outage
+		return health.SchemaRefused
 	}
 	return health.NotMappable
 }

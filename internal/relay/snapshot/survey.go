@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
@@ -29,6 +30,7 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 	if err != nil {
 		return s, err
 	}
+	defer route.BindRegistry(ctx, m.translator, nil)()
 	maker.Snapshot = true
 	maker.Change.Transaction.CommitTime = s.Stamped
 	var record sink.Record
