@@ -184,35 +184,33 @@ func replaceWithRegistry(o *registryOutbox) {
 	r := o.relay()
 	o.emit("order", `{"größe": 1}`)
 	good := o.wantCount("order", 1)[0].Value
+
+	// Kafka refuses these events, so the quarantine has their records and not their rows.
+	o.exec(`insert into out (aggregatetype, aggregateid, payload)
+		select 'order', key, json_build_object('pad', string_agg(md5(n::text), '')) from unnest('{1,2}'::text[]) key, generate_series(1, 100000) n group by key`)
+	o.awaitQuarantined("refused", 2)
+	replace(2, "1", []byte(`{"größe": 1}`))
+	replace(0, "1", good)
+	o.command(0, "quarantine", "discard", "2", "--reason", "inserted again")
+
+	o.request(http.MethodPut, "/ID", `{"type":"record","name":"payload","fields":[{"name":"größe","type":["null","int"],"default":null}]}`)
 	o.request(http.MethodPost, "/ID/rules", `{"type":"COMPATIBILITY","config":"BACKWARD"}`)
 	o.emit("order", `{"größe": "M"}`)
 	o.awaitRefused(1)
-	for range 2 {
-		o.emit("order", `{"größe": 2}`)
-	}
-	o.awaitQuarantined("behind", 2)
-
-	replace(2, "2", []byte(`{"größe": 1}`))
-	o.command(0, "quarantine", "discard", "2", "--reason", "inserted again")
-	replace(2, "1", []byte(`{"größe": "L"}`))
-	replace(0, "1", []byte(`{"größe": 1, "planned": 1}`), "--plan")
+	replace(2, "3", []byte(`{"größe": "L"}`))
+	replace(0, "3", []byte(`{"größe": 1, "planned": 1}`), "--plan")
 	if latest := o.request(http.MethodGet, "/ID", ""); strings.Contains(latest, "planned") {
 		o.t.Errorf("a plan has registered %s", latest)
 	}
-	replace(0, "1", []byte(`{"größe": 1}`))
-	o.awaitCount("order", 3)
+	replace(0, "3", []byte(`{"größe": 1}`))
 
-	o.emit("order", `{"größe": "M"}`)
-	o.awaitRefused(1)
-	replace(0, "4", good, "--key", "1")
 	o.emit("order", `{"größe": "M"}`)
 	o.awaitRefused(1)
 	o.request(http.MethodDelete, "/ID/rules", "")
 	o.command(0, "quarantine", "retry", "--code", health.SchemaRefused)
-	records := o.wantCount("order", 5)
-	for _, at := range []int{1, 3} {
-		if !bytes.Equal(records[at].Value, good) {
-			o.t.Errorf("replacement %d is %q, want %q", at, records[at].Value, good)
+	for _, record := range o.wantCount("order", 4)[1:3] {
+		if !bytes.Equal(record.Value, good) {
+			o.t.Errorf("a replacement is %q, want %q", record.Value, good)
 		}
 	}
 	r.stop()
