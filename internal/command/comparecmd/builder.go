@@ -99,12 +99,13 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		id: b.eventID(rec.Headers), topic: rec.Topic, unselected: !t.selected, variation: b.variation,
 		commit: uint64(row.Transaction.CommitLSN), committed: row.Transaction.CommitTime,
 	}
+	if c := b.Connector; c != nil && (c.Key.IsApicurio() || c.Value.IsApicurio()) {
+		e.apicurio = new(route.SchemaIDs(b.translator))
+	}
 	if publish {
 		e.setRecord(&rec, b.payloads)
 		if b.Connector == nil {
 			e.row, e.fingerprint = row, fingerprint(rec.Value)
-		} else if b.Connector.Key.IsApicurio() || b.Connector.Value.IsApicurio() {
-			e.bodies = bodiesOf(rec.Key, rec.Value, route.SchemaIDs(b.translator))
 		}
 		if e.unselected {
 			kind := "dropped"

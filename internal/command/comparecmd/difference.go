@@ -108,7 +108,7 @@ func (e *expected) differences(r *dedup.Record, value digest) []*Difference {
 		add("timestamp", r.Time.UTC().Format(time.RFC3339Nano), "the time of publishing")
 	}
 	found = append(found, headerDifferences(r.Headers, ours.Headers)...)
-	e.bodies.blameSchemaID(r, found)
+	e.blameSchemaID(&r.Record, found)
 	return found
 }
 

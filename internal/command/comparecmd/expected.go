@@ -21,8 +21,8 @@ type expected struct {
 	partition   int32
 	record      codec.Record // has the value only if it is shown or can vary
 	value       digest
-	bodies      *bodies // nil unless a converter is Apicurio's
-	dated       bool    // a column supplies the timestamp
+	apicurio    *codec.SchemaIDs // nil unless a converter is Apicurio's
+	dated       bool             // a column supplies the timestamp
 	payloads    bool
 	variation   variation
 	fingerprint uint64 // of the value, for a hand-written relay
@@ -65,7 +65,7 @@ func (d digest) String() string {
 
 func (e *expected) setRecord(r *sink.Record, payloads bool) {
 	borrowed := codec.Record{Key: r.Key, Headers: codec.CastHeaders[codec.Header](r.Headers), Time: r.Time}
-	if payloads || e.variation != (variation{}) {
+	if payloads || e.variation != (variation{}) || e.apicurio != nil {
 		borrowed.Value = r.Value
 	}
 	e.record = borrowed.Clone()

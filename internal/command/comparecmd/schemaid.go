@@ -1,28 +1,19 @@
 package comparecmd
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
-	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // apicurioIDs are the places in which the versions of Apicurio's converters put a schema's id. The first stands for a header.
 var apicurioIDs = []codec.SchemaID{{}, {Prefix: 5}, {Prefix: 9}, {JSON: true}}
 
-// bodies are the digests of a key and a value without their schema ids.
-type bodies struct{ key, value digest }
-
-func bodiesOf(key, value []byte, ids codec.SchemaIDs) *bodies {
-	key, _ = ids.Key.Cut(key)
-	value, _ = ids.Value.Cut(value)
-	return &bodies{digestOf(key), digestOf(value)}
-}
-
 // blameSchemaID names the version of Apicurio's converters in the differences that only a schema id causes.
-func (b *bodies) blameSchemaID(r *dedup.Record, found []*Difference) {
-	if b == nil || !hasBody(r.Key, b.key) || !hasBody(r.Value, b.value) {
+func (e *expected) blameSchemaID(theirs *codec.Record, found []*Difference) {
+	if e.apicurio == nil || !hasSameBody(theirs.Key, e.record.Key, e.apicurio.Key) || !hasSameBody(theirs.Value, e.record.Value, e.apicurio.Value) {
 		return
 	}
 	for _, d := range found {
@@ -32,10 +23,11 @@ func (b *bodies) blameSchemaID(r *dedup.Record, found []*Difference) {
 	}
 }
 
-// hasBody reports whether data is the body, with or without a schema id before it.
-func hasBody(data []byte, body digest) bool {
+// hasSameBody reports whether two keys or values differ at most in a schema id.
+func hasSameBody(theirs, ours []byte, ourID codec.SchemaID) bool {
+	ours, _ = ourID.Cut(ours)
 	return slices.ContainsFunc(apicurioIDs, func(id codec.SchemaID) bool {
-		rest, _ := id.Cut(data)
-		return len(rest) == body.size && digestOf(rest) == body
+		rest, _ := id.Cut(theirs)
+		return bytes.Equal(rest, ours)
 	})
 }

@@ -11,7 +11,7 @@ import (
 func TestOnlySchemaIDDiffers(t *testing.T) {
 	const header = "apicurio.value.globalId"
 	ours := &sink.Record{Partition: sink.ByKey, Value: []byte("\x02\x02"), Headers: []sink.Header{{Name: header, Value: []byte{9}}}}
-	e := &expected{bodies: bodiesOf(ours.Key, ours.Value, codec.SchemaIDs{Value: codec.SchemaID{Header: header}})}
+	e := &expected{apicurio: &codec.SchemaIDs{Value: codec.SchemaID{Header: header}}}
 	e.setRecord(ours, false)
 	for value, want := range map[string]bool{"\x00\x00\x00\x00\x04\x02\x02": true, "\x00\x00\x00\x00\x04\x02\x04": false} {
 		theirs := &dedup.Record{Record: codec.Record{Value: []byte(value)}}
