@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -66,9 +65,9 @@ func (a *App) ValidateConnector(spec *connectorconfig.Spec, sources config.Sourc
 func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconfig.Options, error) {
 	opt := connectorconfig.Options{
 		Config: d.Config, Worker: d.Worker, HasDSN: d.HasDSN, Version: d.Version, Properties: d.Properties, PropertiesName: d.PropertiesOrigin,
-		TraceColumn: d.TraceColumn, NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.ReadFile, Environ: a.Environ,
+		ApicurioVersion: d.ApicurioVersion,
+		TraceColumn:     d.TraceColumn, NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.ReadFile, Environ: a.Environ,
 	}
-	opt.ApicurioVersion, _ = strconv.Atoi(d.ApicurioVersion) // it is valid or empty
 	if !isAddress(d.Config) {
 		return opt, nil
 	}

@@ -219,8 +219,8 @@ type Debezium struct {
 	Worker           string // the Connect worker's file
 	Version          string // the version whose records are emulated
 	ContextHeaders   bool
-	JavaVersion      int    // whose text of numbers is reproduced
-	ApicurioVersion  string // of Apicurio's converters; empty: inferred
+	JavaVersion      int // whose text of numbers is reproduced
+	ApicurioVersion  int // of Apicurio's converters; 0: inferred
 	ReproduceText    bool
 	TraceColumn      string            // a copy of Records.TraceColumn, for Sources.Foreign
 	HasDSN           bool              // walpost's own configuration sets postgres.dsn

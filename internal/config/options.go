@@ -432,8 +432,8 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Debezium.JavaVersion },
 		},
 		{
-			Name: "debezium.apicurio_version", Flag: "debezium-apicurio-version", Group: groupDebezium, Enum: []string{"2", "3"},
-			Help: "major version of Apicurio's converters, which write different schema ids; by default 2, unless the connector's options are those of 3",
+			Name: "debezium.apicurio_version", Flag: "debezium-apicurio-version", Group: groupDebezium, Default: "0",
+			Help: "major version of Apicurio's converters, 2 or 3, which write different schema ids; 0 assumes 2, unless the connector's options are those of 3",
 			at:   func(c *Config) any { return &c.Debezium.ApicurioVersion },
 		},
 		{

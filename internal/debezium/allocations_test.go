@@ -114,7 +114,7 @@ func (h *hotPath) compile(t testing.TB, schemas *fake.Registry, limit int64) *pl
 	o := &spec.Router
 	o.TopicPrefix, o.ContextHeaders, o.ExpandJSON, o.After, o.Placement = "app", 4, h.expand, h.after, "type:header:eventType"+h.placement
 	opt := Options{Config: &pgx.ConnConfig{}, Spec: spec, ExpandLimit: limit, Log: zap.NewNop()}
-	r, err := newRouter(opt)
+	r, err := newRouter(opt, nil)
 	must.OK(t, err)
 
 	rel := &decoder.Relation{Namespace: "public", Name: "outbox"}

@@ -2,6 +2,7 @@ package connectorconfig
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -70,6 +71,9 @@ func Read(opt Options) (*Spec, *Report, error) {
 	v, err := parseVersion(opt.Version)
 	if err != nil {
 		return nil, nil, err
+	}
+	if n := opt.ApicurioVersion; n != 0 && n != 2 && n != 3 {
+		return nil, nil, &Error{Text: fmt.Sprintf("debezium.apicurio_version: version %d is not supported", n), HintText: "use 2 or 3"}
 	}
 	if opt.PropertiesName == "" {
 		opt.PropertiesName = "debezium.properties"

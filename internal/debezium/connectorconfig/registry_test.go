@@ -165,6 +165,9 @@ func TestApicurioVersion(t *testing.T) {
 			t.Errorf("%s: converted to\n%s", name, &converted)
 		}
 	}
+	if _, _, err := Read(Options{Config: "c.properties", ConfigData: properties(base), ApicurioVersion: 4}); err == nil {
+		t.Error("version 4 is accepted")
+	}
 }
 
 func TestTraceContextFormat(t *testing.T) {
