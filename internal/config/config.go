@@ -220,6 +220,7 @@ type Debezium struct {
 	Version          string // the version whose records are emulated
 	ContextHeaders   bool
 	JavaVersion      int // whose text of numbers is reproduced
+	ApicurioVersion  int // of Apicurio's converters; 0: inferred
 	ReproduceText    bool
 	TraceColumn      string            // a copy of Records.TraceColumn, for Sources.Foreign
 	HasDSN           bool              // walpost's own configuration sets postgres.dsn

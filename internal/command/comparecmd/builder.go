@@ -78,6 +78,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	if !t.selected && b.Connector == nil {
 		return nil, nil
 	}
+	defer route.BindRegistry(ctx, b.translator, nil)()
 	var rec sink.Record
 	var publish bool
 	switch {
@@ -89,7 +90,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		publish, err = t.plan.Record(row, &rec)
 	}
 	if event.IsRegistryAway(err) {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), err)
 	}
 	if !publish && (!t.selected || row.Kind == decoder.KindUpdate && err == nil) {
 		return nil, nil
@@ -97,6 +98,9 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 	e := &expected{
 		id: b.eventID(rec.Headers), topic: rec.Topic, unselected: !t.selected, variation: b.variation,
 		commit: uint64(row.Transaction.CommitLSN), committed: row.Transaction.CommitTime,
+	}
+	if c := b.Connector; c != nil && (c.Key.IsApicurio() || c.Value.IsApicurio()) {
+		e.apicurio = new(route.SchemaIDs(b.translator))
 	}
 	if publish {
 		e.setRecord(&rec, b.payloads)

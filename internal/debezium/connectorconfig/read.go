@@ -2,6 +2,7 @@ package connectorconfig
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -23,6 +24,7 @@ type Options struct {
 	// Version of Debezium that is to be reproduced; empty: DefaultVersion, or an older one
 	// for a connector that DefaultVersion does not run.
 	Version          string
+	ApicurioVersion  int    // debezium.apicurio_version, or 0
 	NoContextHeaders bool   // leave the __debezium.context.* headers out
 	TraceColumn      string // records.trace_column
 	// ReproduceDebugText lets StringConverter write structs and bytes as Java
@@ -70,6 +72,9 @@ func Read(opt Options) (*Spec, *Report, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if n := opt.ApicurioVersion; n != 0 && n != 2 && n != 3 {
+		return nil, nil, &Error{Text: fmt.Sprintf("debezium.apicurio_version: version %d is not supported", n), HintText: "use 2 or 3"}
+	}
 	if opt.PropertiesName == "" {
 		opt.PropertiesName = "debezium.properties"
 	}
@@ -79,8 +84,8 @@ func Read(opt Options) (*Spec, *Report, error) {
 	r := &reading{
 		opt: opt, version: v, env: map[string]string{},
 		connector: newSettings(), worker: newSettings(), verdicts: map[*setting]verdict{},
-		spec:   &Spec{ReproduceDebugText: opt.ReproduceDebugText, noContextHeaders: opt.NoContextHeaders},
-		report: &Report{file: opt.Config},
+		spec:   &Spec{ApicurioVersion: opt.ApicurioVersion, ReproduceDebugText: opt.ReproduceDebugText, noContextHeaders: opt.NoContextHeaders},
+		report: &Report{VersionAssumed: opt.Version == "", file: opt.Config},
 	}
 	if opt.Config == "" && opt.ConfigData == nil {
 		r.report.file = opt.PropertiesName
