@@ -6,7 +6,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/walpost/walpost/outbox v0.0.0-20270103014747-e11f1de6dfdf
+	github.com/walpost/walpost/outbox v0.0.0-20270103160244-f406ee63222b
 )
 
 require (
