@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.uber.org/zap"
@@ -27,9 +28,11 @@ func TestMergingWithRegistry(t *testing.T) {
 		"incompatible":    {"refused", "true", false},
 		"no name in Avro": {"a-b", "true", false},
 	} {
+		var refusals atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			if err != nil || strings.Contains(string(body), "refused") {
+				refusals.Add(1)
 				w.WriteHeader(http.StatusConflict)
 			}
 			_, _ = io.WriteString(w, `{"id":1}`)
@@ -51,6 +54,9 @@ func TestMergingWithRegistry(t *testing.T) {
 		}
 		if n := warnings.FilterFieldKey("event_id").Len(); n > 1 || (n == 0) != test.kept {
 			t.Errorf("%s: %d warnings", name, n)
+		}
+		if n := refusals.Load(); n > 1 {
+			t.Errorf("%s: a refused schema was sent %d times", name, n)
 		}
 		server.Close()
 	}

@@ -59,6 +59,14 @@ func (p *Plan) check(c *decoder.Change) error {
 	return nil
 }
 
+// attempt is a value's schema for a topic, before the transforms.
+type attempt struct {
+	schema *kafkaconnect.Schema
+	topic  string
+}
+
+var errRefusedBefore = errors.New("the schema registry has refused the merged schema before")
+
 // publish makes the record of c.New; old is the tuple before a change of the key. If a converter or a registry refuses
 // the merged schema of a payload's arrays, the payload gets the narrower one, as in some runs of Debezium.
 func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
@@ -69,11 +77,16 @@ func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record)
 	}
 	expander.Narrow = true
 	defer func() { expander.Narrow = false }()
+	merged := p.attempt
 	outcome, err := p.build(c, old, rec)
-	if err == nil {
-		p.warnOnce(&p.lossWarned, membersLost, refused)
+	if err != nil {
+		return outcome, err
 	}
-	return outcome, err
+	if reject, ok := errors.AsType[*event.Reject](refused); ok && reject.SchemaRefused {
+		p.router.refused[merged] = true // or each such event would wait for the registry
+	}
+	p.warnOnce(&p.lossWarned, membersLost, refused)
+	return outcome, nil
 }
 
 // build is one attempt of publish.
@@ -101,6 +114,10 @@ func (p *Plan) build(c *decoder.Change, old []decoder.Value, rec *sink.Record) (
 	}
 	if rec.Topic, err = p.topic(c); err != nil {
 		return 0, err
+	}
+	p.attempt = attempt{s, rec.Topic}
+	if p.router.refused[p.attempt] && !p.router.expander.Narrow {
+		return 0, errRefusedBefore
 	}
 	if p.router.after != nil {
 		return p.transformed(c, rec, s, *v)

@@ -50,6 +50,7 @@ type Router struct {
 	renames      bool            // it can change the topic
 	valid        map[string]bool // topics, where transforms name them
 	registered   []kafkaconnect.Registered
+	refused      map[attempt]bool // merged schemas that a registry has refused, while it accepted the narrower ones
 	columns      []*javaregex.Regexp
 	keys         []*javaregex.Regexp
 }
@@ -68,6 +69,7 @@ func New(o Options) (*Router, error) {
 	}
 	o.defaults()
 	r := &Router{opt: o, log: o.Log, schemas: newEnvelopes(), valid: map[string]bool{}, maxRecord: kafkaconnect.MaxRecord(o.ExpandLimit)}
+	r.refused = map[attempt]bool{}
 	for _, c := range []kafkaconnect.Converter{o.Key, o.Value} {
 		if registered, ok := c.(kafkaconnect.Registered); ok {
 			r.registered = append(r.registered, registered)
