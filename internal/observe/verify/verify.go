@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 // Run compares the outbox tables with their topics. If it cannot determine whether Kafka had some of the missing
@@ -15,6 +16,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 	if opt.Limit <= 0 {
 		opt.Limit = 20
 	}
+	defer route.BindRegistry(ctx, opt.Translator, nil)()
 	db := &tableReader{opt: &opt, publishedBefore: opt.PublishedBefore, restarted: make(map[int]bool)}
 	inv, err := read(ctx, &opt, db)
 	if err != nil {

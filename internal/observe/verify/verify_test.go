@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/setup"
@@ -399,5 +400,31 @@ func TestQuarantinedAndDeleted(t *testing.T) {
 		if diff := cmp.Diff(want, report.Settled); diff != "" || report.Wrong() || report.Events != 2 {
 			t.Errorf("%d rows deleted: %d events, %v (-want +got):\n%s", line.Events, report.Events, report.Counts, diff)
 		}
+	}
+}
+
+// registryUser notes the context that cancels its requests to a schema registry.
+type registryUser struct {
+	route.Translator
+	bound context.Context
+}
+
+func (*registryUser) SchemaIDs() codec.SchemaIDs { return codec.SchemaIDs{} }
+
+func (u *registryUser) BindRegistry(ctx context.Context, _ func(error) func()) func() {
+	u.bound = ctx
+	return func() {}
+}
+
+// TestCancelsRegistry: a relay compares after a kill, and its shutdown waits for the comparison.
+func TestCancelsRegistry(t *testing.T) {
+	t.Parallel()
+	opt, _ := outbox(t)
+	user := &registryUser{Translator: opt.Translator}
+	opt.Translator = user
+	_, err := verify.Run(t.Context(), opt)
+	must.OK(t, err)
+	if user.bound != t.Context() {
+		t.Error("the context does not cancel requests to a schema registry")
 	}
 }
