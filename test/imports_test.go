@@ -89,8 +89,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/record/rows",
-		"internal/relay/health", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/record/event",
+		"internal/record/rows", "internal/relay/health", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",

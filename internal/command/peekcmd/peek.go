@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -179,6 +180,9 @@ func (p *peeking) slot(ctx context.Context) error {
 
 // waitsFor says what has to happen before an event of the slot is published.
 func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) {
+	if event.IsRegistryAway(c.Err) {
+		return "the schema registry: " + cli.SingleSpaced(c.Err.Error()), nil
+	}
 	if c.Err != nil {
 		return "the relay, which will quarantine it: " + cli.SingleSpaced(c.Err.Error()), nil
 	}

@@ -1,10 +1,21 @@
 package peekcmd
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rows"
 )
+
+func TestRegistryOutageIsNoQuarantine(t *testing.T) {
+	t.Parallel()
+	got, err := new(peeking).waitsFor(t.Context(), &rows.Coming{Err: &event.Reject{Text: "401 Unauthorized", Passing: true}})
+	if err != nil || !strings.HasPrefix(got, "the schema registry: ") {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
 
 func TestStalledByOneTopic(t *testing.T) {
 	t.Parallel()

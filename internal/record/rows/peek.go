@@ -43,6 +43,7 @@ func PeekTopics(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, app
 
 // peek is Peek. With topicsOnly, an event may have nothing but its record's topic.
 func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t route.Translator, messages bool, topicsOnly bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
+	defer route.BindRegistry(ctx, t, nil)()
 	p := peeking{translator: t, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled), topicsOnly: topicsOnly}
 	return slot.Preview(ctx, slot.PreviewOptions{
 		Config: at, Application: application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: messages,

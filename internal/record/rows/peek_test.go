@@ -1,13 +1,16 @@
 package rows_test
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"testing"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
@@ -35,7 +38,8 @@ func TestPeekLargeRow(t *testing.T) {
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
 	var got []string
-	seen, err := rows.Peek(t.Context(), cfg, at, "walpost/test", own, false, func(c *rows.Coming) (bool, error) {
+	user := &registryUser{Translator: own}
+	seen, err := rows.Peek(t.Context(), cfg, at, "walpost/test", user, false, func(c *rows.Coming) (bool, error) {
 		reject, refused := errors.AsType[*event.Reject](c.Err)
 		got = append(got, c.Record.Topic+" "+strconv.FormatBool(refused && reject.TooLarge && c.EventID == id))
 		return true, nil
@@ -44,4 +48,20 @@ func TestPeekLargeRow(t *testing.T) {
 	if !seen.All || len(got) != 2 || got[0] != "large true" || got[1] != "order false" {
 		t.Errorf("%q, all %t", got, seen.All)
 	}
+	if user.bound != t.Context() {
+		t.Error("the context does not cancel requests to a schema registry")
+	}
+}
+
+// registryUser notes the context that cancels its requests to a schema registry.
+type registryUser struct {
+	route.Translator
+	bound context.Context
+}
+
+func (*registryUser) SchemaIDs() codec.SchemaIDs { return codec.SchemaIDs{} }
+
+func (u *registryUser) BindRegistry(ctx context.Context, _ func(error) func()) func() {
+	u.bound = ctx
+	return func() {}
 }
