@@ -55,7 +55,7 @@ func (t *Translator) namedIn(ctx context.Context, conn *pgx.Conn, table int, def
 	}
 	of := compiled.(*plan).current
 	column := of.Columns().AggregateType
-	at := slices.IndexFunc(rel.Columns, func(c decoder.Column) bool { return c.Name == column })
+	at := columnIndex(rel, column)
 	if at < 0 {
 		return false, nil
 	}

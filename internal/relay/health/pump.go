@@ -5,10 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgerrcode"
-
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 // PumpWait describes how a relay's pump is getting on with its current message.
@@ -42,13 +39,11 @@ func (w PumpWait) Stall(now time.Time) *Finding {
 
 // stallCode returns the code for a lock or a refused login, and Stalled for any other error or none.
 func stallCode(err error) Code {
-	switch state := pg.SQLState(err); {
-	case pg.IsLocked(err):
-		return TableLocked
-	case state == pgerrcode.TooManyConnections:
-		return TooManyConnections
-	case state == pgerrcode.InsufficientPrivilege, pgerrcode.IsInvalidAuthorizationSpecification(state):
-		return NotPermitted
+	if err == nil {
+		return Stalled
+	}
+	if code := postgresFinding(err).Code; code == TableLocked || code == TooManyConnections || code == NotPermitted {
+		return code
 	}
 	return Stalled
 }
