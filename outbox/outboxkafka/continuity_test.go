@@ -69,11 +69,15 @@ func TestRecreatedTopicGetsNoOldOffset(t *testing.T) {
 	r.publish(r.some(4, 4)...)
 	m := r.start(Options{Consumer: shared, Handler: func(context.Context, pgx.Tx, outbox.Message) error { return errDown }})
 	m.awaitLog("is blocked")
-	time.Sleep(time.Second) // for the commit that follows a fetch
+	testkit.Await(t, "the commit that follows a fetch", func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return len(m.assignments) == 1 && !m.assignments[0].bookmarks().uncommitted
+	})
 	r.recreateTopic()
 	r.publish(r.some(4, 13)...)
 	m.awaitLog("the topic was recreated")
-	time.Sleep(recommitInterval + time.Second)
+	time.Sleep(recommitInterval + time.Second) // a correct recommit changes nothing that a test could wait for
 	m.stop()
 	if got := r.committed()[0]; got > 0 {
 		t.Fatalf("committed %d, although no record of the new topic is finished", got)

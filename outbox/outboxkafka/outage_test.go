@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -127,7 +126,9 @@ func TestBlockedWhileTheDatabaseHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := r.start(Options{})
-	time.Sleep(time.Second)
+	testkit.Await(t, "the member to wait for the lock", func() bool {
+		return r.scalar(`select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`) > 0
+	})
 	if m.progress().Blocked == 0 {
 		t.Error("a member that cannot register is not blocked")
 	}
