@@ -3,7 +3,7 @@ module github.com/walpost/walpost/docs/examples/franz
 go 1.26.0
 
 require (
-	github.com/jackc/pgx/v5 v5.12.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/twmb/franz-go v1.22.3
 	github.com/walpost/walpost/outbox v0.0.0
 )
