@@ -45,7 +45,7 @@ var mayImport = map[string][]string{
 	"internal/base/cli":          {"internal/base/logging", "internal/base/problem"},
 	"internal/base/ctxlock":      {},
 	"internal/base/failpoint":    {},
-	"internal/base/keystore":     {},
+	"internal/base/keystore":     {"internal/base/shell"},
 	"internal/base/lazyregexp":   {},
 	"internal/base/logging":      {"internal/base/problem"},
 	"internal/base/overwrite":    {},

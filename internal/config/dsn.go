@@ -41,7 +41,7 @@ func (l *loader) checkDSN() {
 	if !l.adoptDSN() || !l.checkDriverFiles() {
 		return
 	}
-	conn, err := pg.ParseDSN(l.cfg.Postgres.DSN)
+	conn, err := ParseDSN(l.cfg.Postgres.DSN)
 	if e, ok := errors.AsType[*pg.Error](err); ok {
 		l.failAt(name, e.Text, e.Hint())
 		return

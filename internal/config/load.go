@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -394,6 +395,9 @@ func (l *loader) secret(o *Option, at any, path, origin, place string, from laye
 		return
 	}
 	l.cfg.reread[o.Name] = func() string {
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+			return "" // a second read of a pipe or a terminal would wait for input
+		}
 		text, _ := read()
 		return text
 	}

@@ -122,8 +122,8 @@ func (l *loader) checkTLS() {
 		l.failAt("kafka.tls.key_file", "set, but kafka.tls.cert_file is not", "set kafka.tls.cert_file to the client certificate")
 	case t.CertFile != "":
 		if _, err := t.readPair(l.src.ReadFile); err != nil {
-			l.failAt("kafka.tls.cert_file", fileFault(err),
-				"put the client certificate and then its chain in cert_file, and its private key in key_file; use PEM, or a Java keystore with kafka.tls.key_password")
+			l.failAt("kafka.tls.cert_file", fileFault(err), keystore.HintOr(err, place(t.KeyFile),
+				"put the client certificate and then its chain in cert_file, and its private key in key_file; use PEM, or a Java keystore with kafka.tls.key_password"))
 		}
 	}
 }

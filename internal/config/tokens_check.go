@@ -51,7 +51,7 @@ func (l *loader) checkDatabaseToken() {
 		}
 		return
 	}
-	if conn, err := pg.ParseDSN(p.DSN); err == nil && !pg.Verified(&conn.Config) {
+	if conn, err := ParseDSNWithoutKey(p.DSN); err == nil && !pg.Verified(&conn.Config) {
 		l.failAt(databaseSource, pg.UnverifiedText, pg.UnverifiedHint)
 	}
 	if l.setDirectly(dsnKey) && hasPassword(p.DSN) {

@@ -195,6 +195,8 @@ func describeNetwork(err error) (what string, hint *problem.Remedy) {
 				Or("if both are valid, correct this machine's clock")
 		case strings.Contains(what, "remote error") && strings.Contains(what, "certificate"):
 			return what, problem.Do("set sslcert and sslkey to a client certificate from a CA in the server's ssl_ca_file")
+		case strings.Contains(err.Error(), "verify-ca without a root certificate"): // pgx has no type for it
+			return what, problem.Do("set sslrootcert (or PGSSLROOTCERT) to the file of the CA certificate: without one, verify-ca also checks the host name")
 		case what != "":
 			return what, problem.Do("set sslrootcert (or PGSSLROOTCERT) to the CA certificate, and use a host name that matches the server's certificate")
 		}

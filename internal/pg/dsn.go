@@ -24,13 +24,8 @@ var dsnFaults = []struct{ driver, ours, hint string }{
 	{"sslmode is invalid", "sslmode must be one of disable, allow, prefer, require, verify-ca, verify-full", dsnHint},
 	{"unknown target_session_attrs", "target_session_attrs must be one of any, read-write, read-only, primary, standby, prefer-standby", dsnHint},
 	{"failed to read service", "the service is not in the service file", dsnHint},
-	{"sslpassword", "the client key cannot be read with sslpassword", dsnHint},
 	{"unable to add CA to cert pool", "sslrootcert contains no certificate", dsnHint},
 	{"unable to read CA file", "the sslrootcert file cannot be read", fileHint},
-	{"unable to read cert", "the sslcert and sslkey files cannot be read", fileHint},
-	{"unable to load cert", "the sslcert and sslkey files cannot be read", fileHint},
-	{"unable to read sslkey", "the sslkey file cannot be read", fileHint},
-	{`both "sslcert" and "sslkey" are required`, "sslcert and sslkey must be set together", dsnHint},
 	{"failed to configure TLS", "its TLS settings are inconsistent", dsnHint},
 }
 
@@ -43,35 +38,30 @@ var hostName = regexp.MustCompile(`^(/.*|[\pL\pN._:%-]+)$`)
 
 // ParseDSN reads a DSN in URL or keyword=value form. What it leaves out comes
 // from libpq's PG* variables, the service file and the password file. The
-// error never quotes the DSN.
+// error never quotes the DSN. config.ParseDSN adds the client certificate.
 func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	if scheme, _, ok := strings.Cut(dsn, "://"); ok && scheme != "postgres" && scheme != "postgresql" && !strings.ContainsAny(scheme, "= ") {
-		return nil, badDSN("it does not begin with postgres://", dsnHint)
-	}
-	dsn, pair, err := certificate(dsn)
-	if err != nil {
-		return nil, err
+		return nil, BadDSN("it does not begin with postgres://", dsnHint)
 	}
 	cfg, err := pgx.ParseConfig(dsn)
 	if err != nil {
-		return nil, badDSN(dsnFault(err))
+		return nil, BadDSN(dsnFault(err))
 	}
-	present(cfg, pair)
 	maskPasswordTail(cfg)
 	for name := range cfg.RuntimeParams {
 		if !parameterName.MatchString(name) {
-			return nil, badDSN("it is neither a URL nor a list of keyword=value", dsnHint)
+			return nil, BadDSN("it is neither a URL nor a list of keyword=value", dsnHint)
 		}
 	}
 	// A password that was not escaped ends up in the host or the database; as
 	// such it would be printed and looked up.
 	for _, host := range hostNames(&cfg.Config) {
 		if !hostName.MatchString(host) {
-			return nil, badDSN("a host name contains an invalid character", dsnHint)
+			return nil, BadDSN("a host name contains an invalid character", dsnHint)
 		}
 	}
 	if strings.Contains(cfg.Database, "@") {
-		return nil, badDSN("the database name contains an @", dsnHint)
+		return nil, BadDSN("the database name contains an @", dsnHint)
 	}
 	if cfg.Database == "" {
 		cfg.Database = cfg.User // as the server would
@@ -112,7 +102,8 @@ func maskPasswordTail(cfg *pgx.ConnConfig) {
 
 const fileHint = "make the file readable by walpost, or correct its path in the DSN or in the connector's database.ssl* settings"
 
-func badDSN(reason, hint string) error {
+// BadDSN returns the permanent error for a DSN that cannot be used.
+func BadDSN(reason, hint string) error {
 	return &Error{Text: "the DSN cannot be read: " + reason, HintText: hint, permanent: true}
 }
 

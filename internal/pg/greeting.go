@@ -131,8 +131,8 @@ func keepSecret(cfg *pgconn.Config) {
 	}
 }
 
-// verified is true for verify-full, and for verify-ca with sslrootcert. Without that file, verify-ca takes
-// a certificate that any public authority has issued for any name.
+// verified is true for verify-full, and for verify-ca with sslrootcert. Without that file, verify-ca does not
+// count, because what it checks depends on the version of pgx.
 func verified(c *tls.Config) bool {
 	return c != nil && (!c.InsecureSkipVerify || c.VerifyPeerCertificate != nil && c.RootCAs != nil)
 }

@@ -107,7 +107,7 @@ func TestPasswordGoesToNobody(t *testing.T) {
 	}
 }
 
-// TestPublicAuthorityProvesNothing: without sslrootcert, verify-ca takes a certificate that was issued for any name.
+// TestPublicAuthorityProvesNothing: without sslrootcert, verify-ca does not count as verified.
 func TestPublicAuthorityProvesNothing(t *testing.T) {
 	t.Parallel()
 	for options, kept := range map[string]bool{"sslmode=verify-ca": true, "sslmode=verify-full": false, "sslmode=verify-ca&sslrootcert=system": false} {

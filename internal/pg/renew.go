@@ -10,23 +10,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Renewed makes every connection with cfg read the user, the password and the TLS files
-// again: from the DSN that read gives, and from the files that it names or implies. read
-// may be nil, and gives an empty text when it cannot tell; then the DSN stays as it is.
-// The servers stay those of cfg.
-func Renewed(cfg *pgx.ConnConfig, read func() string) *pgx.ConnConfig {
-	dsn, login := cfg.ConnString(), cfg.AfterNetConnect
+// Renewed makes every connection with cfg take its user, password and TLS settings from the result of read.
+// If read fails, those of cfg are used. The servers stay those of cfg.
+func Renewed(cfg *pgx.ConnConfig, read func() (*pgx.ConnConfig, error)) *pgx.ConnConfig {
+	login := cfg.AfterNetConnect
 	cfg = cfg.Copy()
 	// It travels with every copy of the configuration; prepare calls it, and it takes itself out.
 	cfg.AfterNetConnect = func(_ context.Context, old *pgconn.Config, conn net.Conn) (net.Conn, error) {
-		old.AfterNetConnect = login // see WithTokens
-		now := dsn
-		if read != nil {
-			if text := read(); text != "" {
-				now = text
-			}
-		}
-		if fresh, err := ParseDSN(now); err == nil { // else another program is writing the file
+		old.AfterNetConnect = login           // see WithTokens
+		if fresh, err := read(); err == nil { // else another program is writing the file
 			old.User, old.Password = fresh.User, fresh.Password
 			takeTLS(old, &fresh.Config)
 		}

@@ -85,7 +85,6 @@ func New(opt Options) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn = pg.Renewed(conn, cfg.Reread("postgres.dsn"))
 	if cfg.Postgres.Shares > 1 {
 		return newWorker(opt, conn)
 	}

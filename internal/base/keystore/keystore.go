@@ -44,6 +44,9 @@ func PEM(data []byte, password string) ([]byte, error) {
 	if _, err := x509.ParsePKCS8PrivateKey(data); err == nil {
 		return block(nil, typeKey, data), nil
 	}
+	if hasOlderCipher(data) {
+		return nil, cipherError{form: "DER"}
+	}
 	if key, err := pkcs8.ParsePKCS8PrivateKey(data, []byte(password)); err == nil {
 		return addKey(nil, key)
 	}
@@ -55,14 +58,24 @@ func block(dst []byte, kind string, der []byte) []byte {
 }
 
 func decrypted(data []byte, password string) ([]byte, error) {
-	if !bytes.Contains(data, []byte(typeEncrypted)) {
+	if !bytes.Contains(data, []byte("ENCRYPTED")) {
 		return data, nil
 	}
 	var out []byte
 	for b, rest := pem.Decode(data); b != nil; b, rest = pem.Decode(rest) {
+		if b.Headers["DEK-Info"] != "" {
+			der, err := x509.DecryptPEMBlock(b, []byte(password)) //nolint:staticcheck // OpenSSL's traditional format, which libpq reads
+			if err != nil {
+				return nil, errPassword
+			}
+			b = &pem.Block{Type: typeKey, Bytes: der}
+		}
 		if b.Type != typeEncrypted {
 			out = append(out, pem.EncodeToMemory(b)...)
 			continue
+		}
+		if hasOlderCipher(b.Bytes) {
+			return nil, cipherError{form: "PEM"}
 		}
 		key, err := pkcs8.ParsePKCS8PrivateKey(b.Bytes, []byte(password))
 		if err != nil {

@@ -60,9 +60,6 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 	app, cfg := a.App, *a.Config
 	app.Stdout, app.Stderr = io.Discard, io.Discard // a relay writes only its log
 	app.Command, app.Arguments = "walpost recover", nil
-	if read := cfg.Reread("postgres.dsn"); read != nil { // the password may have been rotated
-		cfg.Postgres.DSN = cmp.Or(read(), cfg.Postgres.DSN)
-	}
 	err := app.Run(ctx, &cfg, command.Spec{Purpose: "recover", Server: command.SlotAndPrimary}, func(s *command.Session) error {
 		r := &recovering{Session: s}
 		err := r.withSlotLock(ctx, func() error { return a.recreateSlot(ctx, r) })

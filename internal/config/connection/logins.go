@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -37,20 +38,30 @@ func warnOfRenewal(err *cloudlogin.Error) {
 	}
 }
 
-// Postgres returns the settings for connections to the configured database, with its token login
-// if it has one. Commands use it instead of pg.ParseDSN.
+// Postgres returns the settings with which the relay and all commands connect to the configured database.
+// Each connection reads the DSN's file and the TLS files again, and gets a current token if the login uses one.
 func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	dsn := cfg.Postgres.DSN
+	reread := cfg.Reread("postgres.dsn")
+	current := func() (*pgx.ConnConfig, error) {
+		if reread == nil {
+			return config.ParseDSN(dsn)
+		}
+		return config.ParseDSN(cmp.Or(reread(), dsn))
+	}
+	conn, err := config.ParseDSN(dsn)
+	if err != nil && reread != nil {
+		conn, err = config.ParseDSNWithoutKey(dsn) // the file may name another key since the configuration was loaded
+	}
 	if err != nil {
 		return nil, err
 	}
 	pg.SetOwnerCheck(conn, cfg.Postgres.Owners, cfg.Postgres.IsSelected)
-	token := cfg.Postgres.Token
-	if token.Source == "" {
-		return conn, nil
+	if token := cfg.Postgres.Token; token.Source != "" {
+		source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: smallfile.Read, Warn: warnOfRenewal}), token, conn.Host)
+		conn = pg.WithTokens(conn, pg.Tokens{Token: source.Token, Refused: refusal(source)})
 	}
-	source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: smallfile.Read, Warn: warnOfRenewal}), token, conn.Host)
-	return pg.WithTokens(conn, pg.Tokens{Token: source.Token, Refused: refusal(source)}), nil
+	return pg.Renewed(conn, current), nil
 }
 
 // kafkaOAuth returns nil unless the mechanism is OAUTHBEARER.

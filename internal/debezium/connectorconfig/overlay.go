@@ -54,7 +54,7 @@ func (d *Database) dsn(password bool) string {
 	if password {
 		add("sslpassword", d.SSLPassword)
 	}
-	u.RawQuery = q.Encode()
+	u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20") // libpq does not read + as a space
 	return u.String()
 }
 

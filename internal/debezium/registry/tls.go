@@ -102,7 +102,7 @@ func (r *reader) pem(option, password string) []byte {
 			data, err = keystore.PEM(data, password)
 		}
 		if err != nil {
-			r.fail(option, r.shown(option), err, "check that the file is readable and that its password is set")
+			r.fail(option, r.shown(option), err, keystore.HintOr(err, r.shown(option), "check that the file is readable and that its password is set"))
 		}
 		all = append(append(all, data...), '\n')
 	}

@@ -41,7 +41,7 @@ type Gatherer struct {
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
 func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
-	at, err := g.postgres(g.Instance != nil)
+	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -93,15 +93,6 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 	return f
 }
 
-// postgres returns the connection settings. Those of a relay follow rotated credentials.
-func (g *Gatherer) postgres(inRelay bool) (*pgx.ConnConfig, error) {
-	at, err := connection.Postgres(g.Config)
-	if err != nil || !inRelay {
-		return at, err
-	}
-	return pg.Renewed(at, g.Config.Reread("postgres.dsn")), nil
-}
-
 func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
 
 func (g *Gatherer) newFacts() *health.Facts {
@@ -114,7 +105,7 @@ func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.
 
 // connect opens a connection that is pg.Expiring.
 func (g *Gatherer) connect(ctx context.Context) (*pgx.Conn, error) {
-	at, err := g.postgres(true)
+	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -33,7 +34,7 @@ func DSN(initial string, read func() string) job.Job {
 
 // targetOf returns the servers and database of a DSN, or "" if it is invalid.
 func targetOf(dsn string) string {
-	parsed, err := pg.ParseDSN(dsn)
+	parsed, err := config.ParseDSNWithoutKey(dsn)
 	if err != nil {
 		return ""
 	}
