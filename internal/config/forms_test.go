@@ -156,6 +156,8 @@ func TestSettingsAsTyped(t *testing.T) {
 		{inEnv(`WALPOST_TOPICS_ALLOW=[a-c]x,y[0-9]`), "topics.allow", "['[a-c]x', 'y[0-9]']", ""},
 		{inEnv("WALPOST_TOPICS_CREATE=yes", `WALPOST_TOPICS_CONFIGS={"retention.ms": 1}`), "topics.configs", "retention.ms=1", ""},
 		{inEnv("WALPOST_LOG_LEVEL=WARNING"), "log.level", "warn", ""},
+		{inEnv("WALPOST_GUARD_WAL_BUDGET=16777216"), "guard.wal_budget", "16MiB", ""},
+		{inEnv("WALPOST_GUARD_WAL_BUDGET=2MiB"), "guard.wal_budget", "2MiB", ""},
 		{inEnv("WALPOST_GUARD_WAL_BUDGET=50Gi"), "guard.wal_budget", "50GiB", ""},
 		{inEnv("WALPOST_RETENTION_PUBLISHED=1w"), "retention.published", "168h", ""},
 		{inEnv(`WALPOST_POSTGRES_DSN="host=db"`), "postgres.dsn", "host=db", ""},
@@ -220,11 +222,13 @@ func TestSettingsThatAreRefused(t *testing.T) {
 		"WALPOST_POSTGRES_DSN and WALPOST_DSN_FILE are both set":               inEnv("WALPOST_POSTGRES_DSN=host=a", "WALPOST_DSN_FILE=b"),
 		`key "kafka.tls.enabled" is given twice`:                               inFile("kafka.tls.enabled: true\nkafka: {tls: {enabled: false}}"),
 		"50GB (powers of 1000) or 50GiB (powers of 1024)":                      inEnv("WALPOST_GUARD_WAL_BUDGET=50G"),
-		"minutes or months":          inEnv("WALPOST_RETENTION_PUBLISHED=3M"),
-		"false contradicts SSL://":   inEnv("WALPOST_BROKERS=SSL://a", "WALPOST_KAFKA_TLS=no"),
-		"mix SSL:// and PLAINTEXT":   inEnv("WALPOST_BROKERS=SSL://a,PLAINTEXT://b"),
-		"WALPOST_TABLE:1: postgres.": inEnv("WALPOST_TABLE=[{columns: {id: a}}]"),
-		"not valid YAML":             {args: []string{"--table=[a]", "--table=b"}},
+		`"50000" is ambiguous`:                                                 inFile("guard: {wal_budget: 50000}"),
+		`"16777215" is ambiguous`:                                              inEnv("WALPOST_GUARD_WAL_BUDGET=16777215"),
+		"minutes or months":                                                    inEnv("WALPOST_RETENTION_PUBLISHED=3M"),
+		"false contradicts SSL://":                                             inEnv("WALPOST_BROKERS=SSL://a", "WALPOST_KAFKA_TLS=no"),
+		"mix SSL:// and PLAINTEXT":                                             inEnv("WALPOST_BROKERS=SSL://a,PLAINTEXT://b"),
+		"WALPOST_TABLE:1: postgres.":                                           inEnv("WALPOST_TABLE=[{columns: {id: a}}]"),
+		"not valid YAML":                                                       {args: []string{"--table=[a]", "--table=b"}},
 	} {
 		if _, err := w.load(t); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

@@ -51,7 +51,7 @@ func (o *Option) Kind() Kind {
 		return Bool
 	case *int:
 		return Int
-	case *Size:
+	case *Size, *walSize:
 		return Bytes
 	case *time.Duration:
 		return Duration

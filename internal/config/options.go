@@ -337,7 +337,7 @@ func baseOptions() []Option {
 		{
 			Name: "guard.wal_budget", Flag: "guard-wal-budget", Group: groupGuard,
 			Help: "how much WAL this and other slots may retain, such as 50GiB; status and metrics warn as it or max_slot_wal_keep_size comes near",
-			at:   func(c *Config) any { return &c.Guard.WALBudget },
+			at:   func(c *Config) any { return (*walSize)(&c.Guard.WALBudget) },
 		},
 		{
 			Name: "guard.on_critical", Flag: "guard-on-critical", Group: groupGuard, Default: GuardHold,

@@ -26,6 +26,8 @@ func parseText(at any, text string) *fault {
 			return &fault{quote(text) + " is not a whole number", "write digits only"}
 		}
 		*p = int(v)
+	case *walSize:
+		*p, bad = parseWALSize(text)
 	case *Size:
 		*p, bad = parseSize(text)
 	case *time.Duration:

@@ -70,6 +70,8 @@ func show(at any) (value any, text string) {
 		return *p, strconv.FormatBool(*p)
 	case *int:
 		return *p, strconv.Itoa(*p)
+	case *walSize:
+		return show((*Size)(p))
 	case *Size:
 		return int64(*p), p.String()
 	case *time.Duration:

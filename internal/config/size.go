@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
@@ -67,4 +68,20 @@ func parseSize(text string) (Size, *fault) {
 		return 0, bad
 	}
 	return Size(n), nil
+}
+
+// walSize is a Size that operators may write as they do max_slot_wal_keep_size, whose default unit is the megabyte.
+type walSize Size
+
+// parseWALSize refuses a number without a unit that is smaller than a WAL segment.
+func parseWALSize(text string) (walSize, *fault) {
+	const segment = 16 << 20
+	size, bad := parseSize(text)
+	if bad == nil && size > 0 && size < segment && !strings.ContainsFunc(text, unicode.IsLetter) {
+		bad = &fault{
+			quote(text) + " is ambiguous: walpost would read bytes, where PostgreSQL reads megabytes",
+			fmt.Sprintf("add a unit, such as %dMiB", size),
+		}
+	}
+	return walSize(size), bad
 }

@@ -53,6 +53,8 @@ func (l *loader) checkOne(o *Option, at any) {
 		if *p < 0 || *p == 0 && l.set(o.Name) {
 			l.failAt(o.Name, "must be more than zero, is "+formatDuration(*p), durationHint)
 		}
+	case *walSize:
+		l.checkOne(o, (*Size)(p))
 	case *Size:
 		if *p < 0 || *p == 0 && l.set(o.Name) {
 			l.failAt(o.Name, "must be more than zero, is "+p.String(), sizeHint)

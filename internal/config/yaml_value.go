@@ -28,7 +28,7 @@ func (f *file) value(name string, at any, n *yaml.Node) {
 		f.scalar(name, "true or false", "write true or false", at, n, "!!bool", "!!str", "!!int")
 	case *int:
 		f.scalar(name, "a whole number", "write digits only", at, n, "!!int", "!!str")
-	case *Size:
+	case *Size, *walSize:
 		f.scalar(name, "a size", sizeHint, at, n, "!!int", "!!str")
 	case *time.Duration:
 		f.scalar(name, "a duration", durationHint, at, n, "!!str")
