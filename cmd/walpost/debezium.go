@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
@@ -100,11 +101,15 @@ func (a *app) connectorSources(cmd *cobra.Command, file string) (config.Sources,
 }
 
 func (a *app) convert(cmd *cobra.Command, file string) error {
-	for _, flag := range []string{"slot", "publication", "table", "snapshot"} {
-		if cmd.Flags().Changed(flag) {
-			a.Warn("convert writes the connector's own settings, and ignores --"+flag, problem.Plain("edit the converted file"))
+	ignored := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(ignored, func(o *config.Option) bool {
+		return !strings.HasPrefix(o.Name, "debezium.") && !strings.HasPrefix(o.Name, "log.")
+	})
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		if ignored.Lookup(flag.Name) != nil {
+			a.Warn("convert writes the connector's own settings, and ignores --"+flag.Name, problem.Plain("edit the converted file"))
 		}
-	}
+	})
 	spec, report, d, err := a.readConnector(cmd, file)
 	if err != nil {
 		return err

@@ -280,6 +280,7 @@ func TestDebeziumUsage(t *testing.T) {
 		"compare":     {[]string{"debezium", "compare"}, "error: walpost debezium compare takes one file, got 0 arguments\nhint: name the connector's file; see \"walpost debezium compare --help\"\n"},
 		"two files":   {[]string{"debezium", "convert", "a", "b"}, "error: walpost debezium convert takes one file, got 2 arguments\nhint: name the connector's file; see \"walpost debezium convert --help\"\n"},
 		"other slot":  {[]string{"debezium", "convert", "a", "--slot=b"}, "warning: convert writes the connector's own settings, and ignores --slot\nhint: edit the converted file\nerror: open a: no such file or directory\nhint: check the file's path and permissions\n"},
+		"brokers":     {[]string{"debezium", "convert", "a", "--brokers=b"}, "warning: convert writes the connector's own settings, and ignores --brokers\nhint: edit the converted file\nerror: open a: no such file or directory\nhint: check the file's path and permissions\n"},
 		"not there":   {[]string{"debezium", "explain", "no-such-file"}, "error: open no-such-file: no such file or directory\nhint: check the file's path and permissions\n"},
 		"subcommand":  {[]string{"debezium", "explian"}, "error: unknown command \"walpost debezium explian\"\nhint: did you mean \"walpost debezium explain\"?\n"},
 		"the version": {[]string{"debezium", "explain", "main.go", "--debezium-version=9"}, "error: debezium.version: \"9\" is not a version\nhint: specify the Debezium version to reproduce: 1.9, or 2.0 to 3.8, such as \"3.6\"\n"},
