@@ -3,10 +3,12 @@ package daemon
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -60,7 +62,22 @@ func (l *loop) run(intake, hard context.Context) error {
 	if action.Err == nil {
 		l.log.Info("stopped")
 	}
+	if cli.ExitCode(action.Err) == cli.Decision {
+		return problem.WithHint(action.Err, problem.RemedyOf(action.Err).With(recoverOffline))
+	}
 	return action.Err
+}
+
+// recoverOffline adds --offline to a command that would wait for the exiting relay to backfill.
+func recoverOffline(c walpost.Command) walpost.Command {
+	needsNoRelay := slices.ContainsFunc([]string{"offline", "plan", "confirm", "give-up"}, func(flag string) bool {
+		_, found := c.Flag(flag)
+		return found
+	})
+	if c.Name() != walpost.Recover.Name() || needsNoRelay {
+		return c
+	}
+	return c.And(walpost.RecoverOffline)
 }
 
 // perform carries out one action.

@@ -17,6 +17,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -162,6 +164,22 @@ func TestTakenAddressEndsTheFirstWait(t *testing.T) {
 		err := l.run(t.Context(), t.Context())
 		if _, ok := errors.AsType[*admin.ListenError](err); !ok || cli.ExitCode(err) != cli.Failure {
 			t.Errorf("exit code %d, for %v", cli.ExitCode(err), err)
+		}
+	})
+}
+
+func TestExitProposesRecoveryWithoutRelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const format = "%s, %s, %s or %s"
+		lost := &problem.Error{Code: cli.Decision, Err: errCause, Fix: problem.Do(format, walpost.Recover, walpost.RecoverOffline, walpost.GiveUp, walpost.Init)}
+		cfg := &config.Config{Postgres: config.Postgres{Slot: "orders"}}
+		endpoint := NewEndpoint(wire.Options{Config: cfg, Metrics: wire.NewMetrics(cfg, "", "")}, nil, nil)
+		l := &loop{steps: &script{endpoint: endpoint, outcomes: []Outcome{{Result: SlotLost, Err: lost}}}, endpoint: endpoint, log: zap.NewNop()}
+		err := l.run(t.Context(), t.Context())
+		want := fmt.Sprintf(format, walpost.RecoverOffline, walpost.RecoverOffline, walpost.GiveUp, walpost.Init)
+		if got := problem.Hint(err); got != want || cli.ExitCode(err) != cli.Decision {
+			t.Errorf("got exit code %d and hint %q, want %q", cli.ExitCode(err), got, want)
 		}
 	})
 }

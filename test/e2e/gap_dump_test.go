@@ -97,7 +97,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at)
 		select $1, 'F00/0', 'F00/9', 'publication_changed', 'on the old server', closed from unnest(array[now(), null]) closed
 		 where closed is not null or $2`, o.slot, !lower)
-	o.start().wantExit(4, "does not exist", `"walpost recover" recreates it`)
+	o.start().wantExit(4, "does not exist", `"walpost recover --offline" recreates it`)
 	if _, stderr, code := o.run("recover", "--wait", "1s"); code != 1 {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}

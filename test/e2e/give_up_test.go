@@ -47,7 +47,7 @@ func TestGiveUpWithoutASlot(t *testing.T) {
 			o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 			o.insertMany("order", 11, 5, 3)
 			if noted {
-				o.start().wantExit(4, "does not exist", `"walpost recover" recreates it`)
+				o.start().wantExit(4, "does not exist", `"walpost recover --offline" recreates it`)
 			}
 			o.must("recover", "--give-up", "test data")
 			o.must("init")

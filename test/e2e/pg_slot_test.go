@@ -84,7 +84,7 @@ func TestSlotLost(t *testing.T) {
 				if !running {
 					r = o.start()
 				}
-				r.wantExit(4, "is lost", `"walpost recover" recreates the slot and backfills those events from the table`)
+				r.wantExit(4, "is lost", `"walpost recover --offline" recreates the slot and backfills those events from the table`)
 				if !strings.Contains(r.logText(), "events committed after "+before) {
 					t.Errorf("the last position %s is not named", before)
 				}
@@ -194,7 +194,7 @@ func TestSlotWithoutItsWAL(t *testing.T) {
 		}
 		startAgain(t, server)
 		o.reconnect()
-		o.start().wantExit(4, "needs WAL that has been removed", `"walpost recover" recreates the slot`)
+		o.start().wantExit(4, "needs WAL that has been removed", `"walpost recover --offline" recreates the slot`)
 		o.recoverAlone()
 		r = o.start()
 		o.awaitCount("order", 20)

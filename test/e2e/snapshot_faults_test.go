@@ -186,7 +186,7 @@ func TestSnapshotMissingSlot(t *testing.T) {
 	r.stop()
 	o.dropSlot()
 	o.insertMany("order", 11, 5, 97)
-	o.start("--snapshot", "initial").wantExit(4, "does not exist, but walpost has published from it up to", `"walpost recover" recreates it and backfills the missing events`)
+	o.start("--snapshot", "initial").wantExit(4, "does not exist, but walpost has published from it up to", `"walpost recover --offline" recreates it and backfills the missing events`)
 	if o.slots() != 0 {
 		t.Error("the slot was made again")
 	}
