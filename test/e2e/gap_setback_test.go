@@ -56,7 +56,7 @@ func TestI9SlotBeyondTheWAL(t *testing.T) {
 	t.Parallel()
 	o := restoredWithNewerSlot(t, false)
 	o.says(3, "newer than its data", "status")
-	o.says(4, `"walpost recover" recreates the slot`, "run", "--admin-listen", "off")
+	o.says(4, `"walpost recover --offline" recreates the slot`, "run", "--admin-listen", "off")
 	o.outgrowSlot()
 	o.recover(counterReset, "--offline")
 	o.noRepeats("order", 20)

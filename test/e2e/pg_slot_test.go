@@ -34,7 +34,7 @@ func TestSlotMissing(t *testing.T) {
 			}
 			return err == nil
 		})
-		words, hint := `slot "`+o.slot+`" does not exist`, `"walpost recover" recreates it and backfills the missing events`
+		words, hint := `slot "`+o.slot+`" does not exist`, `"walpost recover --offline" recreates it and backfills the missing events`
 		r.wantExit(4, words, hint)
 		o.insertMany("order", 6, 5, 1)
 		o.start().wantExit(4, words, hint)
