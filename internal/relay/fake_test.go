@@ -293,6 +293,8 @@ type kafka struct {
 	auto    bool
 	status  sink.Status
 	full    chan struct{} // when set, the second Submit waits for it
+
+	unanswered bool // no broker has responded yet
 }
 
 func (k *kafka) Run(ctx context.Context) error {
@@ -331,7 +333,9 @@ func (k *kafka) Status() sink.Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.status
-	s.LastContact = time.Now()
+	if !k.unanswered {
+		s.LastContact = time.Now()
+	}
 	return s
 }
 
@@ -551,3 +555,6 @@ func insert(oid uint32, r row) []byte {
 	}
 	return b
 }
+
+// poisonAt returns an event that has blocked the pump since it was committed.
+func poisonAt(committed time.Time) Poison { return Poison{Committed: committed, Since: committed} }
