@@ -185,7 +185,7 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin":   {"checkpoint", "internal/observe/metrics", "internal/relay", "internal/relay/health", "sink", "slot"},
+	"internal/observe/admin":   {"checkpoint", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
 	"internal/observe/metrics": {"sink", "slot"},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
@@ -256,7 +256,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/cleanup": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay/health", "internal/relay/job",
 		"internal/relay/retention", "sink", "slot",
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
@@ -300,7 +300,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/config", // only for the type of connection settings

@@ -14,16 +14,16 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
 // serveAdmin runs an admin listener for a relay in the given state, and returns its address.
-func serveAdmin(t *testing.T, live error, state relay.Snapshot) string {
+func serveAdmin(t *testing.T, live error, state health.Snapshot) string {
 	t.Helper()
 	server, err := admin.New(admin.Options{
-		Listen: "127.0.0.1:0", Live: func() error { return live }, Snapshot: func() relay.Snapshot { return state }, Metrics: metrics.New(metrics.Options{}),
+		Listen: "127.0.0.1:0", Live: func() error { return live }, Snapshot: func() health.Snapshot { return state }, Metrics: metrics.New(metrics.Options{}),
 	})
 	must.OK(t, err)
 	done := make(chan error)
@@ -52,10 +52,10 @@ func TestProbeExitCodes(t *testing.T) {
 		args string
 		want [3]int // by default, with --ready, with --standby-ok
 	}{
-		"streaming":      {serveAdmin(t, nil, relay.Snapshot{Ready: true, StandbyReady: true}), [3]int{0, 0, 0}},
-		"standby":        {serveAdmin(t, nil, relay.Snapshot{State: relay.WaitingForSlot, StandbyReady: true}), [3]int{0, 1, 0}},
-		"stalled":        {serveAdmin(t, nil, relay.Snapshot{State: relay.Holding}), [3]int{0, 1, 1}},
-		"hung":           {serveAdmin(t, errors.New("hung"), relay.Snapshot{State: relay.Holding}), [3]int{1, 1, 1}},
+		"streaming":      {serveAdmin(t, nil, health.Snapshot{Ready: true, StandbyReady: true}), [3]int{0, 0, 0}},
+		"standby":        {serveAdmin(t, nil, health.Snapshot{State: health.WaitingForSlot, StandbyReady: true}), [3]int{0, 1, 0}},
+		"stalled":        {serveAdmin(t, nil, health.Snapshot{State: health.Holding}), [3]int{0, 1, 1}},
+		"hung":           {serveAdmin(t, errors.New("hung"), health.Snapshot{State: health.Holding}), [3]int{1, 1, 1}},
 		"off":            {"OFF", [3]int{0, 0, 0}},
 		"not running":    {closedAddress(t), [3]int{1, 1, 1}},
 		"another server": {other(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }), [3]int{1, 1, 1}},
@@ -77,7 +77,7 @@ func TestProbeExitCodes(t *testing.T) {
 // TestProbeFindsTheListener gives probe what a health check has: a container's variables and files.
 func TestProbeFindsTheListener(t *testing.T) {
 	t.Parallel()
-	open := serveAdmin(t, nil, relay.Snapshot{State: relay.Holding})
+	open := serveAdmin(t, nil, health.Snapshot{State: health.Holding})
 	closed := closedAddress(t)
 	_, port, err := net.SplitHostPort(open)
 	must.OK(t, err)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -15,7 +14,7 @@ func TestReadinessPageHasEveryState(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/readiness.md")
 	must.OK(t, err)
-	for _, state := range relay.States {
+	for _, state := range health.States {
 		if !strings.Contains(string(page), "\n| `"+string(state)+"` | ") {
 			t.Errorf("readiness.md lacks the state %s", state)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -39,9 +38,9 @@ type Endpoint struct {
 // view is what an Endpoint shows at one time.
 type view struct {
 	instance *wire.Instance  // nil between instances
-	idle     relay.Snapshot  // shown between instances
+	idle     health.Snapshot // shown between instances
 	waitsFor health.WaitKind // empty unless idle describes a wait
-	earlier  relay.Snapshot  // the event counts of the instances that have ended
+	earlier  health.Snapshot // the event counts of the instances that have ended
 }
 
 // NewEndpoint returns the endpoint for instances with these options, which must have Metrics. page may be nil. fail is
@@ -82,9 +81,9 @@ func (e *Endpoint) newServer() (*admin.Server, error) {
 		Metrics: e.opt.Metrics[e.shares[0]], Snapshot: e.snapshot, Live: e.live, WALGuard: e.walGuard,
 	}
 	if len(e.shares) > 1 {
-		opt.Shares = make(map[string]func() relay.Snapshot)
+		opt.Shares = make(map[string]func() health.Snapshot)
 		for _, name := range e.shares {
-			opt.Shares[name] = func() relay.Snapshot { return e.shareSnapshot(name) }
+			opt.Shares[name] = func() health.Snapshot { return e.shareSnapshot(name) }
 			admin.Observe(e.opt.Metrics[name], opt.Shares[name])
 		}
 	}
@@ -105,7 +104,9 @@ func (e *Endpoint) Attach(instance *wire.Instance) (detach func()) {
 	e.update(func(v *view) { *v = view{instance: instance, earlier: v.earlier} })
 	return func() {
 		last := e.snapshot()
-		e.update(func(v *view) { *v = view{idle: relay.Snapshot{State: relay.Stopped, Since: time.Now()}, earlier: last} })
+		e.update(func(v *view) {
+			*v = view{idle: health.Snapshot{State: health.Stopped, Since: time.Now()}, earlier: last}
+		})
 		for _, m := range e.opt.Metrics {
 			m.ClearJobGauges()
 		}
@@ -116,15 +117,15 @@ func (e *Endpoint) Attach(instance *wire.Instance) (detach func()) {
 func (e *Endpoint) showStart() {
 	e.update(func(v *view) {
 		v.waitsFor = ""
-		v.idle = relay.Snapshot{State: relay.Starting, Since: time.Now()}
+		v.idle = health.Snapshot{State: health.Starting, Since: time.Now()}
 	})
 }
 
 // showWait shows why no instance runs. Consecutive waits keep the start time of the first.
-func (e *Endpoint) showWait(kind health.WaitKind, reason string, cause error) {
+func (e *Endpoint) showWait(kind health.WaitKind, reason health.Code, cause error) {
 	e.update(func(v *view) {
 		v.waitsFor = kind
-		v.idle.State = relay.Holding
+		v.idle.State = health.Holding
 		v.idle.Reason = reason
 		v.idle.Detail = cause.Error()
 		v.idle.Hint = problem.RemedyOf(cause)
@@ -159,13 +160,13 @@ func (e *Endpoint) current() view {
 }
 
 // wait returns the current wait. Its kind is empty if there is none.
-func (e *Endpoint) wait() (health.WaitKind, relay.Snapshot) {
+func (e *Endpoint) wait() (health.WaitKind, health.Snapshot) {
 	v := e.current()
 	return v.waitsFor, v.idle
 }
 
 // snapshot returns the state of the process, with the event counts of all its instances.
-func (e *Endpoint) snapshot() relay.Snapshot {
+func (e *Endpoint) snapshot() health.Snapshot {
 	v := e.current()
 	s := v.idle
 	if v.instance != nil {
@@ -184,7 +185,7 @@ func (e *Endpoint) snapshot() relay.Snapshot {
 	return s
 }
 
-func (e *Endpoint) shareSnapshot(name string) relay.Snapshot {
+func (e *Endpoint) shareSnapshot(name string) health.Snapshot {
 	v := e.current()
 	if v.instance != nil {
 		return v.instance.Shares[name]()

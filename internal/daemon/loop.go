@@ -110,7 +110,7 @@ func (l *loop) report(action Action) {
 		l.endpoint.showWait(health.ForNewSlot, o.Reason, problem.WithHint(o.Err, hint))
 	case action.Verb == Recover:
 		l.endpoint.showWait(health.ForObstacle, o.Reason, o.Err)
-		l.warn("waiting to recreate the lost slot", o.Reason)
+		l.warn("waiting to recreate the lost slot", o.Reason.String())
 	case o.Result == Unreachable:
 		l.endpoint.showWait(health.ForStart, o.Reason, o.Err)
 		l.log.Warn("cannot start yet", zap.Error(o.Err), zap.Duration("retry_in", action.Delay))
@@ -137,7 +137,7 @@ func (l *loop) warn(message, subject string) {
 }
 
 func (o Outcome) logFields() []zap.Field {
-	return []zap.Field{zap.String("reason", o.Reason), zap.Error(o.Err), zap.Stringer("hint", problem.RemedyOr(o.Err, problem.Do("run %q", walpost.Status)))}
+	return []zap.Field{zap.Stringer("reason", o.Reason), zap.Error(o.Err), zap.Stringer("hint", problem.RemedyOr(o.Err, problem.Do("run %q", walpost.Status)))}
 }
 
 // attemptRecovery tries to recreate the slot after a delay, and shows what PostgreSQL makes the attempt wait for.
@@ -153,7 +153,7 @@ func (l *loop) attemptRecovery(ctx context.Context, delay time.Duration) Outcome
 		if errors.Is(why, pg.ErrNoStandby) {
 			reason = health.StandbyMissing
 		}
-		l.endpoint.showWait(health.ForObstacle, reason.String(), why)
+		l.endpoint.showWait(health.ForObstacle, reason, why)
 		pg.TellWait(ctx, why)
 	}))
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -38,7 +38,7 @@ func (s *script) next() Outcome {
 	time.Sleep(time.Second)
 	o := s.outcomes[0]
 	s.outcomes = s.outcomes[1:]
-	if o.Reason != "" {
+	if o.Reason != (health.Code{}) {
 		o.Err = errCause
 	}
 	return o
@@ -49,8 +49,8 @@ func (s *script) runInstance(_, _ context.Context, _ time.Duration, _ bool) Outc
 	if r := s.outcomes[0].Result; r == Unreachable || r == NoTable {
 		return s.next()
 	}
-	state := relay.Snapshot{State: relay.Streaming, Ready: true, EventsReceived: 10, EventsPublished: 10}
-	defer s.endpoint.Attach(&wire.Instance{Snapshot: func() relay.Snapshot { return state }, Live: func() error { return nil }})()
+	state := health.Snapshot{State: health.Streaming, Ready: true, EventsReceived: 10, EventsPublished: 10}
+	defer s.endpoint.Attach(&wire.Instance{Snapshot: func() health.Snapshot { return state }, Live: func() error { return nil }})()
 	s.endpoint.opt.Metrics["orders"].EventReceived(10)
 	return s.next()
 }
@@ -89,11 +89,11 @@ func TestProbesAndCountersOutlastEveryTransition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{outcomes: []Outcome{
-			{Result: Unreachable, Reason: "postgres_unreachable"}, {Result: NoTable, Reason: "table"},
-			{Result: SlotLost, Reason: "slot_lost"}, {Result: Postponed, Reason: "kafka_unreachable"}, {Result: Recovered},
-			{Result: OutOfRoom, Reason: "wal_near_limit"}, {Result: ReleaseFailed},
-			{Result: OutOfRoom, Reason: "wal_near_limit"}, {Result: Released},
-			{Result: SlotLost, Reason: "slot_missing"}, {Result: TwoPrimaries, Reason: "two_primaries"}, {Result: NeedsOperator, Reason: "copy"},
+			{Result: Unreachable, Reason: health.PostgresUnreachable}, {Result: NoTable, Reason: health.TableUnfit},
+			{Result: SlotLost, Reason: health.SlotLost}, {Result: Postponed, Reason: health.KafkaUnreachable}, {Result: Recovered},
+			{Result: OutOfRoom, Reason: health.WALNearLimit}, {Result: ReleaseFailed},
+			{Result: OutOfRoom, Reason: health.WALNearLimit}, {Result: Released},
+			{Result: SlotLost, Reason: health.SlotMissing}, {Result: TwoPrimaries, Reason: health.TwoPrimaries}, {Result: NeedsOperator, Reason: health.Clone},
 			{Result: Stopped},
 		}}
 		want := []string{
@@ -140,7 +140,7 @@ func TestSignalEndsEveryWaitCleanly(t *testing.T) {
 	t.Parallel()
 	for _, result := range []Result{Unreachable, NoTable, Postponed, TwoPrimaries, NeedsOperator} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &script{outcomes: slices.Repeat([]Outcome{{Result: result, Reason: "any"}}, 100), pending: true}
+			s := &script{outcomes: slices.Repeat([]Outcome{{Result: result, Reason: health.ParseCode("any")}}, 100), pending: true}
 			intake, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			began := time.Now()
@@ -160,7 +160,7 @@ func TestTakenAddressEndsTheFirstWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := &config.Config{Admin: config.Admin{Listen: taken.Addr().String()}}
 		endpoint := NewEndpoint(wire.Options{Config: cfg, Metrics: wire.NewMetrics(cfg, "", "")}, nil, nil)
-		l := &loop{steps: &script{outcomes: []Outcome{{Result: Unreachable, Reason: "any"}}}, endpoint: endpoint, log: zap.NewNop()}
+		l := &loop{steps: &script{outcomes: []Outcome{{Result: Unreachable, Reason: health.ParseCode("any")}}}, endpoint: endpoint, log: zap.NewNop()}
 		err := l.run(t.Context(), t.Context())
 		if _, ok := errors.AsType[*admin.ListenError](err); !ok || cli.ExitCode(err) != cli.Failure {
 			t.Errorf("exit code %d, for %v", cli.ExitCode(err), err)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // Result is the way in which a step has ended.
@@ -34,7 +35,7 @@ const (
 type Outcome struct {
 	Result   Result
 	Err      error
-	Reason   string // the readiness reason of Err
+	Reason   health.Code // the readiness reason of Err
 	Took     time.Duration
 	Stopping bool // a signal has arrived
 }

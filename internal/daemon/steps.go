@@ -67,7 +67,7 @@ func (p *Process) runInstance(intake, hard context.Context, guardPause time.Dura
 	case relay.IsFenced(err):
 		return classify(&problem.Error{Code: cli.Fenced, Err: err})
 	case errors.Is(context.Cause(hard), errOutOfRoom):
-		return Outcome{Result: OutOfRoom, Err: errOutOfRoom, Reason: health.WALNearLimit.String()}
+		return Outcome{Result: OutOfRoom, Err: errOutOfRoom, Reason: health.WALNearLimit}
 	case relay.NeedsDecision(err):
 		return classify(&problem.Error{Code: cli.Decision, Err: err})
 	case err != nil:
@@ -151,7 +151,7 @@ func (p *Process) checkRefusedStart(ctx context.Context, refusal Outcome) Outcom
 		return refusal
 	}
 	if _, postponed := errors.AsType[*recovercmd.Postponed](clone); postponed {
-		return Outcome{Result: Unreachable, Err: clone, Reason: health.Clone.String()}
+		return Outcome{Result: Unreachable, Err: clone, Reason: health.Clone}
 	}
 	return classify(&problem.Error{Code: cli.Decision, Err: clone})
 }
@@ -169,10 +169,10 @@ func (p *Process) recoverSlot(ctx context.Context) Outcome {
 		Fix: problem.RemedyOr(obstacle, problem.RemedyOf(p.ended)),
 	}
 	if postponed, ok := errors.AsType[*recovercmd.Postponed](obstacle); ok {
-		return Outcome{Result: Postponed, Err: err, Reason: postponed.Reason.String()}
+		return Outcome{Result: Postponed, Err: err, Reason: postponed.Reason}
 	}
 	if errors.Is(obstacle, pg.ErrTwoPrimaries) {
-		return Outcome{Result: TwoPrimaries, Err: err, Reason: health.TwoPrimaries.String()}
+		return Outcome{Result: TwoPrimaries, Err: err, Reason: health.TwoPrimaries}
 	}
 	return Outcome{Result: NeedsOperator, Err: err, Reason: relay.ReasonOf(err)}
 }

@@ -168,7 +168,7 @@ func noRight(err error) bool {
 
 // checkAdvancedSlot is true when the comparison is over. It keeps the rows meanwhile: those that were
 // passed over count as published, and may be old.
-func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now func() Snapshot) bool {
+func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now func() health.Snapshot) bool {
 	if r.opt.KeepRows != nil {
 		release, err := r.opt.KeepRows(ctx)
 		if err != nil {
@@ -183,7 +183,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	// A server went away, or an operator altered the table meanwhile. And what leaves the
 	// quarantine at that moment is in neither place: so a loss has to be there twice.
 	for try, found := 0, false; try < missingTries; {
-		if now().State == WaitingForSlot {
+		if now().State == health.WaitingForSlot {
 			return false
 		}
 		missing, err = r.opt.CountMissing(ctx, gap.NotedAt, gap.PublishedBefore)

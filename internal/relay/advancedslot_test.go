@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -46,7 +47,7 @@ func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 				return 0, nil
 			},
 		})
-		if !r.checkAdvancedSlot(t.Context(), checkpoint.Gap{PublishedBefore: "700"}, func() Snapshot { return Snapshot{Ready: true} }) {
+		if !r.checkAdvancedSlot(t.Context(), checkpoint.Gap{PublishedBefore: "700"}, func() health.Snapshot { return health.Snapshot{Ready: true} }) {
 			t.Error("it is not known")
 		}
 		if diff := cmp.Diff([]string{"keep", "count", "count", "release"}, calls); diff != "" {
@@ -62,17 +63,17 @@ func TestI9NothingCompared(t *testing.T) {
 	t.Parallel()
 	noRight := &slot.Error{Kind: slot.ErrDenied, Text: "read public.outbox_events"}
 	for name, tt := range map[string]struct {
-		before Snapshot // the first hundred times
+		before health.Snapshot // the first hundred times
 		first  error
 		then   error
 		gaps   int
 		over   bool
 	}{
-		"no room":                    {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 1, true},
-		"no right to the table":      {Snapshot{}, errors.New("Kafka is away"), noRight, 0, true},
-		"a long time to catch up":    {Snapshot{Ready: true}, ErrNotConfirmed, nil, 0, true},
-		"a partition has no leader":  {Snapshot{Ready: true}, &client.StalledError{}, nil, 0, true},
-		"another relay has the slot": {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 0, false},
+		"no room":                    {health.Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 1, true},
+		"no right to the table":      {health.Snapshot{}, errors.New("Kafka is away"), noRight, 0, true},
+		"a long time to catch up":    {health.Snapshot{Ready: true}, ErrNotConfirmed, nil, 0, true},
+		"a partition has no leader":  {health.Snapshot{Ready: true}, &client.StalledError{}, nil, 0, true},
+		"another relay has the slot": {health.Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tries := 0
@@ -82,14 +83,14 @@ func TestI9NothingCompared(t *testing.T) {
 				}
 				return 0, tt.then
 			}})
-			over := r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot {
+			over := r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() health.Snapshot {
 				switch {
 				case tries <= 100:
 					return tt.before
 				case !tt.over:
-					return Snapshot{State: WaitingForSlot}
+					return health.Snapshot{State: health.WaitingForSlot}
 				}
-				return Snapshot{Ready: true}
+				return health.Snapshot{Ready: true}
 			})
 			gaps := r.gaps.Open()
 			if len(gaps) != tt.gaps || over != tt.over || tries <= 100 || tt.gaps > 0 && !strings.Contains(gaps[0].Detail, tt.then.Error()) {
@@ -104,7 +105,7 @@ func TestMissingEventsProveNoAdvance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := comparing(Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }})
-		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot { return Snapshot{Ready: true} })
+		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() health.Snapshot { return health.Snapshot{Ready: true} })
 		if gaps := r.gaps.Open(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
 			t.Errorf("gaps %+v, want one that names both causes", gaps)
 		}

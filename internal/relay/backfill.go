@@ -78,7 +78,7 @@ func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (boo
 		return false, err
 	}
 	// An open snapshot stops vacuum in the whole database, and Kafka can be down for days.
-	r.status.set(r.now(), CatchingUp, health.Code{}, nil) // in this state, readiness shows what the sink waits for
+	r.status.set(r.now(), health.CatchingUp, health.Code{}, nil) // in this state, readiness shows what the sink waits for
 	_, err = r.kafka.ClusterID(intake)
 	return err == nil, err
 }

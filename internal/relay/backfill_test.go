@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -221,7 +222,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 		fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
 		b.await("the end of the session", func() bool { return b.relay.current().taken.Load() == 600 })
 		fail(nil)
-		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == "topic_missing" })
+		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == health.TopicMissing })
 		if n := b.sessions(); n != 1 {
 			t.Errorf("%d sessions before the gap is filled", n)
 		}

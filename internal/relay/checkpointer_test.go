@@ -18,6 +18,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -310,7 +311,7 @@ func TestRestartKeepsTheAge(t *testing.T) {
 				b.start()
 				b.await("the relay to be ready", func() bool { return b.relay.Snapshot().Ready })
 				s, next := b.relay.Snapshot(), b.relay.backlog.unpublished()
-				if s.State != CatchingUp || !s.AgeKnown || s.AgeExact || s.AgeAtLeast == known || known != (s.Age >= time.Hour) {
+				if s.State != health.CatchingUp || !s.AgeKnown || s.AgeExact || s.AgeAtLeast == known || known != (s.Age >= time.Hour) {
 					t.Errorf("%s, age %s: known %t, exact %t, at least %t", s.State, s.Age, s.AgeKnown, s.AgeExact, s.AgeAtLeast)
 				}
 				if known != (next != nil && *next >= time.Hour) {

@@ -38,7 +38,7 @@ var ErrRoutingRefused = errors.New("the change of routing is not announced")
 
 type kind struct {
 	action action
-	state  State
+	state  health.State
 	reason health.Code // for readiness and metrics
 	setup  bool        // before the first session it is a fault of the set-up
 }
@@ -61,79 +61,79 @@ func classify(err error) kind {
 	var elsewhere *elsewhereError
 	switch {
 	case err == nil, errors.Is(err, errMaybeRestored):
-		return kind{reconnect, Starting, health.StreamEnded, false}
+		return kind{reconnect, health.Starting, health.StreamEnded, false}
 	case IsFenced(err): // before all that looks at the cause: it has an answer of Kafka in it
-		return kind{yield, Stopped, health.TakenOver, false}
+		return kind{yield, health.Stopped, health.TakenOver, false}
 	case errors.As(err, &elsewhere) && elsewhere.final:
-		return kind{giveUp, Stopped, health.Clone, false}
+		return kind{giveUp, health.Stopped, health.Clone, false}
 	case errors.As(err, &elsewhere):
-		return kind{reconnect, Holding, health.Clone, false}
+		return kind{reconnect, health.Holding, health.Clone, false}
 	case errors.As(err, &kafka):
-		return kind{reconnect, Holding, health.KafkaRefuses, false}
+		return kind{reconnect, health.Holding, health.KafkaRefuses, false}
 	case errors.Is(err, pg.ErrStalePrimary):
-		return kind{reconnect, Holding, health.StalePrimary, false}
+		return kind{reconnect, health.Holding, health.StalePrimary, false}
 	case errors.Is(err, pg.ErrTwoPrimaries):
-		return kind{reconnect, Holding, health.TwoPrimaries, false}
+		return kind{reconnect, health.Holding, health.TwoPrimaries, false}
 	case errors.Is(err, pg.ErrAnotherServer):
-		return kind{reconnect, Holding, health.AnotherServer, false}
+		return kind{reconnect, health.Holding, health.AnotherServer, false}
 	case errors.Is(err, pg.ErrNewerPrimary):
-		return kind{reconnect, Holding, health.NewerPrimary, false}
+		return kind{reconnect, health.Holding, health.NewerPrimary, false}
 	case errors.Is(err, pg.ErrDiverged):
-		return kind{reconnect, Holding, health.StandbyBehind, false}
+		return kind{reconnect, health.Holding, health.StandbyBehind, false}
 	case errors.Is(err, slot.ErrOnlyPrinted):
-		return kind{waitForSlot, WaitingForSlot, health.OnlyPrinted, false}
+		return kind{waitForSlot, health.WaitingForSlot, health.OnlyPrinted, false}
 	case errors.Is(err, slot.ErrStranger):
-		return kind{waitForSlot, WaitingForSlot, health.AnotherProgram, false}
+		return kind{waitForSlot, health.WaitingForSlot, health.AnotherProgram, false}
 	case errors.Is(err, slot.ErrInUse):
-		return kind{waitForSlot, WaitingForSlot, health.SlotInUse, false}
+		return kind{waitForSlot, health.WaitingForSlot, health.SlotInUse, false}
 	case errors.Is(err, slot.ErrNotFound):
-		return kind{giveUp, Stopped, health.SlotMissing, false}
+		return kind{giveUp, health.Stopped, health.SlotMissing, false}
 	case errors.Is(err, slot.ErrLost):
-		return kind{giveUp, Stopped, health.SlotLost, false}
+		return kind{giveUp, health.Stopped, health.SlotLost, false}
 	case errors.Is(err, slot.ErrForeign):
-		return kind{giveUp, Stopped, health.ForeignHistory, false}
+		return kind{giveUp, health.Stopped, health.ForeignHistory, false}
 	case errors.Is(err, slot.ErrUnfit):
-		return kind{giveUp, Stopped, health.SlotUnfit, false}
+		return kind{giveUp, health.Stopped, health.SlotUnfit, false}
 	case errors.As(err, &gap):
-		return kind{giveUp, Stopped, health.Gap, false}
+		return kind{giveUp, health.Stopped, health.Gap, false}
 	case errors.Is(err, slot.ErrPublication):
-		return kind{hold, Holding, health.Publication, true}
+		return kind{hold, health.Holding, health.Publication, true}
 	case errors.Is(err, slot.ErrTable):
-		return kind{hold, Holding, health.TableUnfit, true}
+		return kind{hold, health.Holding, health.TableUnfit, true}
 	case errors.Is(err, slot.ErrServer):
-		return kind{hold, Holding, health.ServerSetting, true}
+		return kind{hold, health.Holding, health.ServerSetting, true}
 	case errors.Is(err, slot.ErrDenied):
-		return kind{hold, Holding, health.NotPermitted, false}
+		return kind{hold, health.Holding, health.NotPermitted, false}
 	case errors.Is(err, slot.ErrUnsendable):
-		return kind{holdLong, Holding, health.UnsendableRow, false}
+		return kind{holdLong, health.Holding, health.UnsendableRow, false}
 	case errors.Is(err, slot.ErrProtocol):
-		return kind{hold, Holding, health.ProtocolError, false}
+		return kind{hold, health.Holding, health.ProtocolError, false}
 	case errors.Is(err, quarantine.ErrNotEmpty):
-		return kind{hold, Holding, health.QuarantineFails, false}
+		return kind{hold, health.Holding, health.QuarantineFails, false}
 	case errors.Is(err, ErrRoutingRefused):
-		return kind{awaitAnnouncement, Holding, health.RoutingDiffers, false}
+		return kind{awaitAnnouncement, health.Holding, health.RoutingDiffers, false}
 	case errors.Is(err, ErrMisnamed):
-		return kind{reconnect, Holding, health.Misnamed, false}
+		return kind{reconnect, health.Holding, health.Misnamed, false}
 	case errors.As(err, &decodeErr):
-		return kind{hold, Holding, health.Undecodable, false}
+		return kind{hold, health.Holding, health.Undecodable, false}
 	case event.IsRegistryAway(err):
-		return kind{reconnect, Holding, health.RegistryUnreachable, false}
+		return kind{reconnect, health.Holding, health.RegistryUnreachable, false}
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
-		return kind{hold, Holding, health.MappingMismatch, false}
+		return kind{hold, health.Holding, health.MappingMismatch, false}
 	case errors.Is(err, pg.ErrNoStandby):
-		return kind{reconnect, Holding, health.StandbyMissing, false}
+		return kind{reconnect, health.Holding, health.StandbyMissing, false}
 	case pg.IsLocked(err):
-		return kind{reconnect, Holding, health.TableLocked, false}
+		return kind{reconnect, health.Holding, health.TableLocked, false}
 	case pg.SQLState(err) == pgerrcode.TooManyConnections:
-		return kind{reconnect, Holding, health.TooManyConnections, false}
+		return kind{reconnect, health.Holding, health.TooManyConnections, false}
 	case slot.IsPassing(err) && pgerrcode.IsInsufficientResources(pg.SQLState(err)):
-		return kind{reconnect, Holding, health.RefusalCode(err), false}
+		return kind{reconnect, health.Holding, health.RefusalCode(err), false}
 	case slot.IsPassing(err):
-		return kind{reconnect, Holding, health.PostgresUnreachable, false}
+		return kind{reconnect, health.Holding, health.PostgresUnreachable, false}
 	case health.FromPostgres(err):
-		return kind{hold, Holding, health.RefusalCode(err), false}
+		return kind{hold, health.Holding, health.RefusalCode(err), false}
 	default:
-		return kind{hold, Holding, health.Unexpected, false}
+		return kind{hold, health.Holding, health.Unexpected, false}
 	}
 }
 
@@ -257,4 +257,4 @@ func (e *kafkaError) Unwrap() error { return e.err }
 func NeedsDecision(err error) bool { return classify(err).action == giveUp }
 
 // ReasonOf is the readiness reason of the error with which Run has ended.
-func ReasonOf(err error) string { return classify(err).reason.String() }
+func ReasonOf(err error) health.Code { return classify(err).reason }

@@ -50,7 +50,7 @@ func (t *term) acked(acks []sink.Ack) {
 		}
 	}
 	t.status.acked(t.now(), newest)
-	if _, events, _ := t.tracker.Pending(); events == 0 && now.Sub(newest) < catchUpAge {
+	if _, events, _ := t.tracker.Pending(); events == 0 && now.Sub(newest) < health.CatchUpAge {
 		t.backlog.caughtUp(0)
 	}
 	if moved {
@@ -94,7 +94,7 @@ func (r *Relay) drain(delivery context.Context, t *term, stream Stream) (complet
 func (r *Relay) drainWithoutStream(ctx context.Context) error {
 	t := r.current()
 	if t.pending() && ctx.Err() == nil {
-		r.status.set(r.now(), Draining, health.Code{}, nil)
+		r.status.set(r.now(), health.Draining, health.Code{}, nil)
 		t.endReleases()
 		t.quarantine.Drain()
 		_ = t.awaitSettled(ctx) // undelivered reports a timeout

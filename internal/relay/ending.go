@@ -9,9 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // patienceAtEnd is how long a clean stop waits for the server to read what was written last.
@@ -101,9 +100,6 @@ func (r *Relay) lookLast(ctx context.Context, t *term) {
 	}
 }
 
-// afterRestart is the hint for a gap that was never written.
-var afterRestart = problem.Do("If the next relay does not report the gap, %q lists the missing events and the command to publish them", walpost.VerifyNow)
-
 // leaveGaps writes the gaps that only this process knows. It is called last, however the relay ends.
 func (r *Relay) leaveGaps(ctx context.Context) {
 	if r.opt.Store == nil {
@@ -122,6 +118,6 @@ func (r *Relay) leaveGaps(ctx context.Context) {
 		return
 	}
 	if err := r.gaps.Sync(ctx); err != nil {
-		r.log.Error("cannot record a gap; the next relay may not detect it", zap.Error(err), zap.Stringer("hint", afterRestart))
+		r.log.Error("cannot record a gap; the next relay may not detect it", zap.Error(err), zap.Stringer("hint", health.UnwrittenGapHint))
 	}
 }

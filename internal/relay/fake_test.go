@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -557,4 +558,6 @@ func insert(oid uint32, r row) []byte {
 }
 
 // poisonAt returns an event that has blocked the pump since it was committed.
-func poisonAt(committed time.Time) Poison { return Poison{Committed: committed, Since: committed} }
+func poisonAt(committed time.Time) health.PoisonedEvent {
+	return health.PoisonedEvent{Committed: committed, Since: committed}
+}

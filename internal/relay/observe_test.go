@@ -6,112 +6,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
-
-// TestReadiness: what stands is shown with its reason, and soon; what was set aside, or passes
-// in a moment, keeps nothing from being ready.
-func TestReadiness(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	for name, test := range map[string]struct {
-		hold       *sink.Hold
-		held       time.Duration
-		pending    int
-		lastAck    time.Duration // ago
-		recovering bool
-		want       string // the reason; empty: ready
-	}{
-		"nothing":                       {nil, 0, 0, 0, false, ""},
-		"an election":                   {&sink.Hold{Topic: "t", Class: sink.Passing}, time.Second, 1, 0, false, ""},
-		"a partition that takes none":   {&sink.Hold{Topic: "t", Class: sink.Passing}, 6 * time.Second, 1, 0, false, "partition_unavailable"},
-		"nothing is delivered":          {&sink.Hold{Topic: "t", Class: sink.Passing}, 6 * time.Second, 1, 6 * time.Second, false, "kafka_unreachable"},
-		"it fills the memory":           {&sink.Hold{Topic: "t", Class: sink.Passing, Reason: sink.NoLeader}, time.Minute, 1, time.Minute, false, "partition_unavailable"},
-		"too few replicas":              {&sink.Hold{Topic: "t", Class: sink.Passing, Reason: "NOT_ENOUGH_REPLICAS"}, time.Minute, 1, time.Minute, false, "partition_unavailable"},
-		"a missing topic":               {&sink.Hold{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}, 0, 1, 0, false, "topic_missing"},
-		"a topic that is tried again":   {&sink.Hold{Topic: "t", Class: sink.Permanent, InQuarantine: true}, time.Second, 1, 0, false, ""},
-		"the start waits for Kafka":     {&sink.Hold{Partition: -1, Class: sink.Passing}, 6 * time.Second, 0, 0, true, "kafka_unreachable"},
-		"the start":                     {&sink.Hold{Partition: -1, Class: sink.Passing}, time.Second, 0, 0, true, "recovering"},
-		"the start waits for a topic":   {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}, 6 * time.Second, 0, 0, true, "recovering"},
-		"the start waits for a leader":  {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.NoLeader}, 6 * time.Second, 0, 0, true, "partition_unavailable"},
-		"a full quarantine":             {&sink.Hold{Partition: -1, Class: sink.Permanent, Reason: sink.NotKept}, 0, 1, 0, false, "quarantine"},
-		"the checkpoint is not written": {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.NotRegistered}, 6 * time.Second, 0, 0, true, "postgres_refuses"},
-		"Kafka is away, nothing to do":  {&sink.Hold{Partition: -1, Class: sink.Passing}, 31 * time.Second, 0, 0, false, "kafka_unreachable"},
-		"a quota slows us, and we flow": {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.Throttled}, time.Hour, 1, 0, false, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := Snapshot{State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now, AgeKnown: true, AgeExact: true}
-			s.Sink.LastContact = now
-			if h := test.hold; h != nil {
-				h.Since, h.Err = now.Add(-test.held), &sink.DeliveryError{Reason: h.Reason, HintText: "mend it"}
-				s.Sink.Holds = []sink.Hold{*h}
-			}
-			if test.pending > 0 {
-				s.OldestPending = now.Add(-test.lastAck)
-			}
-			s.judge(now, &status{lastAck: now.Add(-test.lastAck)}, test.pending, test.recovering)
-			if s.Ready != (test.want == "") || s.Reason != test.want {
-				t.Errorf("ready %t, reason %q; want reason %q", s.Ready, s.Reason, test.want)
-			}
-			if !s.Ready && (s.Detail == "" || s.Hint == nil) {
-				t.Errorf("detail %q, hint %q: want both", s.Detail, s.Hint)
-			}
-		})
-	}
-}
-
-// TestEveryReasonHasAHint: also where it is no hold of the sink.
-func TestEveryReasonHasAHint(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	no := false
-	for want, change := range map[string]func(*Snapshot){
-		"kafka_connecting": func(s *Snapshot) { s.Sink.LastContact = time.Time{} },
-		"postgres_silent":  func(s *Snapshot) { s.LastServerMessage = now.Add(-time.Minute) },
-		"kafka_silent": func(s *Snapshot) { // the relay waits for room, and reads nothing
-			s.OldestPending, s.Since = now.Add(-time.Minute), now.Add(-time.Minute)
-			s.blocked, s.LastServerMessage = true, now.Add(-time.Minute)
-		},
-		"publication":    func(s *Snapshot) { s.PublicationOK = &no },
-		"standby_behind": func(s *Snapshot) { s.Slot = &slot.Info{Standstill: &slot.Standstill{Since: now.Add(-time.Minute)}} },
-		"kafka_moved": func(s *Snapshot) {
-			s.Sink.Moved = &sink.DeliveryError{Reason: sink.Moved, HintText: "restart"}
-			s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}}
-		},
-		"gap":                 func(s *Snapshot) { s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}} },
-		"synchronous_standby": func(s *Snapshot) { s.Slot = &slot.Info{SyncStandby: true} },
-	} {
-		t.Run(want, func(t *testing.T) {
-			t.Parallel()
-			s := Snapshot{State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now, AgeKnown: true, AgeExact: true}
-			s.Sink.LastContact = now
-			change(&s)
-			pending := 0
-			if !s.OldestPending.IsZero() {
-				pending = 1
-			}
-			s.judge(now, &status{}, pending, false)
-			if s.Reason != want || s.Detail == "" || s.Hint == nil {
-				t.Errorf("reason %q, detail %q, hint %q", s.Reason, s.Detail, s.Hint)
-			}
-		})
-	}
-}
 
 // TestAgeAtLeast: where rows do not tell when they were written, the age is no upper bound, and the relay streams all the same.
 func TestAgeAtLeast(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	s := Snapshot{State: Streaming, SlotStreaming: true, LastServerMessage: now, OldestPending: now.Add(-time.Second), undated: true}
+	s := health.Snapshot{State: health.Streaming, SlotStreaming: true, LastServerMessage: now, OldestPending: now.Add(-time.Second), PendingEvents: 1, At: now}
 	s.Sink.LastContact = now
 	st := &status{came: now}
-	s.age(now, st, 1, false)
-	s.judge(now, st, 1, false)
-	if !s.AgeKnown || s.AgeExact || !s.AgeAtLeast || s.Age != time.Second || s.State != Streaming {
+	st.setAge(&s, true, false)
+	s.Judge()
+	if !s.AgeKnown || s.AgeExact || !s.AgeAtLeast || s.Age != time.Second || s.State != health.Streaming {
 		t.Errorf("%s, age %s: known %t, exact %t, at least %t", s.State, s.Age, s.AgeKnown, s.AgeExact, s.AgeAtLeast)
 	}
 }
@@ -145,9 +53,9 @@ func TestReadyToTakeOver(t *testing.T) {
 	now := time.Now()
 	for err, want := range map[error]bool{slot.ErrInUse: true, slot.ErrOnlyPrinted: false, slot.ErrStranger: false} {
 		k := classify(&slot.Error{Kind: err})
-		s := Snapshot{State: k.state, Reason: k.reason.String(), SlotAt: now}
+		s := health.Snapshot{State: k.state, Reason: k.reason, At: now, SlotAt: now}
 		s.Sink.LastContact = now
-		if s.judge(now, &status{}, 0, false); s.Ready || s.StandbyReady != want {
+		if s.Judge(); s.Ready || s.StandbyReady != want {
 			t.Errorf("%v: ready %t, ready to take over %t", err, s.Ready, s.StandbyReady)
 		}
 	}
@@ -193,45 +101,8 @@ func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 	if s := b.relay.Snapshot(); s.CheckpointOff == nil || len(s.Findings) != 1 || s.Findings[0].Code != health.CleanupFailed {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
 	}
-	b.relay.status.set(time.Now(), WaitingForSlot, health.SlotInUse, nil)
+	b.relay.status.set(time.Now(), health.WaitingForSlot, health.SlotInUse, nil)
 	if s := b.relay.Snapshot(); s.CheckpointOff != nil || len(s.Findings) != 0 {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)
-	}
-}
-
-func TestOutageComesBeforeAMissingTopic(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	for away, want := range map[time.Duration]string{time.Second: "topic_missing", time.Minute: "kafka_unreachable"} {
-		s := Snapshot{State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now}
-		s.Sink.LastContact = now.Add(-away)
-		s.Sink.Holds = []sink.Hold{
-			{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION", Since: now.Add(-time.Hour), Err: &sink.DeliveryError{}},
-			{Partition: -1, Class: sink.Passing, Reason: "connection_refused", Since: now.Add(-away), Err: &sink.DeliveryError{}},
-		}
-		if s.judge(now, &status{lastAck: now}, 0, false); s.Reason != want {
-			t.Errorf("Kafka is away for %s: reason %q, want %q", away, s.Reason, want)
-		}
-	}
-}
-
-// TestStandbyBeforeGap: the reason "gap" says that events flow.
-func TestStandbyBeforeGap(t *testing.T) {
-	t.Parallel()
-	away := &slot.Error{Text: "away", HintText: "start it"}
-	for _, c := range []struct {
-		reason, want   string
-		stream, commit error
-	}{
-		{"gap", health.StandbyMissing.String(), away, nil},
-		{"gap", "gap", nil, nil},
-		{"postgres_unreachable", health.StandbyMissing.String(), nil, away},
-		{"postgres_unreachable", "postgres_unreachable", away, nil},
-		{"poison", "poison", away, away},
-	} {
-		s := Snapshot{Reason: c.reason}
-		if s.waitsForStandby(c.stream, c.commit); s.Reason != c.want {
-			t.Errorf("%+v: reason %q", c, s.Reason)
-		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )
@@ -110,7 +111,7 @@ func TestI9DroppedTableOfAConnector(t *testing.T) {
 				b.raw(relation(16999, "former"))
 				b.raw(insert(16999, row{"1", "a", "waits"}))
 				b.raw(commitMessage(500, 508))
-				b.await("the end", func() bool { return b.relay.Snapshot().State == Holding || b.confirmed() >= 508 })
+				b.await("the end", func() bool { return b.relay.Snapshot().State == health.Holding || b.confirmed() >= 508 })
 				if got := b.kafka.values(); !slices.Equal(got, []string{"waits"}) {
 					t.Errorf("published %q: %s", got, b.relay.Snapshot().Detail)
 				}
@@ -150,8 +151,8 @@ func TestI9HeldRowsAreNotJumped(t *testing.T) {
 		b.raw(relation(16999, "former"))
 		b.raw(insert(16999, row{"1", "a", "waits"}))
 		b.raw(commitMessage(500, 508))
-		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
-		if s := b.relay.Snapshot(); s.Reason != "mapping" {
+		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
+		if s := b.relay.Snapshot(); s.Reason != health.MappingMismatch {
 			t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
 		}
 	})
@@ -186,8 +187,8 @@ func TestI9NewTableJumpsNothing(t *testing.T) {
 		b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
 		b.unreadableRow(500)
 		b.start()
-		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
-		if s := b.relay.Snapshot(); s.Reason != "mapping" {
+		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
+		if s := b.relay.Snapshot(); s.Reason != health.MappingMismatch {
 			t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
 		}
 	})
@@ -221,7 +222,7 @@ func TestI9BehindTheNearestGap(t *testing.T) {
 		b.await("another one behind it", behind)
 		b.commitAt(650, row{"2", "a", "between"})
 		b.awaitRecords(2)
-		if s := b.relay.Snapshot(); s.Reason == "publication" {
+		if s := b.relay.Snapshot(); s.Reason == health.Publication {
 			t.Errorf("%s because of the publication, while Kafka is waited for", s.State)
 		}
 		if got := b.kafka.values(); got[1] != "between" {

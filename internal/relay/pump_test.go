@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -57,7 +58,7 @@ func TestSoftStopTakesNoMessageIn(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "one"})
 		b.awaitRecords(2)
 		b.stop(nil)
-		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		b.await("draining", func() bool { return b.relay.Snapshot().State == health.Draining })
 		seen := b.relay.current().pump.turns.Load()
 		late := b.message("after")
 		b.keepalive(0)
@@ -115,7 +116,7 @@ func TestDrainWaitsForTheMessageUnderWay(t *testing.T) {
 		})
 		b.kafka.ack(0)
 		b.stop(nil)
-		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		b.await("draining", func() bool { return b.relay.Snapshot().State == health.Draining })
 		close(b.kafka.full)
 		b.awaitRecords(2)
 		b.kafka.ack(1)

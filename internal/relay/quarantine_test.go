@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -113,7 +114,7 @@ func TestI2QuarantineOffWithEvents(t *testing.T) {
 			b.relay.opt.Quarantine = quarantine.Options{Store: store, Off: true}
 			b.start()
 			b.commit(row{"1", "a", "x"})
-			b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == "quarantine" || len(b.kafka.values()) > 0 })
+			b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == health.QuarantineFails || len(b.kafka.values()) > 0 })
 			if published := len(b.kafka.values()); published > 0 == holds {
 				t.Errorf("%d events are published, want none: %t", published, holds)
 			}

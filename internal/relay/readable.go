@@ -34,7 +34,7 @@ func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.
 	if end <= t.tracker.Mark() || r.opt.Source.Polls || r.keepsRows(ctx) {
 		return end
 	}
-	r.status.set(r.now(), Holding, health.Publication, cause)
+	r.status.set(r.now(), health.Holding, health.Publication, cause)
 	r.log.Info("searching for the first LSN from which PostgreSQL can decode again, because outbox rows may have been deleted",
 		zap.Stringer("from_lsn", at), zap.Stringer("to_lsn", end))
 	first, err := firstReadable(max(at, t.pump.proof.newest.Commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 )
@@ -125,7 +126,7 @@ func (r *refusals) stall(ctx context.Context, c *decoder.Change, cause error) er
 	if event.IsRegistryAway(cause) {
 		return cause
 	}
-	poison := Poison{
+	poison := health.PoisonedEvent{
 		CommitLSN: c.LSN,
 		Ordinal:   c.Ordinal,
 		Partition: -1,

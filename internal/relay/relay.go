@@ -110,7 +110,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 		err = cause // whatever the others say of their ends
 	}
 	r.leaveGaps(context.WithoutCancel(hard))
-	r.status.set(r.now(), Stopped, health.Code{}, nil)
+	r.status.set(r.now(), health.Stopped, health.Code{}, nil)
 	_, confirmed := r.confirmer.current()
 	fields := []zap.Field{zap.Uint64("published", r.status.published.Load())}
 	if confirmed > 0 { // otherwise this run knows of none, and the one before it told

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -44,9 +45,9 @@ func TestI3UndecodableMessageIsNotSkipped(t *testing.T) {
 		b.awaitConfirmed(end)
 		b.raw([]byte{'?', 1, 2, 3})
 		b.commit(row{"2", "a", "two"})
-		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
+		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
 		s := b.relay.Snapshot()
-		if s.Reason != "decode" || s.Ready {
+		if s.Reason != health.Undecodable || s.Ready {
 			t.Errorf("reason %q, ready %v; want decode and not ready", s.Reason, s.Ready)
 		}
 		if got := b.kafka.values(); !slices.Equal(got, []string{"one"}) {
@@ -67,9 +68,9 @@ func TestI3UnmappableEventHoldsAndIsNamed(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "one"})
 		commit, _ := b.commit(row{"2", "", "no aggregate id"})
 		b.commit(row{"3", "a", "three"})
-		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
+		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
 		s := b.relay.Snapshot()
-		if s.Reason != "poison" || s.Ready || s.Poison == nil {
+		if s.Reason != health.Poison || s.Ready || s.Poison == nil {
 			t.Fatalf("snapshot %+v", s)
 		}
 		if s.Poison.EventID != "2" || s.Poison.Table != "public.outbox_events" || s.Poison.CommitLSN != commit || s.Poison.Ordinal != 1 {
@@ -123,7 +124,7 @@ func TestServerThatDecodesIsAhead(t *testing.T) {
 		for range 3 { // its answers when we ask whether it is there
 			b.awaitConfirmed(b.keepalive(0))
 		}
-		if s := b.relay.Snapshot(); zero() || s.Age <= known.Age || s.State != CatchingUp {
+		if s := b.relay.Snapshot(); zero() || s.Age <= known.Age || s.State != health.CatchingUp {
 			t.Errorf("the server is ahead: %s, age %s after %s, exact %t", s.State, s.Age, known.Age, s.AgeExact)
 		}
 		for b.keepalive(0) < at+40 {
@@ -208,7 +209,7 @@ func TestDrainFinishesTheTransactionUnderWay(t *testing.T) {
 		finish := b.begin(row{"1", "a", "one"}, row{"2", "a", "two"})
 		b.awaitRecords(2)
 		b.stop(errors.New("SIGTERM"))
-		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		b.await("draining", func() bool { return b.relay.Snapshot().State == health.Draining })
 		before := b.confirmed()
 		b.mu.Lock()
 		end := b.lsn
@@ -233,7 +234,7 @@ func TestSecondSignalEndsADrainThatIsStuck(t *testing.T) {
 		b.commit(row{"1", "a", "never acked"})
 		b.awaitRecords(1)
 		b.stop(nil)
-		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		b.await("draining", func() bool { return b.relay.Snapshot().State == health.Draining })
 		b.kill()
 		if err := b.result(); !errors.Is(err, ErrDrainIncomplete) {
 			t.Errorf("got %v, want ErrDrainIncomplete", err)
@@ -252,10 +253,10 @@ func TestBrokenPublicationStopsConfirming(t *testing.T) {
 		b.commit(row{"1", "a", "one"})
 		b.awaitRecords(1)
 		b.monitor.Broken(&slot.Error{Kind: slot.ErrPublication, Text: "publication gone", HintText: "decide"})
-		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
+		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
 		b.kafka.ack(0)
 		s := b.relay.Snapshot()
-		if s.Reason != "publication" || s.Detail != "publication gone" || s.Hint.String() != "decide" {
+		if s.Reason != health.Publication || s.Detail != "publication gone" || s.Hint.String() != "decide" {
 			t.Errorf("snapshot: reason %q, detail %q, hint %q", s.Reason, s.Detail, s.Hint)
 		}
 		if b.confirmed() != 100 {
@@ -271,7 +272,7 @@ func TestSlotInUseWaitsAndTakesOver(t *testing.T) {
 		b.kafka.auto = true
 		b.openErr = &slot.Error{Kind: slot.ErrInUse, Text: `slot "walpost" is active for PID 42`}
 		b.start()
-		b.await("waiting", func() bool { return b.relay.Snapshot().State == WaitingForSlot })
+		b.await("waiting", func() bool { return b.relay.Snapshot().State == health.WaitingForSlot })
 		if s := b.relay.Snapshot(); s.Ready || !strings.Contains(s.Detail, "PID 42") {
 			t.Errorf("ready %v, detail %q", s.Ready, s.Detail)
 		}
@@ -325,7 +326,7 @@ func TestSnapshotShowsTheSinksPoison(t *testing.T) {
 		}}}
 		b.kafka.mu.Unlock()
 		s := b.relay.Snapshot()
-		if s.State != Holding || s.Reason != "poison" || s.Ready || s.Poison == nil {
+		if s.State != health.Holding || s.Reason != health.Poison || s.Ready || s.Poison == nil {
 			t.Fatalf("state %s, reason %q, ready %v, poison %v", s.State, s.Reason, s.Ready, s.Poison)
 		}
 		p := *s.Poison
@@ -385,7 +386,7 @@ func TestLostStreamInAPartIsNotACleanStop(t *testing.T) {
 		b.begin(row{"1", "a", "one"})
 		b.awaitRecords(1)
 		b.stop(nil)
-		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		b.await("draining", func() bool { return b.relay.Snapshot().State == health.Draining })
 		b.cut()
 		if err := b.result(); !errors.Is(err, ErrDrainIncomplete) {
 			t.Errorf("got %v, want ErrDrainIncomplete", err)

@@ -162,7 +162,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 				stream.Abort()
 			}
 		case <-intake.Done():
-			r.status.set(r.now(), Draining, health.Code{}, nil)
+			r.status.set(r.now(), health.Draining, health.Code{}, nil)
 			complete := r.drain(delivery, t, stream)
 			if complete {
 				r.closeSession(intake, t, stream, ended)

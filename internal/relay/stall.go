@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -29,12 +28,6 @@ func (r *Relay) pumpWait(now time.Time) health.PumpWait {
 	return found
 }
 
-// hasFinding reports whether the relay has a finding with that code.
-func (r *Relay) hasFinding(code health.Code) bool {
-	s := r.Snapshot()
-	return slices.ContainsFunc(s.Facts().Findings(), func(f health.Finding) bool { return f.Code == code })
-}
-
 // watchPump observes the pump every second, so that a stall is timed however rarely readiness is probed. It logs a
 // stall once, unless a more specific reason explains it.
 func (r *Relay) watchPump(ctx context.Context) {
@@ -51,7 +44,7 @@ func (r *Relay) watchPump(ctx context.Context) {
 		stall := r.pumpWait(now).Stall(now)
 		if stall == nil {
 			logged = false
-		} else if !logged && r.hasFinding(stall.Code) {
+		} else if !logged && new(r.Snapshot()).Has(stall.Code) {
 			r.log.Error("relay stalled", zap.Stringer("reason", stall.Code), zap.String("error", stall.Text), zap.Stringer("hint", stall.Hint))
 			logged = true
 		}

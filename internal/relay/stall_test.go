@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -75,7 +73,7 @@ func TestStall(t *testing.T) {
 					time.Sleep(wait)
 					b.monitor.seen.Store(&slot.Observation{At: time.Now(), Err: test.monitor})
 					s := b.relay.Snapshot()
-					if s.Ready || s.StandbyReady || s.State != Holding || s.Reason != test.want.String() || s.Hint == nil {
+					if s.Ready || s.StandbyReady || s.State != health.Holding || s.Reason != test.want || s.Hint == nil {
 						t.Errorf("after %s more: ready %t, %s, reason %q, hint %q", wait, s.Ready, s.State, s.Reason, s.Hint)
 					}
 					b.kafka.status.Beat = time.Now()
@@ -90,19 +88,6 @@ func TestStall(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestStallBesideAGap(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	s := Snapshot{State: Streaming, SlotStreaming: true, blocked: true, Gaps: []checkpoint.Gap{{ID: 1, Reason: checkpoint.SlotMoved}}}
-	s.Sink.LastContact = now
-	s.pump.Since = now.Add(-time.Minute)
-	s.judge(now, &status{}, 0, false)
-	reported := slices.ContainsFunc(s.Facts().Findings(), func(f health.Finding) bool { return f.Code == health.Stalled })
-	if s.Reason != health.Gap.String() || s.StandbyReady || !reported {
-		t.Errorf("reason %q, ready for a rollout %t, stall reported %t", s.Reason, s.StandbyReady, reported)
 	}
 }
 

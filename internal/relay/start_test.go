@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -104,7 +105,7 @@ func TestKafkaThatRefusesIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var refuse = make(chan struct{}, 1)
 		refuse <- struct{}{}
-		held := make(chan Snapshot, 1)
+		held := make(chan health.Snapshot, 1)
 		l := &left{}
 		b := withLeft(t, l)
 		l.recovering = func(context.Context) error {
@@ -117,7 +118,10 @@ func TestKafkaThatRefusesIsNamed(t *testing.T) {
 			}
 		}
 		b.start()
-		b.await("holding", func() bool { s := b.relay.Snapshot(); return s.State == Holding && s.Reason == "kafka_refuses" })
+		b.await("holding", func() bool {
+			s := b.relay.Snapshot()
+			return s.State == health.Holding && s.Reason == health.KafkaRefuses
+		})
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
 		if s := <-held; s.Ready {

@@ -26,7 +26,7 @@ type status struct {
 
 	mu      sync.Mutex
 	started time.Time
-	state   State // as set; Snapshot refines "connected" states
+	state   health.State // as set; Snapshot refines "connected" states
 	since   time.Time
 	reason  health.Code
 	err     error
@@ -39,7 +39,7 @@ type status struct {
 
 	failed *failure // why sessions end; nil: none has
 
-	poison    *Poison
+	poison    *health.PoisonedEvent
 	poisonErr error
 	poisoned  atomic.Bool // poison is set; read on the hot path
 
@@ -89,10 +89,10 @@ const skewPeriod = 150 * time.Second
 
 func newStatus(e *env) *status {
 	now := e.now()
-	return &status{env: e, started: now, since: now, state: Starting, ignored: make(map[string]uint64)}
+	return &status{env: e, started: now, since: now, state: health.Starting, ignored: make(map[string]uint64)}
 }
 
-func (s *status) set(now time.Time, state State, reason health.Code, err error) {
+func (s *status) set(now time.Time, state health.State, reason health.Code, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != state || s.reason != reason {
@@ -139,7 +139,7 @@ func (s *status) whileNaming(ctx context.Context) (_ context.Context, stop func(
 	}
 }
 
-func (s *status) is(state State, reason health.Code) bool {
+func (s *status) is(state health.State, reason health.Code) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state == state && s.reason == reason
@@ -149,7 +149,7 @@ func (s *status) connected(now time.Time, h slot.History) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.known, s.initial = h, false
-	s.state, s.reason, s.err, s.since = CatchingUp, health.Code{}, nil, now
+	s.state, s.reason, s.err, s.since = health.CatchingUp, health.Code{}, nil, now
 }
 
 // began notes what the checkpoint says of the time before the session.
@@ -265,7 +265,7 @@ func (s *status) brought(committed time.Time) {
 	s.mu.Unlock()
 }
 
-func (s *status) setPoison(p Poison, err error) {
+func (s *status) setPoison(p health.PoisonedEvent, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.poisoned.Store(true)

@@ -173,7 +173,7 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 	t := r.current()
 	if t.skipTo = r.skipTarget(intake, t, cause); t.skipTo > t.tracker.Mark() {
 		t.took(t.skipTo) // the stream never brings what is before it
-		r.status.set(r.now(), Holding, health.Publication, cause)
+		r.status.set(r.now(), health.Holding, health.Publication, cause)
 		return pace.passing.Next(), nil
 	}
 	return r.fail(intake, t, cause, pace)
@@ -325,7 +325,7 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 // A relay that publishes a snapshot or a backfill has none.
 func (r *Relay) waitsForStreamingRelay(cause error) bool {
 	held, ok := errors.AsType[*slot.Error](cause)
-	return ok && held.SQLState == pgerrcode.ObjectInUse && r.status.is(WaitingForSlot, health.SlotInUse)
+	return ok && held.SQLState == pgerrcode.ObjectInUse && r.status.is(health.WaitingForSlot, health.SlotInUse)
 }
 
 // pause waits before the next attempt, or until the publication is repaired.

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -84,7 +85,7 @@ func TestStopWithoutStreamDrains(t *testing.T) {
 			synctest.Wait()
 			b.stop(nil)
 			time.Sleep(timeout / 4)
-			if state := b.relay.Snapshot().State; state != Draining {
+			if state := b.relay.Snapshot().State; state != health.Draining {
 				t.Errorf("%+v: the state is %s", test, state)
 			}
 			if test.acked {

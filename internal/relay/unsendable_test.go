@@ -30,7 +30,7 @@ func TestUnsendableRow(t *testing.T) {
 		b.mu.Unlock()
 		b.start()
 		b.awaitConfirmed(end)
-		b.await("holding", func() bool { return b.relay.Snapshot().Reason == "unsendable_row" })
+		b.await("holding", func() bool { return b.relay.Snapshot().Reason == health.UnsendableRow })
 		s := b.relay.Snapshot()
 		if !strings.Contains(s.Detail, "committed at 0/320") || !strings.HasPrefix(s.Hint.String(), "upgrade it; if that does not help: stop") || !strings.Contains(s.Hint.String(), "slot advance --to 0/321 ") || s.Ready {
 			t.Errorf("detail %q, hint %q, ready %v", s.Detail, s.Hint, s.Ready)
@@ -61,14 +61,15 @@ func TestUnsendableHints(t *testing.T) {
 func TestNotReadyAtEachNewTry(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	status := &status{}
+	status := &status{state: health.CatchingUp, since: now}
 	began, fault := now.Add(-time.Minute), &event.Reject{LSN: 100}
 	status.ended(began, true, 80, health.MappingMismatch, fault)
 	status.ended(now, false, 80, health.PostgresUnreachable, errors.New("connection refused"))
 	status.ended(now, true, 90, health.MappingMismatch, fault) // earlier transactions were acknowledged meanwhile
 	for mark, ready := range map[pglogrepl.LSN]bool{100: false, 101: true} {
-		s := Snapshot{State: CatchingUp, Since: now, LowWater: mark, Sink: sink.Status{LastContact: now}}
-		if s.judge(now, status, 0, false); s.Ready != ready || !ready && (s.Reason != "mapping" || !s.Since.Equal(began)) {
+		s := health.Snapshot{At: now, LowWater: mark, Sink: sink.Status{LastContact: now}}
+		status.observe(&s, false, false)
+		if s.Judge(); s.Ready != ready || !ready && (s.Reason != health.MappingMismatch || !s.Since.Equal(began)) {
 			t.Errorf("at %v: ready %v, reason %q since %s", mark, s.Ready, s.Reason, s.Since)
 		}
 	}

@@ -67,10 +67,10 @@ type Options struct {
 
 // Instance is a relay, or the relays of several shares, ready to run once. Its exported fields supply its state.
 type Instance struct {
-	Snapshot func() relay.Snapshot
+	Snapshot func() health.Snapshot
 	Live     func() error
-	WALGuard func() *admin.WALGuard           // nil with shares
-	Shares   map[string]func() relay.Snapshot // nil without shares
+	WALGuard func() *admin.WALGuard            // nil with shares
+	Shares   map[string]func() health.Snapshot // nil without shares
 
 	run   func(intake, hard context.Context) error
 	spans *tracing.Exporter // nil: off
@@ -259,7 +259,7 @@ func (w *wiring) buildServices() {
 	if !w.confirmsNothing() {
 		w.routing = &routing.Watcher{
 			Config: cfg, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Application: w.name, InCommand: w.opt.InCommand, Log: log,
-			Snapshot: func() relay.Snapshot { return w.relay.Snapshot() }, Changed: w.resurvey.Send,
+			Snapshot: func() health.Snapshot { return w.relay.Snapshot() }, Changed: w.resurvey.Send,
 		}
 	}
 }

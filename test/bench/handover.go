@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 )
 
@@ -88,7 +88,7 @@ func (r *rig) replaceRelay(ctx context.Context, build string, signal syscall.Sig
 	defer standby.close()
 	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "the standby", func() (bool, error) {
 		status, _ := standby.status(ctx) // it fails until the port is open
-		return status.State == string(relay.WaitingForSlot), standby.ended()
+		return status.State == string(health.WaitingForSlot), standby.ended()
 	})
 	if err != nil {
 		return nil, err

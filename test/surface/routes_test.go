@@ -12,7 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/surface"
 )
@@ -23,7 +23,7 @@ func TestRoutesAreKept(t *testing.T) {
 	t.Parallel()
 	server, err := admin.New(admin.Options{
 		Listen: "127.0.0.1:0", Metrics: metrics.New(metrics.Options{}),
-		Snapshot: func() relay.Snapshot { return relay.Snapshot{Ready: true} }, Live: func() error { return nil },
+		Snapshot: func() health.Snapshot { return health.Snapshot{Ready: true} }, Live: func() error { return nil },
 	})
 	must.OK(t, err)
 	ctx, stop := context.WithCancel(t.Context())

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -54,7 +53,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 func noGapText(info *slot.Info, live *health.Instance) string {
 	none, ask := "no gap is open, so recover has nothing to publish; but ", fmt.Sprintf("; %q shows the next step", walpost.Status)
 	switch {
-	case live != nil && live.State == string(relay.Holding):
+	case live != nil && live.State == string(health.Holding):
 		return none + "events are waiting, because the relay is stalled: " + strings.ReplaceAll(health.OrUnknown(command.OrEmpty(live.Detail)), "\n", " ") + ask
 	case !info.Active:
 		return none + "no relay is reading the slot, and events may be waiting in it" + ask

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/slot"
@@ -42,7 +41,7 @@ var unannounced = []health.Code{health.Publication, health.Recovering, health.Ka
 
 // StallJob returns the job that announces the relay's findings in pg_stat_activity, once one has lasted for stallAfter.
 // open lends the relay's open connections, for when no login succeeds. One that is closed may return net.ErrClosed.
-func (g *Gatherer) StallJob(snapshot func() relay.Snapshot, flags problem.Flags, open []pg.Lender) job.Job {
+func (g *Gatherer) StallJob(snapshot func() health.Snapshot, flags problem.Flags, open []pg.Lender) job.Job {
 	return g.announceJob("announce stalls", flags, open, func() (string, []health.Finding) {
 		s := snapshot()
 		return stallPrefix + url.QueryEscape(s.Instance) + "/", findingsToAnnounce(&s)
@@ -72,15 +71,15 @@ func (g *Gatherer) announceJob(name string, flags problem.Flags, open []pg.Lende
 }
 
 // findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.
-func findingsToAnnounce(s *relay.Snapshot) []health.Finding {
+func findingsToAnnounce(s *health.Snapshot) []health.Finding {
 	publishing := s.SlotStreaming || s.InitialRows != nil
-	found := slices.DeleteFunc(s.Facts().Findings(), func(f health.Finding) bool {
+	found := slices.DeleteFunc(health.InstanceOf(s).Findings(), func(f health.Finding) bool {
 		if f.Origin == health.RelayOnly || f.Code == health.RoutingDiffers {
 			return false
 		}
 		return !publishing && !f.Code.Recurs() || slices.Contains(unannounced, f.Code)
 	})
-	for _, f := range s.Diagnose() {
+	for _, f := range health.OfRelay(s) {
 		if publishing && f.Code.IsRecalled() {
 			found = append(found, f)
 		}

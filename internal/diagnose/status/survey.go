@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
@@ -30,7 +29,7 @@ var surveyLock sync.Mutex
 
 // SurveyJob returns the job that runs the checks of "walpost status" in the active relay, hourly and on request, so that
 // their findings reach the metrics.
-func (g *Gatherer) SurveyJob(snapshot func() relay.Snapshot, request job.Signal) job.Job {
+func (g *Gatherer) SurveyJob(snapshot func() health.Snapshot, request job.Signal) job.Job {
 	current := func() admin.Status {
 		return admin.StatusFrom(snapshot(), nil)
 	}

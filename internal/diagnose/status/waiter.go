@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
@@ -27,15 +26,14 @@ func waitPrefix(slot string) string {
 }
 
 // WaitJob returns the job that announces the waits between two instances, in the way of StallJob.
-func (g *Gatherer) WaitJob(wait func() (health.WaitKind, relay.Snapshot), flags problem.Flags) job.Job {
+func (g *Gatherer) WaitJob(wait func() (health.WaitKind, health.Snapshot), flags problem.Flags) job.Job {
 	return g.announceJob("announce waits", flags, nil, func() (string, []health.Finding) {
 		kind, s := wait()
-		code := health.ParseCode(s.Reason)
-		if kind == "" || code == health.TooManyConnections {
+		if kind == "" || s.Reason == health.TooManyConnections {
 			return "", nil
 		}
 		prefix := waitPrefix(g.Config.Postgres.Slot) + url.QueryEscape(s.Instance) + "/" + string(kind) + "/"
-		return prefix, []health.Finding{*health.Stall(s.Instance, code, "", s.Detail, s.Hint, health.Stops, s.Since)}
+		return prefix, []health.Finding{*health.Stall(s.Instance, s.Reason, "", s.Detail, s.Hint, health.Stops, s.Since)}
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // Options of a Server; Listen, Snapshot, Live and Metrics are required.
 type Options struct {
 	Listen     string // host:port; an empty host is every address
-	Snapshot   func() relay.Snapshot
+	Snapshot   func() health.Snapshot
 	Live       func() error // nil when the loops turn
 	Metrics    *metrics.Metrics
 	Log        *zap.Logger
@@ -36,7 +36,7 @@ type Options struct {
 	WALGuard   func() *WALGuard
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
 	// gives each to Observe.
-	Shares map[string]func() relay.Snapshot
+	Shares map[string]func() health.Snapshot
 	Page   Page // nil: there is none
 	// TrustLoopback says that only this machine can connect from and to the loopback address; see isLocal.
 	TrustLoopback bool
@@ -51,8 +51,8 @@ type Server struct {
 	ownTaken bool         // another process has that socket
 	http     *http.Server
 	alive    *singleflight.Query[error]
-	snapshot *singleflight.Query[relay.Snapshot]
-	shares   map[string]*singleflight.Query[relay.Snapshot]
+	snapshot *singleflight.Query[health.Snapshot]
+	shares   map[string]*singleflight.Query[health.Snapshot]
 }
 
 // ListenError says that the address cannot be used.
@@ -81,11 +81,11 @@ func New(opt Options) (*Server, error) {
 	s := &Server{
 		opt: opt, log: opt.Log,
 		alive:    &singleflight.Query[error]{Ask: opt.Live, Timeout: patience},
-		snapshot: &singleflight.Query[relay.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
-		shares:   make(map[string]*singleflight.Query[relay.Snapshot]),
+		snapshot: &singleflight.Query[health.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
+		shares:   make(map[string]*singleflight.Query[health.Snapshot]),
 	}
 	for name, snapshot := range opt.Shares {
-		s.shares[name] = &singleflight.Query[relay.Snapshot]{Ask: snapshot, Timeout: patience}
+		s.shares[name] = &singleflight.Query[health.Snapshot]{Ask: snapshot, Timeout: patience}
 	}
 	if opt.Shares == nil {
 		Observe(opt.Metrics, opt.Snapshot)
@@ -114,7 +114,7 @@ func New(opt Options) (*Server, error) {
 }
 
 // Observe lets the gauges tell of a relay.
-func Observe(m *metrics.Metrics, snapshot func() relay.Snapshot) {
+func Observe(m *metrics.Metrics, snapshot func() health.Snapshot) {
 	m.Observe(func() metrics.Values { return values(snapshot()) })
 }
 

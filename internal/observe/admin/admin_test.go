@@ -18,7 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -26,11 +25,11 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-func setup(t *testing.T, snapshot relay.Snapshot, live error) *Server {
+func setup(t *testing.T, snapshot health.Snapshot, live error) *Server {
 	t.Helper()
 	s, err := New(Options{
 		Listen:   "127.0.0.1:0",
-		Snapshot: func() relay.Snapshot { return snapshot },
+		Snapshot: func() health.Snapshot { return snapshot },
 		Live:     func() error { return live },
 		Metrics:  metrics.New(metrics.Options{Slot: "orders"}),
 	})
@@ -89,57 +88,57 @@ func TestReadyz(t *testing.T) {
 	t.Parallel()
 	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for name, test := range map[string]struct {
-		snapshot relay.Snapshot
+		snapshot health.Snapshot
 		path     string
 		code     int
 		body     string
 	}{
 		"ready": {
-			relay.Snapshot{State: relay.Streaming, Ready: true, StandbyReady: true, SlotName: "orders", Since: since}, "/readyz", 200,
+			health.Snapshot{State: health.Streaming, Ready: true, StandbyReady: true, SlotName: "orders", Since: since}, "/readyz", 200,
 			`{"ready":true,"state":"streaming","slot":"orders","reason":null,"since":"2026-01-02T03:04:05Z"}`,
 		},
 		"holding": {
-			relay.Snapshot{State: relay.Holding, Reason: "poison", Detail: "event secret-id", Hint: problem.Do("secret"), SlotName: "orders", Since: since, Poison: &relay.Poison{EventID: "secret-id"}}, "/readyz", 503,
+			health.Snapshot{State: health.Holding, Reason: health.Poison, Detail: "event secret-id", Hint: problem.Do("secret"), SlotName: "orders", Since: since, Poison: &health.PoisonedEvent{EventID: "secret-id"}}, "/readyz", 503,
 			`{"ready":false,"state":"holding","slot":"orders","reason":"poison","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"waiting": {
-			relay.Snapshot{State: relay.WaitingForSlot, Reason: "waiting_for_slot", StandbyReady: true, SlotName: "orders", Since: since, Slot: &slot.Info{ActivePID: ptr(int32(4711))}}, "/readyz", 503,
+			health.Snapshot{State: health.WaitingForSlot, Reason: health.SlotInUse, StandbyReady: true, SlotName: "orders", Since: since, Slot: &slot.Info{ActivePID: ptr(int32(4711))}}, "/readyz", 503,
 			`{"ready":false,"state":"waiting_for_slot","slot":"orders","reason":"waiting_for_slot","holder_pid":4711,"since":"2026-01-02T03:04:05Z"}`,
 		},
 		"standby": {
-			relay.Snapshot{State: relay.WaitingForSlot, Reason: "waiting_for_slot", StandbyReady: true, SlotName: "orders", Since: since}, "/readyz?standby=ok", 200,
+			health.Snapshot{State: health.WaitingForSlot, Reason: health.SlotInUse, StandbyReady: true, SlotName: "orders", Since: since}, "/readyz?standby=ok", 200,
 			`{"ready":true,"state":"waiting_for_slot","slot":"orders","reason":"waiting_for_slot","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"starting": {
-			relay.Snapshot{State: relay.Starting, SlotName: "orders", Since: since}, "/readyz", 503,
+			health.Snapshot{State: health.Starting, SlotName: "orders", Since: since}, "/readyz", 503,
 			`{"ready":false,"state":"starting","slot":"orders","reason":"starting","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"catching up": {
-			relay.Snapshot{State: relay.CatchingUp, Ready: true, SlotName: "orders", Since: since}, "/readyz", 200,
+			health.Snapshot{State: health.CatchingUp, Ready: true, SlotName: "orders", Since: since}, "/readyz", 200,
 			`{"ready":true,"state":"catching_up","slot":"orders","reason":null,"since":"2026-01-02T03:04:05Z"}`,
 		},
 		"connected and silent": {
-			relay.Snapshot{State: relay.Streaming, Reason: "postgres_silent", SlotName: "orders", Since: since}, "/readyz", 503,
+			health.Snapshot{State: health.Streaming, Reason: health.PostgresSilent, SlotName: "orders", Since: since}, "/readyz", 503,
 			`{"ready":false,"state":"streaming","slot":"orders","reason":"postgres_silent","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"draining": {
-			relay.Snapshot{State: relay.Draining, SlotName: "orders", Since: since}, "/readyz", 503,
+			health.Snapshot{State: health.Draining, SlotName: "orders", Since: since}, "/readyz", 503,
 			`{"ready":false,"state":"draining","slot":"orders","reason":"draining","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"stopped": {
-			relay.Snapshot{State: relay.Stopped, Reason: "slot_lost", SlotName: "orders", Since: since}, "/readyz", 503,
+			health.Snapshot{State: health.Stopped, Reason: health.SlotLost, SlotName: "orders", Since: since}, "/readyz", 503,
 			`{"ready":false,"state":"stopped","slot":"orders","reason":"slot_lost","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"holding is no standby": {
-			relay.Snapshot{State: relay.Holding, Reason: "poison", SlotName: "orders", Since: since}, "/readyz?standby=ok", 503,
+			health.Snapshot{State: health.Holding, Reason: health.Poison, SlotName: "orders", Since: since}, "/readyz?standby=ok", 503,
 			`{"ready":false,"state":"holding","slot":"orders","reason":"poison","since":"2026-01-02T03:04:05Z"}`,
 		},
 		"quarkus up": {
-			relay.Snapshot{State: relay.Streaming, Ready: true, SlotName: "orders", Since: since}, "/q/health/ready", 200,
+			health.Snapshot{State: health.Streaming, Ready: true, SlotName: "orders", Since: since}, "/q/health/ready", 200,
 			`{"checks":[{"data":{"ready":true,"state":"streaming","slot":"orders","reason":null,"since":"2026-01-02T03:04:05Z"},"name":"walpost","status":"UP"}],"status":"UP"}`,
 		},
 		"quarkus": {
-			relay.Snapshot{State: relay.Starting, SlotName: "orders", Since: since}, "/q/health/ready", 503,
+			health.Snapshot{State: health.Starting, SlotName: "orders", Since: since}, "/q/health/ready", 503,
 			`{"checks":[{"data":{"ready":false,"state":"starting","slot":"orders","reason":"starting","since":"2026-01-02T03:04:05Z"},"name":"walpost","status":"DOWN"}],"status":"DOWN"}`,
 		},
 	} {
@@ -155,7 +154,7 @@ func TestReadyz(t *testing.T) {
 
 func TestLivezDependsOnTheLoopsAlone(t *testing.T) {
 	t.Parallel()
-	broken := relay.Snapshot{State: relay.Holding, SlotErr: errors.New("postgres is gone")}
+	broken := health.Snapshot{State: health.Holding, SlotErr: errors.New("postgres is gone")}
 	for _, path := range []string{"/livez", "/healthz", "/q/health/live"} {
 		if code, body := ask(setup(t, broken, nil), path, elsewhere); code != 200 {
 			t.Errorf("%s: %d %s", path, code, body)
@@ -173,9 +172,9 @@ func TestNothingHangs(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	calls := make(chan string, 100)
-	s := setup(t, relay.Snapshot{}, nil)
+	s := setup(t, health.Snapshot{}, nil)
 	s.alive = &singleflight.Query[error]{Ask: func() error { calls <- "live"; <-release; return nil }, Timeout: time.Millisecond}
-	s.snapshot = &singleflight.Query[relay.Snapshot]{Ask: func() relay.Snapshot { calls <- "snapshot"; <-release; return relay.Snapshot{} }, Timeout: time.Millisecond}
+	s.snapshot = &singleflight.Query[health.Snapshot]{Ask: func() health.Snapshot { calls <- "snapshot"; <-release; return health.Snapshot{} }, Timeout: time.Millisecond}
 	for range 3 {
 		for _, path := range []string{"/livez", "/healthz", "/q/health/live", "/readyz", "/q/health/ready", "/status.json"} {
 			if code, body := ask(s, path, here); code != 503 || !strings.Contains(body, "status_locked") {
@@ -194,8 +193,8 @@ func TestNothingHangs(t *testing.T) {
 // TestLivezNeedsNoSnapshot: whatever the snapshot waits for, the loops may turn.
 func TestLivezNeedsNoSnapshot(t *testing.T) {
 	t.Parallel()
-	s := setup(t, relay.Snapshot{}, nil)
-	s.snapshot = &singleflight.Query[relay.Snapshot]{Ask: func() relay.Snapshot { t.Error("asked for the snapshot"); return relay.Snapshot{} }, Timeout: time.Minute}
+	s := setup(t, health.Snapshot{}, nil)
+	s.snapshot = &singleflight.Query[health.Snapshot]{Ask: func() health.Snapshot { t.Error("asked for the snapshot"); return health.Snapshot{} }, Timeout: time.Minute}
 	for _, path := range []string{"/livez", "/healthz", "/q/health/live", "/startupz"} {
 		if code, body := ask(s, path, elsewhere); code != 200 {
 			t.Errorf("%s: %d %s", path, code, body)
@@ -207,7 +206,7 @@ func TestClientThatLeavesIsNoFault(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
-	s := setup(t, relay.Snapshot{}, nil)
+	s := setup(t, health.Snapshot{}, nil)
 	s.alive = &singleflight.Query[error]{Ask: func() error { <-release; return nil }, Timeout: time.Minute}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -241,7 +240,7 @@ func TestLocal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := setup(t, relay.Snapshot{SlotName: "orders", Detail: "event e", State: relay.Holding}, nil)
+			s := setup(t, health.Snapshot{SlotName: "orders", Detail: "event e", State: health.Holding}, nil)
 			s.opt.Listen = "relay.test:8642"
 			for _, path := range []string{"/status.json", "/readyz"} {
 				r := httptest.NewRequest(http.MethodGet, path, nil)
@@ -270,7 +269,7 @@ func TestLocal(t *testing.T) {
 
 func TestOtherPathsAndMethods(t *testing.T) {
 	t.Parallel()
-	s := setup(t, relay.Snapshot{SlotName: "orders"}, nil)
+	s := setup(t, health.Snapshot{SlotName: "orders"}, nil)
 	for _, path := range []string{"/", "/nothing", "/livez/", "/debug/pprof/", "/status"} {
 		code, body := ask(s, path, here)
 		if want := `{"endpoints":["/livez","/readyz","/startupz","/metrics","/status.json"],"error":"not found"}`; code != 404 || strings.TrimSpace(body) != want {
@@ -291,7 +290,7 @@ func TestOtherPathsAndMethods(t *testing.T) {
 
 func TestStartupz(t *testing.T) {
 	t.Parallel()
-	code, body := ask(setup(t, relay.Snapshot{State: relay.Holding}, errors.New("stuck")), "/startupz", elsewhere)
+	code, body := ask(setup(t, health.Snapshot{State: health.Holding}, errors.New("stuck")), "/startupz", elsewhere)
 	if code != 200 || strings.TrimSpace(body) != `{"started":true}` {
 		t.Errorf("%d %s", code, body)
 	}
@@ -345,7 +344,7 @@ func TestAnswersFinishBeforeRunEnds(t *testing.T) {
 	t.Parallel()
 	s := setup(t, full(), nil)
 	entered, release := make(chan struct{}), make(chan struct{})
-	s.snapshot = &singleflight.Query[relay.Snapshot]{Timeout: time.Minute, Ask: func() relay.Snapshot {
+	s.snapshot = &singleflight.Query[health.Snapshot]{Timeout: time.Minute, Ask: func() health.Snapshot {
 		close(entered)
 		<-release
 		return full()

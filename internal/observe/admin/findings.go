@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -24,10 +23,10 @@ type Finding struct {
 const mostOfOneCode = 3
 
 // addFindings fills in the list of findings, and the older fields that repeat one of them.
-func (s *Status) addFindings(from *relay.Snapshot, flags problem.Flags) {
+func (s *Status) addFindings(from *health.Snapshot, flags problem.Flags) {
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
-	for _, f := range from.Diagnose() {
+	for _, f := range health.OfRelay(from) {
 		entry := Finding{Code: f.Code, Alert: f.Alert(), Origin: f.Origin}
 		if count[entry]++; count[entry] > mostOfOneCode {
 			continue

@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -19,7 +18,7 @@ import (
 func TestEveryCodeReachesEveryReader(t *testing.T) {
 	t.Parallel()
 	for _, code := range health.Codes() {
-		s := setup(t, relay.Snapshot{State: relay.Streaming, Ready: true, SlotName: "orders", Findings: []health.Finding{health.Received(code, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
+		s := setup(t, health.Snapshot{State: health.Streaming, Ready: true, SlotName: "orders", Findings: []health.Finding{health.Received(code, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
 		if _, body := ask(s, "/metrics", here); !strings.Contains(body, `walpost_finding{code="`+code.String()+`",severity="`+string(code.Kind().Alert)+`",slot=`) {
 			t.Errorf("/metrics lacks %s", code)
 		}
@@ -38,17 +37,17 @@ func TestEveryCodeReachesEveryReader(t *testing.T) {
 func TestFindingsFollowFromTheSnapshot(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		snapshot relay.Snapshot
+		snapshot health.Snapshot
 		want     []health.Code
 	}{
-		"healthy":  {relay.Snapshot{State: relay.Streaming, Ready: true, SlotStreaming: true}, nil},
-		"standby":  {relay.Snapshot{State: relay.WaitingForSlot, Reason: "waiting_for_slot"}, nil},
-		"stranger": {relay.Snapshot{State: relay.WaitingForSlot, Reason: "another_program"}, []health.Code{health.AnotherProgram}},
-		"starting": {relay.Snapshot{State: relay.Starting}, []health.Code{health.RelayStarting}},
-		"stalled":  {relay.Snapshot{State: relay.Holding, Reason: "kafka_refuses"}, []health.Code{health.KafkaRefuses}},
-		"lagging":  {relay.Snapshot{State: relay.CatchingUp, SlotStreaming: true, Age: time.Hour, AgeKnown: true}, []health.Code{health.Lagging}},
-		"gap":      {relay.Snapshot{State: relay.Streaming, Reason: "gap", Gaps: []checkpoint.Gap{{ID: 1}}}, []health.Code{health.Gap}},
-		"surveyed": {relay.Snapshot{State: relay.Streaming, Findings: []health.Finding{health.Received(health.RoutingChanged, health.Surveyed, "", nil)}}, []health.Code{health.RoutingChanged}},
+		"healthy":  {health.Snapshot{State: health.Streaming, Ready: true, SlotStreaming: true}, nil},
+		"standby":  {health.Snapshot{State: health.WaitingForSlot, Reason: health.SlotInUse}, nil},
+		"stranger": {health.Snapshot{State: health.WaitingForSlot, Reason: health.AnotherProgram}, []health.Code{health.AnotherProgram}},
+		"starting": {health.Snapshot{State: health.Starting}, []health.Code{health.RelayStarting}},
+		"stalled":  {health.Snapshot{State: health.Holding, Reason: health.KafkaRefuses}, []health.Code{health.KafkaRefuses}},
+		"lagging":  {health.Snapshot{State: health.CatchingUp, SlotStreaming: true, Age: time.Hour, AgeKnown: true}, []health.Code{health.Lagging}},
+		"gap":      {health.Snapshot{State: health.Streaming, Reason: health.Gap, Gaps: []checkpoint.Gap{{ID: 1}}}, []health.Code{health.Gap}},
+		"surveyed": {health.Snapshot{State: health.Streaming, Findings: []health.Finding{health.Received(health.RoutingChanged, health.Surveyed, "", nil)}}, []health.Code{health.RoutingChanged}},
 	} {
 		if got := new(StatusFrom(test.snapshot, nil)).Codes(); !slices.Equal(got, test.want) {
 			t.Errorf("%s: got %v, want %v", name, got, test.want)
@@ -58,7 +57,7 @@ func TestFindingsFollowFromTheSnapshot(t *testing.T) {
 
 func TestOlderFieldsOfFindings(t *testing.T) {
 	t.Parallel()
-	s := StatusFrom(relay.Snapshot{Findings: []health.Finding{health.Received(health.ClockWrong, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
+	s := StatusFrom(health.Snapshot{Findings: []health.Finding{health.Received(health.ClockWrong, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
 	if s.Clock == nil || *s.Clock.Detail != "text" || s.Cleanup != nil {
 		t.Fatalf("clock_wrong is %v, and cleanup_failed %v", s.Clock, s.Cleanup)
 	}
@@ -71,7 +70,7 @@ func TestOlderFieldsOfFindings(t *testing.T) {
 func TestNextStepReachesStatusAndAnOlderHintStaysWhole(t *testing.T) {
 	t.Parallel()
 	hint := problem.Do("run %q", walpost.Init).Or("Or wait")
-	sent := StatusFrom(relay.Snapshot{State: relay.Holding, Reason: health.Publication.String(), Hint: hint}, nil)
+	sent := StatusFrom(health.Snapshot{State: health.Holding, Reason: health.Publication, Hint: hint}, nil)
 	if next := sent.Live().Unready().Next; next.String() != hint.Next().String() {
 		t.Errorf("the next step is %q", next)
 	}

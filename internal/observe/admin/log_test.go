@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -24,7 +24,7 @@ func TestClientsDoNotFloodTheLog(t *testing.T) {
 	t.Parallel()
 	core, logged := observer.New(zap.WarnLevel)
 	s, err := New(Options{
-		Listen: "127.0.0.1:0", Snapshot: func() relay.Snapshot { return relay.Snapshot{} },
+		Listen: "127.0.0.1:0", Snapshot: func() health.Snapshot { return health.Snapshot{} },
 		Live: func() error { return nil }, Metrics: metrics.New(metrics.Options{Slot: "orders"}), Log: zap.New(core),
 	})
 	must.OK(t, err)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -26,7 +26,9 @@ func serving(t *testing.T) (s *Server, port string) {
 func servingAt(t *testing.T, listen string) (s *Server, port string) {
 	t.Helper()
 	s, err := New(Options{
-		Listen: listen, Snapshot: func() relay.Snapshot { return relay.Snapshot{SlotName: "orders", State: relay.Streaming, Ready: true} },
+		Listen: listen, Snapshot: func() health.Snapshot {
+			return health.Snapshot{SlotName: "orders", State: health.Streaming, Ready: true}
+		},
 		Live: func() error { return nil }, Metrics: metrics.New(metrics.Options{Slot: "orders"}),
 	})
 	must.OK(t, err)

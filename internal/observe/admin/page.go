@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/singleflight"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // Page is the status page at "/".
@@ -24,7 +24,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusForbidden, notLocal)
 		return
 	}
-	queries := []*singleflight.Query[relay.Snapshot]{s.snapshot}
+	queries := []*singleflight.Query[health.Snapshot]{s.snapshot}
 	for i, name := range slices.Sorted(maps.Keys(s.shares)) {
 		queries = append(queries[:i], s.shares[name])
 	}

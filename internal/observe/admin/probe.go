@@ -9,7 +9,6 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -75,7 +74,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	}
 	body := readiness{
 		Ready: snapshot.Ready, State: string(snapshot.State), Slot: snapshot.SlotName,
-		Reason: text(snapshot.Reason), Since: instant(snapshot.Since),
+		Reason: text(snapshot.Reason.String()), Since: instant(snapshot.Since),
 	}
 	if r.URL.Query().Get("standby") == "ok" {
 		body.Ready = snapshot.StandbyReady
@@ -83,7 +82,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 			body.Reason, snapshot.Detail, snapshot.Hint = text(f.Code.String()), f.Text, f.Hint
 		}
 	}
-	if snapshot.State == relay.WaitingForSlot && snapshot.Slot != nil {
+	if snapshot.State == health.WaitingForSlot && snapshot.Slot != nil {
 		body.HolderPID = snapshot.Slot.ActivePID
 	}
 	if !body.Ready && body.Reason == nil {
@@ -115,7 +114,7 @@ func (s *Server) status(r *http.Request) (int, any) {
 	return http.StatusOK, s.statusFrom(snapshot)
 }
 
-func (s *Server) statusFrom(snapshot relay.Snapshot) Status {
+func (s *Server) statusFrom(snapshot health.Snapshot) Status {
 	status := StatusFrom(snapshot, s.opt.RelayFlags)
 	if s.opt.WALGuard != nil {
 		status.WALGuard = s.opt.WALGuard()

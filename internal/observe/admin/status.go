@@ -8,7 +8,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -213,11 +212,11 @@ type Hold struct {
 }
 
 // StatusFrom a snapshot. flags may be nil.
-func StatusFrom(s relay.Snapshot, flags problem.Flags) Status {
+func StatusFrom(s health.Snapshot, flags problem.Flags) Status {
 	out := Status{
 		At: s.At.UTC(), StartedAt: s.StartedAt.UTC(), Instance: s.Instance,
 		State: string(s.State), Since: s.Since.UTC(), Ready: s.Ready, StandbyReady: s.StandbyReady,
-		Reason: text(s.Reason), Detail: text(s.Detail),
+		Reason: text(s.Reason.String()), Detail: text(s.Detail),
 		LagExact: s.AgeExact,
 		Slot:     ownSlot(s),
 		Positions: Positions{
@@ -275,7 +274,7 @@ func StatusFrom(s relay.Snapshot, flags problem.Flags) Status {
 	return out
 }
 
-func ownSlot(s relay.Snapshot) OwnSlot {
+func ownSlot(s health.Snapshot) OwnSlot {
 	out := OwnSlot{Streaming: s.SlotStreaming}
 	if s.Slot != nil {
 		out.Slot = SlotFrom(s.Slot)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -23,10 +23,10 @@ import (
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 // full is a snapshot with everything in it.
-func full() relay.Snapshot {
+func full() health.Snapshot {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	return relay.Snapshot{
-		At: at, StartedAt: at, Instance: "i", State: relay.Holding, Since: at, Reason: "poison", Detail: "detail", Hint: problem.Do("hint"),
+	return health.Snapshot{
+		At: at, StartedAt: at, Instance: "i", State: health.Holding, Since: at, Reason: health.Poison, Detail: "detail", Hint: problem.Do("hint"),
 		SlotName: "orders", SystemID: "7000", Timeline: 1, SlotStreaming: true, Received: 0x300, LowWater: 0x200, Confirmed: 0x100,
 		LastServerMessage: at, LastEventCommit: at, OldestPending: at, Age: 1500 * time.Millisecond, AgeKnown: true, AgeExact: true,
 		ClockSkew: time.Millisecond, SkewKnown: true, Pending: 2, EventsReceived: 7, EventsPublished: 5, PublishedSec: 2.5,
@@ -36,7 +36,7 @@ func full() relay.Snapshot {
 			Holds: []sink.Hold{{Topic: "t", Partition: 3, Class: sink.Poison, Reason: "MESSAGE_TOO_LARGE", Since: at, Attempts: 2,
 				Err: &sink.DeliveryError{Topic: "t", Partition: 3, Reason: "MESSAGE_TOO_LARGE", HintText: "make it smaller"}}},
 		},
-		Poison: &relay.Poison{EventID: "e", Table: "public.outbox_events", CommitLSN: 0x180, Ordinal: 4, Topic: "t", Partition: 3, Reason: "too large", Since: at},
+		Poison: &health.PoisonedEvent{EventID: "e", Table: "public.outbox_events", CommitLSN: 0x180, Ordinal: 4, Topic: "t", Partition: 3, Reason: "too large", Since: at},
 		Slot: &slot.Info{Exists: true, Active: true, ActivePID: ptr(int32(9)), HolderApplication: "walpost/orders/i", HolderAddress: "192.0.2.1", WALStatus: "reserved",
 			CurrentLSN: 0x400, LagBytes: ptr(int64(768)), RetainedBytes: ptr(int64(1024)),
 			RestartLSN: ptr(pglogrepl.LSN(0x80)), ConfirmedFlushLSN: ptr(pglogrepl.LSN(0x100)), SafeWALBytes: ptr(int64(1 << 30)), LimitBytes: ptr(int64(2 << 30)),
@@ -48,7 +48,7 @@ func full() relay.Snapshot {
 
 func TestStatusJSONIsAContract(t *testing.T) {
 	t.Parallel()
-	for file, snapshot := range map[string]relay.Snapshot{"testdata/status-full.json": full(), "testdata/status-empty.json": {SlotName: "orders"}} {
+	for file, snapshot := range map[string]health.Snapshot{"testdata/status-full.json": full(), "testdata/status-empty.json": {SlotName: "orders"}} {
 		_, body := ask(setup(t, snapshot, nil), "/status.json", here)
 		var parsed any
 		must.OK(t, json.Unmarshal([]byte(body), &parsed))

@@ -2,13 +2,13 @@ package admin
 
 import (
 	"github.com/walpost/walpost/internal/observe/metrics"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // values is what the gauges show of a snapshot.
-func values(s relay.Snapshot) metrics.Values {
+func values(s health.Snapshot) metrics.Values {
 	v := metrics.Values{
-		State: string(s.State), Ready: s.Ready, Waiting: s.State == relay.WaitingForSlot, SlotStreaming: s.SlotStreaming,
+		State: string(s.State), Ready: s.Ready, Waiting: s.State == health.WaitingForSlot, SlotStreaming: s.SlotStreaming,
 		LastEvent: s.LastEventCommit, LastServerMessage: s.LastServerMessage,
 		InFlightEvents: s.Sink.InFlightRecords, InFlightBytes: s.Sink.InFlightBytes, InFlightLimitBytes: s.Sink.LimitBytes,
 		Held: s.Sink.HoldCount, DeletedTopics: len(s.Sink.Deleted), Gaps: len(s.Gaps), Maintenance: s.Maintenance != nil, MaintenanceKnown: s.MaintenanceKnown, KafkaOnly: s.KafkaOnly.Events, Poison: s.Poison != nil,
@@ -23,7 +23,7 @@ func values(s relay.Snapshot) metrics.Values {
 		}
 	}
 	v.Findings = map[metrics.Finding]bool{}
-	for _, f := range s.Diagnose() {
+	for _, f := range health.OfRelay(&s) {
 		v.Findings[metrics.Finding{Code: f.Code.String(), Severity: string(f.Alert())}] = true
 	}
 	if m := s.Maintenance; m != nil {
@@ -42,7 +42,7 @@ func values(s relay.Snapshot) metrics.Values {
 			}
 		}
 	}
-	for _, state := range relay.States {
+	for _, state := range health.States {
 		v.States = append(v.States, string(state))
 	}
 	if s.AgeKnown {

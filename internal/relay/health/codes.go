@@ -247,7 +247,7 @@ var (
 	Blocked = define("blocked", Kind{Kafka, Delays, Page, false, byKafka, "Kafka refuses some events",
 		"Kafka refuses the events of a further topic or partition while the relay is stalled.",
 		problem.Do("Apply the fix in the hint")})
-	Snapshot = define("snapshot", Kind{Relay, Delays, NoAlert, true, byOperator, "the initial snapshot is running",
+	InitialSnapshot = define("snapshot", Kind{Relay, Delays, NoAlert, true, byOperator, "the initial snapshot is running",
 		"The relay is publishing the existing rows. Newer events wait for it.",
 		problem.Do("No action is needed")})
 	Lagging = define("lagging", Kind{Relay, Delays, Page, true, byOperator, "the relay is lagging",

@@ -63,10 +63,9 @@ func TestRightCause(t *testing.T) {
 		{"slow probe, from another machine", KafkaUnreachable, "reports no fault", "Not publishing", func(f *Facts) { f.Kafka.Err, f.Relay = timedOut, nil }},
 
 		{"during a retry", MappingMismatch, "(4m 12s)", "(0s)", func(f *Facts) {
-			r := Process{
-				Now: noon, Readiness: Readiness{State: CatchingUp, Since: noon}, Sink: &sink.Status{LastContact: noon}, CaughtUp: true,
-				FailedReason: MappingMismatch, FailedSince: earlier,
-			}.Judge()
+			r := Snapshot{At: noon, State: CatchingUp, Since: noon, Sink: sink.Status{LastContact: noon}}
+			r.Conditions.Recurring = &Failure{Reason: MappingMismatch, Since: earlier}
+			r.Judge()
 			f.Relay.State, f.Relay.Since, f.Relay.Reason = string(r.State), r.Since, new(r.Reason.String())
 		}},
 		{"between retries, from another machine", MappingMismatch, "(4m 12s)", "(0s)", func(f *Facts) {

@@ -92,7 +92,7 @@ func (f *Facts) findings() list {
 		l.add(*p)
 	}
 	f.limitToStandby(l)
-	if f.Snapshot == SnapshotRunning && !l.has(Snapshot) { // no instance reports its progress
+	if f.Snapshot == SnapshotRunning && !l.has(InitialSnapshot) { // no instance reports its progress
 		l.add(snapshotFinding(""))
 	}
 	return l
@@ -140,15 +140,6 @@ func (f *Facts) limitToStandby(l list) {
 			x.rate(Attention)
 		}
 	}
-}
-
-// CannotTakeOver restates the fault of an instance that has nothing to publish.
-func CannotTakeOver(fault Finding, detail string) Finding {
-	found := finding(StandbyRelay, "this standby instance cannot take over: "+OrUnknown(detail), fault.Hint)
-	found.Cause += " (" + fault.Cause + ")"
-	found.Since = fault.Since
-	found.Role, found.Origin = fault.Role, RelayOnly
-	return found
 }
 
 // Stall rebuilds a finding that a relay has announced. Its texts are empty for a role that may not see them.
@@ -239,14 +230,6 @@ func recoverable(g checkpoint.Gap) bool {
 }
 
 func gapSubject(id int64) string { return fmt.Sprintf("gap %d", id) }
-
-// gapCode returns the code of an open gap's finding.
-func gapCode(g checkpoint.Gap) Code {
-	if g.Unproven() {
-		return GapUnproven
-	}
-	return Gap
-}
 
 // gapFinding does not repeat a cause that one of said has spelled out.
 func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -51,19 +49,6 @@ func TestPublicationComesBeforeALostSlot(t *testing.T) {
 		SlotSource{}.addFaults(&Facts{Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: slot.ErrPublication}, &found, nil)
 		if len(found) != 2 || found[0].Code != first {
 			t.Errorf("had a slot: %t: got %v", hadSlot, found)
-		}
-	}
-}
-
-func TestStreamClosedForABackfillIsNotSilence(t *testing.T) {
-	t.Parallel()
-	for streaming, want := range map[bool]Code{false: Gap, true: PostgresSilent} {
-		p := Process{
-			Now: noon, Readiness: Readiness{State: CatchingUp, Since: earlier}, Streaming: streaming,
-			Sink: &sink.Status{LastContact: noon}, Gaps: []checkpoint.Gap{{Reason: checkpoint.SlotMoved, Requested: true}},
-		}
-		if got := p.Judge().Reason; got != want {
-			t.Errorf("streaming %t: got %s, want %s", streaming, got, want)
 		}
 	}
 }

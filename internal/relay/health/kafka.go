@@ -4,34 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
-
-// kafkaCause puts the sink's reason for a fault of the whole cluster into words; empty: it has none.
-func kafkaCause(reason string) string {
-	switch {
-	case reason == sink.TokenService:
-		return "there is no token for the Kafka login"
-	case reason == "SASL_AUTHENTICATION_FAILED":
-		return "Kafka refuses the login (wrong user, password or token)"
-	case strings.Contains(reason, "SASL"):
-		return "Kafka does not accept the SASL settings"
-	case strings.HasSuffix(reason, "_AUTHORIZATION_FAILED"):
-		return "a Kafka ACL is missing"
-	case reason == client.ReasonLoginRate:
-		return "Kafka limits the rate of new connections"
-	case reason == "tls":
-		return "the TLS handshake with Kafka fails"
-	}
-	return ""
-}
 
 // probeFinding is the failure of the metadata request. It is nil where the fault lies with the caller's own
 // settings or network, which an instance on this machine shows by getting through.

@@ -118,7 +118,7 @@ func (f *Facts) verdict(found, notes []Finding) Verdict {
 		default:
 			v.Headline = "Publishing, but needs attention"
 		}
-		if first.Code != Snapshot && list(found).has(Snapshot) {
+		if first.Code != InitialSnapshot && list(found).has(InitialSnapshot) {
 			v.Cause += ", during the initial snapshot"
 		}
 		if first.Code != WALNearLimit && list(found).has(WALNearLimit) {

@@ -16,7 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -32,7 +31,7 @@ type Job struct {
 	Metrics     *metrics.Metrics
 	Log         *zap.Logger
 	Session     func() any // see job.Conn
-	Snapshot    func() relay.Snapshot
+	Snapshot    func() health.Snapshot
 	WALIsScarce func() bool
 
 	cleanupBlocked    atomic.Pointer[kept]          // nil: the last sweep finished

@@ -26,7 +26,7 @@ func (w *Watcher) CompareJob() job.Job {
 			turns, found = 0, nil
 		}
 		s := w.Snapshot()
-		if s.Reason != health.SlotInUse.String() { // the holder records no routing
+		if s.Reason != health.SlotInUse { // the holder records no routing
 			return found, nil
 		}
 		if s.Slot != nil && s.Slot.ActivePID != nil && *s.Slot.ActivePID != holder {

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -26,7 +26,7 @@ type Watcher struct {
 	Store       *checkpoint.Store
 	Kafka       *sink.Kafka
 	Application string // application_name
-	Snapshot    func() relay.Snapshot
+	Snapshot    func() health.Snapshot
 	Changed     func() // called after a routing is recorded
 	InCommand   bool   // a refusal ends the relay, because a command waits for it
 	Log         *zap.Logger

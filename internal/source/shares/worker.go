@@ -82,14 +82,14 @@ type Options struct {
 var ErrStopped = errors.New("shutdown requested")
 
 // NewWorker returns a worker, and for each share the function that takes its snapshot. It connects to nothing.
-func NewWorker(opt Options, at *pgx.ConnConfig, instance string, names []string) (*Worker, map[string]func() relay.Snapshot) {
+func NewWorker(opt Options, at *pgx.ConnConfig, instance string, names []string) (*Worker, map[string]func() health.Snapshot) {
 	w := &Worker{opt: opt, at: at, instance: instance, started: time.Now(), names: names}
 	w.host, _ = os.Hostname() // it is only shown
-	snapshots := make(map[string]func() relay.Snapshot)
+	snapshots := make(map[string]func() health.Snapshot)
 	for _, name := range names {
 		s := &share{name: name}
 		w.shares = append(w.shares, s)
-		snapshots[name] = func() relay.Snapshot { return w.snapshotOf(s) }
+		snapshots[name] = func() health.Snapshot { return w.snapshotOf(s) }
 	}
 	return w, snapshots
 }
@@ -220,14 +220,14 @@ func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
 		is := w.snapshotOf(s)
-		switch found := is.Facts().Findings(); {
+		switch found := health.InstanceOf(&is).Findings(); {
 		case is.Ready && len(found) > 0:
 			s.fine = now
 			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint.String(), HintLayout: found[0].Hint.Layout()}
-		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == health.Gap.String():
+		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == health.WaitingForSlot, is.Reason == health.Code{}, is.Reason == health.Gap:
 			s.fine = now
 		case now.Sub(s.fine) >= troubleAfter:
-			all[s.name] = checkpoint.Trouble{Reason: is.Reason, Detail: cmp.Or(is.Detail, is.Reason), Hint: is.Hint.String(), HintLayout: is.Hint.Layout()}
+			all[s.name] = checkpoint.Trouble{Reason: is.Reason.String(), Detail: cmp.Or(is.Detail, is.Reason.String()), Hint: is.Hint.String(), HintLayout: is.Hint.Layout()}
 		}
 	}
 	return all
@@ -277,22 +277,22 @@ func (w *Worker) depart(ctx context.Context) {
 }
 
 // snapshotOf tells of a share. Where it is the turn of another instance, this one is a standby.
-func (w *Worker) snapshotOf(s *share) relay.Snapshot {
+func (w *Worker) snapshotOf(s *share) health.Snapshot {
 	if r := s.relay.Load(); r != nil {
 		return r.Snapshot()
 	}
-	idle := relay.Snapshot{At: time.Now(), StartedAt: w.started, Since: w.started, Instance: w.instance, SlotName: s.name, State: relay.Starting}
+	idle := health.Snapshot{At: time.Now(), StartedAt: w.started, Since: w.started, Instance: w.instance, SlotName: s.name, State: health.Starting}
 	if why := w.excluded.Load(); why != nil {
-		idle.State, idle.Reason, idle.Detail, idle.Hint = relay.Holding, why.Reason, why.Detail, problem.Plain(why.Hint)
+		idle.State, idle.Reason, idle.Detail, idle.Hint = health.Holding, health.ParseCode(why.Reason), why.Detail, problem.Plain(why.Hint)
 	} else if w.begun.Load() {
-		idle.State, idle.Reason, idle.StandbyReady = relay.WaitingForSlot, string(relay.WaitingForSlot), true
+		idle.State, idle.Reason, idle.StandbyReady = health.WaitingForSlot, health.SlotInUse, true
 		idle.Detail, idle.Hint = "the share is assigned to another instance", problem.Do("no action is needed: this instance takes over when the other one stops")
 	}
 	return idle
 }
 
 // Snapshot is that of the share that is worst off, among those that this instance has to publish.
-func (w *Worker) Snapshot() relay.Snapshot {
+func (w *Worker) Snapshot() health.Snapshot {
 	worst, rank := w.snapshotOf(&share{name: w.opt.Config.Postgres.Slot}), 0
 	for _, s := range w.shares {
 		r := s.relay.Load()
@@ -307,13 +307,13 @@ func (w *Worker) Snapshot() relay.Snapshot {
 }
 
 // weight says which share speaks for the instance. One that another instance still publishes weighs least: it is no fault of this one.
-func weight(s relay.Snapshot) int {
+func weight(s health.Snapshot) int {
 	switch {
 	case !s.StandbyReady:
 		return 4
 	case s.Ready:
 		return 2
-	case s.State != relay.WaitingForSlot: // the share publishes, and has a gap
+	case s.State != health.WaitingForSlot: // the share publishes, and has a gap
 		return 3
 	}
 	return 1

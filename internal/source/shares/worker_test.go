@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // TestShareWithoutALease: the worker whose turn it is cannot take the share. Another one takes it, and offers it again later.
@@ -40,11 +40,11 @@ func TestShareWithoutALease(t *testing.T) {
 // TestShareThatSpeaks: an instance that publishes one share is ready, though it waits for the lease of another one.
 func TestShareThatSpeaks(t *testing.T) {
 	t.Parallel()
-	waits, publishes, fails := relay.Snapshot{State: relay.WaitingForSlot, StandbyReady: true}, relay.Snapshot{Ready: true, StandbyReady: true}, relay.Snapshot{}
+	waits, publishes, fails := health.Snapshot{State: health.WaitingForSlot, StandbyReady: true}, health.Snapshot{Ready: true, StandbyReady: true}, health.Snapshot{}
 	if weight(waits) <= 0 || weight(publishes) <= weight(waits) || weight(fails) <= weight(publishes) {
 		t.Errorf("waits %d, publishes %d, fails %d", weight(waits), weight(publishes), weight(fails))
 	}
-	if gap := weight(relay.Snapshot{State: relay.Streaming, StandbyReady: true}); gap <= weight(publishes) || gap >= weight(fails) {
+	if gap := weight(health.Snapshot{State: health.Streaming, StandbyReady: true}); gap <= weight(publishes) || gap >= weight(fails) {
 		t.Errorf("a share with a gap weighs %d, want between %d and %d", gap, weight(publishes), weight(fails))
 	}
 }
