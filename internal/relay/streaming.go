@@ -15,7 +15,7 @@ import (
 var errResumeStreaming = errors.New("restarting the stream with protocol 2")
 
 // errNoCatalogCheck reports at the start a wiring mistake that only a large transaction would reveal.
-var errNoCatalogCheck = errors.New("a source with health.Streaming needs CheckCatalog")
+var errNoCatalogCheck = errors.New("a source with Streaming needs CheckCatalog")
 
 var _ streaming.Consumer = (*resume)(nil)
 
