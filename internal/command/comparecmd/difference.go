@@ -23,7 +23,8 @@ type Difference struct {
 	// Explanation is set in a note, which does not fail the comparison.
 	Explanation string `json:"explanation,omitempty"`
 
-	fixes []string // the settings that would remove it from every event so far, the most likely one first
+	fixes    []string // the settings that would remove it from every event so far, the most likely one first
+	unpaired bool     // the events are absent from a topic that has new records
 }
 
 // Example shows both sides of one event.

@@ -50,6 +50,7 @@ type ownMatcher struct {
 
 	best         map[string]evidence // of each topic's pairs
 	paired       map[string]bool     // the topics with a settled pair
+	lastKey      map[string][]byte   // of a new record, for each topic that has one
 	withIDs      map[string]int      // the number of each topic's pairs whose record has the event's id
 	partitioners []codec.Partitioner // those that explain every settled record
 
@@ -63,7 +64,7 @@ type ownMatcher struct {
 
 func newOwnMatcher(w *window, cfg *config.Config) *ownMatcher {
 	return &ownMatcher{
-		window: w, cfg: cfg, owners: map[Place]*expected{}, contents: map[uint64]bool{}, best: map[string]evidence{},
+		window: w, cfg: cfg, owners: map[Place]*expected{}, contents: map[uint64]bool{}, best: map[string]evidence{}, lastKey: map[string][]byte{},
 		paired: map[string]bool{}, withIDs: map[string]int{}, partitioners: slices.Clone(codec.Partitioners), scanned: map[dedup.Partition]int64{},
 	}
 }
@@ -117,6 +118,7 @@ func (m *ownMatcher) offer(_ string, record *dedup.Record) {
 	if taken && owner == nil || at.Offset < m.offsets[record.At()] {
 		return
 	}
+	m.lastKey[record.Topic] = bytes.Clone(record.Key)
 	r := &ownRecord{Record: record, values: fingerprints(record.Value)}
 	var candidates []*expected
 	for _, h := range r.Headers {
@@ -261,13 +263,25 @@ func (m *ownMatcher) countIf(settled func(*expected) bool) {
 	}
 }
 
+// absence returns the difference for an event in whose topic nothing was paired.
+func (m *ownMatcher) absence(e *expected) *Difference {
+	key, hasRecords := m.lastKey[e.topic]
+	if !hasRecords {
+		return newDifference("absent", "this topic has no new record", "a record")
+	}
+	d := newDifference("absent", "new records, but none could be paired with an event; one has the key "+excerpt(key, nil),
+		"a record with the key "+excerpt(e.record.Key, nil))
+	d.unpaired = true
+	return d
+}
+
 // finish returns the result.
 func (m *ownMatcher) finish() *Result {
 	m.countIf(m.isCredible)
 	for _, e := range m.events {
 		mayStillArrive := len(m.paired) > 0 && !m.isOverdue(e)
 		if e.sought && !m.paired[e.topic] && !mayStillArrive {
-			m.count(e, nowhere(e), newDifference("absent", "no record in this topic belongs to a new event", "a record"))
+			m.count(e, nowhere(e), m.absence(e))
 		} else {
 			m.result.Pending++
 		}

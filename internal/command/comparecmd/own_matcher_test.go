@@ -92,3 +92,12 @@ func TestWrappedValueIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestAbsenceDependsOnTheTopicsRecords(t *testing.T) {
+	t.Parallel()
+	for records, want := range map[string]string{"x y; z y": unpairedFix, "> x y": ownSettings["absent"]} {
+		if got := compareOwn("k a; l b", records); kindsOf(got) != "absent" || got.Differences[0].Setting != want {
+			t.Errorf("%s: got %q in %+v, want the setting %q", records, kindsOf(got), got, want)
+		}
+	}
+}

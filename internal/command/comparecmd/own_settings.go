@@ -25,11 +25,16 @@ var ownSettings = map[string]string{
 
 const wrappedFix = "the old relay wraps the payload, and walpost cannot: insert the whole value into a column, and name it in columns.payload"
 
+const unpairedFix = "the key (columns.aggregate_id) and the payload (columns.payload): if the old relay builds them, the application must insert them instead; " +
+	"if it is still sending older rows, increase --wait"
+
 // ownSetting returns the first fix that suits all events with a difference.
 func ownSetting(d *Difference, partitioners []codec.Partitioner) string {
 	switch {
 	case d.Kind == "partition" && len(partitioners) > 0:
 		return "kafka.partitioner: " + string(partitioners[0])
+	case d.unpaired:
+		return unpairedFix
 	case len(d.fixes) > 0:
 		return d.fixes[0]
 	}

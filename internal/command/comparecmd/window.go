@@ -134,7 +134,9 @@ func (w *window) list(e *expected, at Place, d *Difference) {
 	if d.Explanation != "" {
 		list = &w.result.Notes
 	}
-	i := slices.IndexFunc(*list, func(known *Difference) bool { return known.Kind == d.Kind && known.Header == d.Header })
+	i := slices.IndexFunc(*list, func(known *Difference) bool {
+		return known.Kind == d.Kind && known.Header == d.Header && known.unpaired == d.unpaired
+	})
 	if i < 0 {
 		i = len(*list)
 		d.Example.EventID = e.id
