@@ -52,6 +52,7 @@ func TestWarningsForAHandWrittenRelay(t *testing.T) {
 		"delay by value":      {sql: "alter table box add eta timestamptz default now() + interval '1 hour'", want: "eta seems to delay"},
 		"other times":         {sql: "alter table box add eta date default now(), add expires_at date default now() + interval '9 days'"},
 		"updates":             {sql: updated, want: "show updates"},
+		"unusual marks":       {sql: "alter table box add via_thread date;" + updated, want: "snapshot_condition: CONDITION"},
 		"updates and polling": {sql: numbers + updated, flags: "--source=poll"},
 		"status":              {sql: status, want: "status not in (''Cancelled'', ''SENT'')"},
 		"flags":               {sql: "alter table box add sent bool, add cancelled_at date", want: "sent is not true and cancelled_at is null"},
@@ -91,6 +92,45 @@ func TestWarningsForAHandWrittenRelay(t *testing.T) {
 				if command == "init" && got.code != 0 || !strings.Contains(said, c.want) || marker.MatchString(said) != (c.want != "") {
 					t.Errorf("%s: exit code %d, want %q:\n%s%s", command, got.code, c.want, got.stdout, got.stderr)
 				}
+			}
+		})
+	}
+}
+
+// TestUnrecognizedMarksAskForACondition checks the proposed file, and check's warning for a role without SELECT.
+func TestUnrecognizedMarksAskForACondition(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		sql           string
+		noSelect, ask bool
+	}{
+		"unusual name":   {sql: "alter table box add via_thread date; update box set via_thread = now()", ask: true},
+		"without SELECT": {sql: "alter table box add status text; update box set status = 'SENT'", noSelect: true, ask: true},
+		"no older rows":  {sql: "update box set body = ''; delete from box"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dsn, env := installationWith(t, handWrittenTable+"alter table box rename ref to aggregate_id;"+c.sql, "postgres.tables: [box]")
+			conn := testkit.Connect(t, dsn)
+			testkit.Await(t, "the statistics", func() (counted bool) {
+				must.OK(t, conn.QueryRow(t.Context(), "select pg_stat_get_tuples_updated('box'::regclass) > 0").Scan(&counted))
+				return counted
+			})
+			if c.noSelect {
+				role := testkit.Unique("blind")
+				testkit.Exec(t, dsn, "create role "+role+" login replication password 'secret'")
+				defer testkit.Exec(t, dsn, "drop role "+role)
+				env = append(env, "WALPOST_DSN="+testkit.Postgres(t, 0).DSNAs(conn.Config().Database, role, "secret"))
+			}
+			proposal := execute(t, env, "compare")
+			if !strings.Contains(proposal.stdout, "payload: body") || strings.Contains(proposal.stdout, "# snapshot_condition") != c.ask {
+				t.Fatalf("want a comment on the condition: %t: %+v", c.ask, proposal)
+			}
+			file := filepath.Join(t.TempDir(), "proposed.yaml")
+			must.OK(t, os.WriteFile(file, []byte(proposal.stdout), 0o600))
+			if got := execute(t, env, "check", "--config", file); strings.Contains(got.stdout, "snapshot_condition") != c.ask {
+				t.Errorf("want a warning: %t: %+v", c.ask, got)
 			}
 		})
 	}

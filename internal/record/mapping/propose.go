@@ -24,8 +24,9 @@ func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.T
 		p.proposeCondition(stateColumns(columns, cfg.Postgres.MarkColumn))
 	}
 	if t.SnapshotCondition == "" && cfg.Source != config.SourcePoll {
-		p.Table.SnapshotCondition, _ = GuessWaiting(ctx, conn, def, "")
-		p.Why["snapshot_condition"] = "guessed; --snapshot initial publishes only these rows, which the old relay has neither sent nor cancelled"
+		if p.Table.SnapshotCondition, _ = GuessWaiting(ctx, conn, def, ""); p.Table.SnapshotCondition != "" {
+			p.Why["snapshot_condition"] = "guessed; --snapshot initial publishes only these rows, which the old relay has neither sent nor cancelled"
+		}
 	}
 	if len(def.Generated) > 0 {
 		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +

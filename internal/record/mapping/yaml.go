@@ -55,6 +55,8 @@ func File(tables []*Proposal, topic Topic, allow []string, order string) string 
 		}
 		if t.SnapshotCondition != "" {
 			line(6, "snapshot_condition: "+config.YAMLText(t.SnapshotCondition), p.Why["snapshot_condition"])
+		} else if why := p.Why["snapshot_condition"]; why != "" {
+			line(6, "# snapshot_condition: "+why, "")
 		}
 		if why := p.Why["generated"]; why != "" {
 			line(6, "# "+why, "")

@@ -36,8 +36,12 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 	if marks != "" {
 		candidates = pg.QuoteIfNeeded(marks) + " is null"
 	}
+	evidence := " in " + strings.Join(state, ", ")
 	if state == nil || !sampleHas(ctx, conn, def, candidates) {
-		return nil
+		if !mayHaveMarkedRows(ctx, conn, cfg, def) {
+			return nil
+		}
+		evidence = ", whose statistics show updates"
 	}
 	if marks != "" && waiting != "" && !hasSettledRow(ctx, conn, def, candidates, waiting) {
 		return nil
@@ -55,8 +59,19 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 	case cfg.Source == config.SourcePoll:
 		hint = "let the old relay publish the waiting rows, and then start with --snapshot none"
 	}
-	text := fmt.Sprintf("another relay seems to track the rows of table %s in %s: %s", def.Table, strings.Join(state, ", "), effect)
+	text := fmt.Sprintf("another relay seems to track the rows of table %s%s: %s", def.Table, evidence, effect)
 	return []*slot.Error{tableProblem(text, hint)}
+}
+
+// mayHaveMarkedRows reports whether a table has rows, and updates that may be another relay's marks. A table that
+// cannot be read is assumed to have rows.
+func mayHaveMarkedRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (found bool) {
+	counts, _ := CountUpdates(ctx, conn, cfg, []slot.Table{def.Table})
+	if len(counts) == 0 || MarkedByPolling(ctx, conn, def.String()) {
+		return false
+	}
+	name := pg.QuoteQualified(def.Schema, def.Name)
+	return pg.MayRead(ctx, conn, name) != nil || conn.QueryRow(ctx, "select exists (select from "+name+")").Scan(&found) != nil || found
 }
 
 // conditionWarnings reports that a snapshot condition excludes rows, and that it includes rows which seem to be settled.

@@ -40,6 +40,8 @@ func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config, nam
 			keepTopic = true
 		} else if p, err = mapping.Propose(ctx, conn, cfg, t, def); err != nil {
 			return "", err
+		} else if p.Table.SnapshotCondition == "" && mayHaveMarkedRows(ctx, conn, cfg, def) {
+			p.Why["snapshot_condition"] = "rows were updated; if an old relay marks them, select the waiting ones here, or --snapshot initial sends them all again"
 		}
 		proposals, proposed.Postgres.Tables = append(proposals, p), append(proposed.Postgres.Tables, p.Table)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -53,14 +54,25 @@ func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 // UpdateWarning names the tables in a result of CountUpdates, except those in which a polling relay marks rows. It
 // returns nil if none is left.
 func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *slot.Error {
-	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(table string) bool {
-		cursors, _ := checkpoint.PollersOf(ctx, conn, table)
-		return slices.ContainsFunc(cursors, func(c checkpoint.Polled) bool { return c.MarkColumn != "" })
-	})
+	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(table string) bool { return MarkedByPolling(ctx, conn, table) })
 	if len(tables) == 0 {
 		return nil
 	}
 	return tableProblem("PostgreSQL's statistics show updates of rows in "+firstFew(tables)+
 		": walpost publishes a row as it was inserted, even if the same transaction updates it, and a NULL payload as a tombstone",
-		"let the application insert the final payload, key and headers; updates that only track another relay's work are harmless")
+		"let the application insert the final payload, key and headers; if the updates mark rows as sent, "+
+			"stop that sender before walpost starts, also one that sends from the application after the commit")
+}
+
+// MarkedByPolling reports whether a polling relay marks the rows of a table. It does not wait for a lock on the
+// cursors, and then assumes that one does.
+func MarkedByPolling(ctx context.Context, conn *pgx.Conn, table string) bool {
+	var cursors []checkpoint.Polled
+	err := pg.InTransaction(ctx, conn, func() (err error) {
+		if err = pg.Set(ctx, conn, "lock_timeout", "1ms"); err == nil {
+			cursors, err = checkpoint.PollersOf(ctx, conn, table)
+		}
+		return err
+	})
+	return pg.SQLState(err) == pgerrcode.LockNotAvailable || slices.ContainsFunc(cursors, func(c checkpoint.Polled) bool { return c.MarkColumn != "" })
 }
