@@ -62,11 +62,14 @@ func (g *Gatherer) announceJob(name string, flags problem.Flags, open []pg.Lende
 			found[i] = found[i].WithFlags(flags)
 		}
 		eventsWait := slices.ContainsFunc(found, func(f health.Finding) bool { return f.Impact >= health.Delays })
-		if err := a.show(ctx, stallQuery(prefix, found), eventsWait); err != nil {
-			return nil, err
+		err := a.show(ctx, stallQuery(prefix, found), eventsWait)
+		switch {
+		case err == nil:
+			turn.Next = stallTick
+		case len(found) == 1 && found[0].Code == health.OtherSender: // this note must not cause job_failed, which has an alert
+			turn.Next, err = loginInterval, nil
 		}
-		turn.Next = stallTick
-		return nil, nil
+		return nil, err
 	}
 	return job.Job{Name: name, When: job.Always, Every: stallAfter, Timeout: health.Silence, Optional: true, Conn: a.own, Run: run}
 }

@@ -317,6 +317,9 @@ var (
 	UnusedReader = define("unused_reader", Kind{Relay, Attention, NoAlert, true, byOperator, "another slot or cursor is unused",
 		"A slot or cursor was created for the same tables, and no relay has used it. A slot retains WAL, and a cursor blocks cleanup.",
 		problem.Do("Start its relay, or drop it with the command in the hint")})
+	OtherSender = define("other_sender", Kind{Relay, Attention, NoAlert, false, byOwner, "another sender may be active",
+		"Rows of a table with a `snapshot_condition` keep being updated. If the old relay or the application still [sends and marks them](../from-your-own-relay.md#switching-over), events arrive twice. The note ends two minutes after the last update.",
+		problem.Do("Stop the old relay, and turn off sending after the commit in the application").Or("If the updates have another cause, no action is needed")})
 	LagPostgres = define("lag_postgres", Kind{Postgres, Attention, NoAlert, true, byDBA, "PostgreSQL is decoding a backlog of WAL",
 		"The WAL sender is decoding a backlog, which includes the changes of all other tables.",
 		problem.Do("Wait, or slow down bulk writes")})

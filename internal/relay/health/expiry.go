@@ -82,7 +82,7 @@ func (f *Facts) AddLossyTopics(lossy []string, keptEvents func(topic string) boo
 
 // IsRecalled reports whether RecallFindings handles a relay's findings with this code.
 func (c Code) IsRecalled() bool {
-	return slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy, CertificateExpiring, ProtectionOff}, c)
+	return slices.Contains([]Code{TopicCompacted, TopicRetention, TopicLossy, CertificateExpiring, ProtectionOff, OtherSender}, c)
 }
 
 // withoutRecalled returns a copy of found without the findings that RecallFindings handles.
@@ -100,7 +100,7 @@ func (f *Facts) RecallFindings() {
 		switch {
 		case len(f.Topics) == 0 && (x.Code == TopicCompacted || x.Code == TopicRetention):
 			f.Found = append(f.Found, x)
-		case len(f.Topics) == 0 && x.Code == TopicLossy:
+		case len(f.Topics) == 0 && x.Code == TopicLossy, x.Code == OtherSender:
 			f.Notes = append(f.Notes, x)
 		case !f.besideActive() && (x.Code == CertificateExpiring || x.Code == ProtectionOff) && !noted.has(x.Code):
 			f.Notes = append(f.Notes, x)

@@ -38,7 +38,7 @@ type Origin string
 // The origins.
 const (
 	RelayOnly Origin = "relay"  // no other process can detect it
-	Surveyed  Origin = "survey" // the relay's periodic run of the checks of "walpost status"
+	Surveyed  Origin = "survey" // the relay's periodic run of the checks of "walpost status", or a job's note
 )
 
 // Finding is one result of a check.
