@@ -107,7 +107,7 @@ func (s *shop) compareWithOldRelay() string {
 	s.t.Helper()
 	page := manual.Read(s.t, ownRelayPage, "Compare")
 	compare := page.Line("walpost compare") + " --events 16"
-	s.psql(ownerRole, regexp.MustCompile(`create publication .*`).FindString(s.shExit(2, ownerRole, compare).Stderr))
+	s.psql(ownerRole, page.Step(2).Block("create publication"))
 	if !strings.Contains(s.shExit(3, ownerRole, compare).Stdout, "message-id") {
 		s.t.Error("the comparison does not name the old relay's id header")
 	}
@@ -136,12 +136,12 @@ func (s *shop) switchFrom(old *oldRelay) {
 	committed := other.PgConn().Exec(s.t.Context(), commitWhenAwaitedSQL)
 	s.app.awaitWrites()
 	old.stopWithRowInBackOff()
-	s.psql(ownerRole, page.Step(3).Block("do $$"))
-	s.sh(ownerRole, page.Step(4).Inline("walpost init"))
+	s.psql(ownerRole, page.Step(4).Block("do $$"))
+	s.sh(ownerRole, page.Step(5).Inline("walpost init"))
 	must.OK(s.t, committed.Close())
 	s.app.awaitWrites()
-	s.sh(relayRole, page.Step(5).Inline("walpost check"))
-	s.startRelayWith(relayRole, page.Step(5).Inline("walpost run"))
+	s.sh(relayRole, page.Step(6).Inline("walpost check"))
+	s.startRelayWith(relayRole, page.Step(6).Inline("walpost run"))
 	s.awaitReady()
 }
 
