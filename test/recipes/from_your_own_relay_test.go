@@ -107,6 +107,9 @@ func (s *shop) compareWithOldRelay() string {
 	s.t.Helper()
 	page := manual.Read(s.t, ownRelayPage, "Compare")
 	compare := page.Line("walpost compare") + " --events 16"
+	if !strings.Contains(s.shExit(2, ownerRole, compare).Stderr, "create publication") {
+		s.t.Error("without a publication, the comparison does not print its statement")
+	}
 	s.psql(ownerRole, page.Step(2).Block("create publication"))
 	if !strings.Contains(s.shExit(3, ownerRole, compare).Stdout, "message-id") {
 		s.t.Error("the comparison does not name the old relay's id header")
