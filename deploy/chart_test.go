@@ -181,6 +181,9 @@ func TestChartCheckHook(t *testing.T) {
 			t.Errorf("there is a check with %s", flag)
 		}
 	}
+	if strings.Contains(render("--set=hooks=true"), "hook-output-log-policy") {
+		t.Error("a hook asks for its log, which crashes Flux's controller (fluxcd/helm-controller#1562)")
+	}
 	objects := parse(t, render("--set=defaults.check=null")) // as after --reuse-values from a chart without the value
 	if slices.ContainsFunc(objects.pod(t, "Job r-shop-check").Volumes, func(v volume) bool { return v.Name == "owner" }) {
 		t.Error("the check mounts the owner's Secret")

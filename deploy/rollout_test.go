@@ -57,6 +57,7 @@ func TestRollout(t *testing.T) {
 		"defaults.config.topic=absent": "topic",
 	} {
 		out, err := s.try(upgrade + " --set " + values)
+		out += s.sh(section("Upgrade").Inline("kubectl logs"))
 		if err == nil || !strings.Contains(out, "fail  "+code+" ") || !strings.Contains(out, "check.enabled=false") || s.sh(listRelays) != relays {
 			t.Fatalf("the upgrade with %s: %v\n%s", values, err, out)
 		}

@@ -25,7 +25,7 @@ Argo CD renders every sync as an install, so it never gets this hook.
 {{- end }}
 
 {{- if $hasIdentity }}
-{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "1" "helm.sh/hook-delete-policy" "before-hook-creation" "helm.sh/hook-output-log-policy" "hook-failed" }}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "1" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 {{- /* This is --before-upgrade as a variable: an older image would refuse the flag, and so block a downgrade. */}}
 {{- $env := list (dict "name" "WALPOST_BEFORE_UPGRADE" "value" "true") }}
 {{- $parts := dict "root" $ "db" $db "config" (print $name "-init") "account" $account "env" $env }}
