@@ -71,12 +71,13 @@ func (c *Column) kind() kind {
 	return kindOther
 }
 
+// constraintsSQL repeats $1 in its subqueries, which would otherwise evaluate the defaults of every table in the database.
 const constraintsSQL = `
 select attname, attnotnull or typnotnull,
-       exists (select from pg_index where indrelid = attrelid and indisunique and indisvalid and indnkeyatts = 1 and indkey[0] = attnum
+       exists (select from pg_index where indrelid = $1::bigint::oid and indisunique and indisvalid and indnkeyatts = 1 and indkey[0] = attnum
                   and (indpred is null or pg_get_expr(indpred, indrelid) = format('(%I IS NOT NULL)', attname))),
-       attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)'),
-       exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum and pg_get_expr(adbin, adrelid) not like 'NULL::%')
+       attidentity <> '' or exists (select from pg_attrdef where adrelid = $1::bigint::oid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval|uuid.*\(\)'),
+       exists (select from pg_attrdef where adrelid = $1::bigint::oid and adnum = attnum and pg_get_expr(adbin, adrelid) not like 'NULL::%')
   from pg_attribute join pg_type t on t.oid = atttypid
  where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
  order by attnum`
