@@ -18,8 +18,9 @@ import (
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
-// inspectTimeout bounds the connection to one broker, and each request after it.
-const inspectTimeout = 5 * time.Second
+// inspectTimeout bounds the connection to one broker, and each request after it. It has a minimum, because unlike a
+// relay an inspection does not retry with more time.
+func (c *Client) inspectTimeout() time.Duration { return max(c.opt.RequestTimeout, 5*time.Second) }
 
 // Inspect serves "walpost check". It connects to every configured and advertised broker, then calls wanted and
 // queries those topics and ACLs. With autoCreate it also reads auto.create.topics.enable. It changes nothing in the cluster.
@@ -38,7 +39,7 @@ func (c *Client) Inspect(ctx context.Context, wanted func() kafkafacts.Wanted, a
 		var visits sync.WaitGroup
 		for _, addr := range addrs {
 			if !slices.ContainsFunc(all, func(b *inspected) bool { return b.Address == addr }) {
-				b := &inspected{Broker: kafkafacts.Broker{Address: addr}, client: c, transport: c.conns.newLibraryTransport(2 * inspectTimeout)}
+				b := &inspected{Broker: kafkafacts.Broker{Address: addr}, client: c, transport: c.conns.newLibraryTransport(2 * c.inspectTimeout())}
 				all = append(all, b)
 				visits.Go(func() { b.connect(ctx) })
 			}
@@ -101,7 +102,7 @@ type inspected struct {
 
 // connect goes through the stages one by one, so that a failure names its stage.
 func (b *inspected) connect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, b.client.inspectTimeout())
 	defer cancel()
 	if err := b.dial(ctx); err != nil {
 		b.Err = withHint(err)
@@ -161,7 +162,7 @@ func (b *inspected) dial(ctx context.Context) error {
 
 // ask sends a request to this very broker.
 func (b *inspected) ask(ctx context.Context, request protocol.Message) (protocol.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, b.client.inspectTimeout())
 	defer cancel()
 	var answer kafka.Response
 	err := b.client.conns.retryLogin(ctx, loginAttempts, func() (err error) {
