@@ -40,7 +40,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	opt.Conn, opt.Timed, opt.Beside = conn, outbox.Timed, outbox.Connector
 	opt.Tables, opt.Were, opt.LeftOut = set.Readable(), set.FormerNames(), set.LeftOut()
 	opt.Shared = opt.Shared || len(opt.LeftOut) > 0 // their records would count as having no row
-	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil {
+	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil && !pg.IsMissingTable(err) {
 		return nil, err
 	}
 	opt.Topics = writtenTopics(opt.Written, outbox)

@@ -167,7 +167,7 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 	if err == nil {
 		r.GivenUp, err = checkpoint.GivenUpSince(ctx, s.Conn, s.Config.Postgres.Slot, r.From)
 	}
-	if err != nil {
+	if err != nil && !pg.IsMissingTable(err) { // without walpost's tables, no gap is recorded
 		return nil, s.RequireReadableStore(err)
 	}
 	if r.Counts[verify.Pending] > 0 {

@@ -60,7 +60,7 @@ func (inv *inventory) readBookkeeping(ctx context.Context, opt *Options, db *tab
 		list = append(list, def.Table)
 	}
 	cleaned, err := checkpoint.CleanedOf(ctx, opt.Conn, opt.Slot, tableNames(list), time.Time{}, time.Time{})
-	if err != nil {
+	if err != nil && !pg.IsMissingTable(err) {
 		return pg.Describe(err)
 	}
 	inv.window = alignWindow(window{opt.From, opt.To}, cleaned)

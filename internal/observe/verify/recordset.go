@@ -37,7 +37,7 @@ type position struct {
 // readRecords summarizes the records of the window and its margins. It starts at oldestRow if that is earlier.
 func readRecords(ctx context.Context, z *summarizer, topics *numbering[string], oldestRow time.Time, start firstStart) (_ *recordSet, err error) {
 	opt, w := z.opt, z.window
-	if z.backfills, err = checkpoint.FilledGaps(ctx, opt.Conn, opt.Slot); err != nil {
+	if z.backfills, err = checkpoint.FilledGaps(ctx, opt.Conn, opt.Slot); err != nil && !pg.IsMissingTable(err) {
 		return nil, err
 	}
 	s := &recordSet{
