@@ -50,6 +50,9 @@ func relayGrants(d Desired, role string) []string {
 	list := accessGrants(d, role)
 	if d.hasOwnTables() {
 		list = append(list, checkpoint.Grants(to)...)
+	} else { // --create-table puts a function in the schema, and without USAGE even a lookup of the absent tables fails
+		list = append(list, executeEach("walpost", "select format('grant usage on schema walpost to %I', "+pg.QuoteLiteral(role)+")\n"+
+			"    from pg_namespace where nspname = 'walpost' and has_schema_privilege(oid, 'usage with grant option')"))
 	}
 	privileges := "select" // for polling, snapshots and backfills
 	if d.polls() {
