@@ -73,6 +73,9 @@ func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
 	if name == "slot" && cmd.Name() == "drop" {
 		name = "slot drop"
 	}
+	if cmd.Flags().Changed("forget-topic") { // it reads no row, so every source supports it
+		return nil
+	}
 	reason, _ := cmd.Flags().GetString("give-up") // only recover has the flag
 	return source.Of(cfg).CheckSupported(name, reason != "" || name == "recover" && cmd.Flags().Changed("confirm"))
 }

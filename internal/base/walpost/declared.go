@@ -101,7 +101,7 @@ var (
 var (
 	Acknowledge      = declare("maintenance acknowledge", "--reason WHY")
 	CleanupPlan      = declare("cleanup", "--plan")
-	ForgetTopic      = declare("cleanup", "--forget-topic TOPIC")
+	ForgetTopic      = declare("cleanup", "--forget-topic TOPIC --reason WHY")
 	HoldList         = declare("hold list", "")
 	HoldRemove       = declare("hold remove", "ID --reason WHY")
 	MaintenanceStart = declare("maintenance start", "--reason WHY")

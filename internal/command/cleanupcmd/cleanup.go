@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -36,14 +40,21 @@ func Run(ctx context.Context, a *command.App, f Options, show func(steps []strin
 	if err != nil {
 		return err
 	}
-	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", problem.Do("PostgreSQL removes the messages with its WAL")); err != nil {
-		return err
-	}
 	if f.Forget != "" {
 		if err := command.RequireReason(f.Reason, f.Plan); err != nil {
 			return err
 		}
-		return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return forgetTopic(ctx, s, f) })
+		shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+			written, err := checkpoint.WrittenTopics(ctx, conn, share)
+			return slices.Contains(written, f.Forget), err
+		})
+		if err != nil {
+			return err
+		}
+		return a.RunShares(ctx, cfg, shares, cleanupSpec, func(s *command.Session) error { return forgetTopic(ctx, s, f) })
+	}
+	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", problem.Do("PostgreSQL removes the messages with its WAL")); err != nil {
+		return err
 	}
 	if cfg.Retention.Published == 0 {
 		return cli.UsageError("no retention period is configured for published rows", "set retention.published, or --retention-published 72h")
