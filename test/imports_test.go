@@ -165,8 +165,8 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
 		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
-		"internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source", "internal/source/setup",
-		"internal/source/topology", "sink", "slot",
+		"internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source", "internal/source/routing",
+		"internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/diagnose/page": {
 		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",

@@ -40,7 +40,7 @@ relay. It exits with 3 if a line fails.`,
 		},
 	}
 	cmd.Flags().BoolVar(&beforeUpgrade, "before-upgrade", slices.Contains(a.Environ, config.BeforeUpgradeEnv+"=true"),
-		"only warn of single unroutable rows, and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
+		"check the topics in use, and only warn of stray rows and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
 	addRelayFlags(cmd)
 	return cmd
 }

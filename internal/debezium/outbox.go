@@ -39,6 +39,7 @@ func NewOutbox(opt Options) *tables.Outbox {
 		Timed:             spec.Router.FieldEventTimestamp == "",
 		Routing:           spec.Routing(),
 		Topics:            c.topics,
+		Produces:          routed,
 		AskTopics:         true,
 		TopicGroups:       spec.Kafka.TopicGroups,
 		SnapshotMode:      spec.SnapshotMode,

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/silence"
 )
 
 // IsLocked says that err is about a table that another session has locked.
@@ -42,6 +44,7 @@ select q.relation::regclass::text, q.pid::text, coalesce(a.usename::text, ''), c
 
 // locks is a tracer that has the server's error say who has locked what. By then the statement
 // does not wait any more, so pg_blocking_pids would be empty. It also watches commits that take long: see OnWait.
+// Each successful query restarts the timeouts of package silence in its context.
 type locks struct {
 	pooled bool // see IsPooled
 }
@@ -58,6 +61,9 @@ func (locks) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.Trace
 
 func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
 	unwatch(ctx)
+	if data.Err == nil {
+		silence.Restart(ctx)
+	}
 	if end, ok := ctx.Value(endKey{}).(func()); ok {
 		end()
 	}

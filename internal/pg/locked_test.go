@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -33,5 +35,20 @@ func TestLockHolderAheadOfMigration(t *testing.T) {
 		}
 		testkit.ExecOn(t, holder, "rollback")
 		must.OK(t, altered.Close())
+	}
+}
+
+func TestQueriesRestartASilenceTimeout(t *testing.T) {
+	t.Parallel()
+	const limit = 2 * time.Second
+	conn := connectTo(t, testkit.Postgres(t, 0).NewDB(t), "reader")
+	ctx, cancel := silence.WithTimeout(t.Context(), limit)
+	defer cancel()
+	for began := time.Now(); time.Since(began) < limit*3/2; {
+		_, err := conn.Exec(ctx, "select pg_sleep(0.05)")
+		must.OK(t, err)
+	}
+	if _, err := conn.Exec(ctx, "select pg_sleep(8)"); err == nil {
+		t.Error("a silent server did not time out")
 	}
 }

@@ -44,3 +44,35 @@ func TestCheckBeforeUpgrade(t *testing.T) {
 	expect("topics", health.Fail, "--topics-allow", absent)
 	o.must("check", "--before-upgrade")
 }
+
+// TestCheckBeforeUpgradeJudgesTopicsInUse checks that the checkpoint's topics count although no row names them, and that old rows do not.
+func TestCheckBeforeUpgradeJudgesTopicsInUse(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	o := newOutbox(t, 0)
+	order, cart, coupon := o.createTopic("order"), o.createTopic("cart"), o.topic("coupon")
+	c := &checker{outbox: o, args: append(o.flags(), "--before-upgrade")}
+	expect := func(key string, want health.Severity, flags ...string) {
+		t.Helper()
+		if lines, _ := c.lines(flags...); lines[key].Severity != want {
+			t.Errorf("%s with %q: got %+v, want %s", key, flags, lines[key], want)
+		}
+	}
+	o.insertMany("order", 1, 3, 1)
+	o.insertMany("cart", 4, 3, 1)
+	r := o.start()
+	o.awaitConfirmed()
+	o.awaitRoutingRecorded("topic")
+	r.stop()
+	o.exec("delete from outbox_events")
+	o.insertMany("coupon", 7, 1, 1)
+	expect("topic "+coupon, health.Warn)
+	expect("topic "+coupon+".v2", health.Fail, "--topic", o.topic("<aggregate_type>.v2"))
+	expect("topics", health.Warn, "--topics-allow", order+","+cart)
+	expect("topics_in_use", health.Fail, "--topics-allow", order)
+
+	o.deleteTopic("cart")
+	expect("topic "+cart, health.Fail)
+	o.must("cleanup", "--forget-topic", cart, "--reason", "retired")
+	o.must("check", "--before-upgrade")
+}

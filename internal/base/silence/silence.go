@@ -51,11 +51,11 @@ func (t *timeout) Value(key any) any {
 	return t.Context.Value(key)
 }
 
-// restart restarts all of a context's timeouts.
-func restart(ctx context.Context) {
+// Restart restarts all of a context's timeouts.
+func Restart(ctx context.Context) {
 	if t, ok := ctx.Value(timeoutKey{}).(*timeout); ok {
 		t.timer.Reset(t.limit)
-		restart(t.Context)
+		Restart(t.Context)
 	}
 }
 
@@ -73,6 +73,6 @@ func (l *Listener) Add(ctx context.Context) (remove func()) {
 // Restart restarts the timeouts of all registered calls.
 func (l *Listener) Restart() {
 	for ctx := range l.calls.Range {
-		restart(*ctx.(*context.Context))
+		Restart(*ctx.(*context.Context))
 	}
 }

@@ -26,7 +26,7 @@ type Options struct {
 	ReadFile func(path string) ([]byte, error)
 	// Connector is how a relay would start the Debezium configuration; nil without one. Run adds the connection.
 	Connector *debezium.Options
-	// BeforeUpgrade makes warnings of single unroutable rows, and of a slot that another program holds.
+	// BeforeUpgrade adds the topics in use, and makes warnings of the faults that an upgrade does not cause.
 	BeforeUpgrade bool
 }
 
@@ -63,7 +63,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
 			Create: cfg.Topics.Create, BrokerCreates: brokerCreates, Placement: samplePlacement(ctx, kafka, cfg, &cluster),
 			Partitions: cfg.Topics.Partitions, ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,
-			Lossy: cfg.Topics.Lossy, StrayRows: db.topics.strayRows, Refused: db.topics.refused,
+			Lossy: cfg.Topics.Lossy, Upgrade: db.upgrade,
 		})
 	}
 	postgres.Wait()

@@ -59,7 +59,7 @@ func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome 
 	if err != nil {
 		return outcome(err)
 	}
-	c.topics.matches = started.Topics
+	c.outbox, c.topics.matches = started, started.Topics // only adopted tables can be probed
 	result := outcome(setup.CheckTables(ctx, c.conn, setup.Desired{Tables: started.Adopted(), CheckTable: started.CheckTable}))
 	for _, warning := range tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey) {
 		result.Warnings = append(result.Warnings, warning)

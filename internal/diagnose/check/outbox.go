@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -58,11 +59,26 @@ select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
 	mayCreateSQL = `select has_database_privilege(current_database(), 'create')`
 )
 
+// snapshotsAtStart reports whether the relay's next start publishes the existing rows.
+func (d *database) snapshotsAtStart(ctx context.Context) bool {
+	store := d.newStore()
+	defer store.Close(ctx)
+	state, _ := store.Snapshot(ctx) // checkOwnTables reports a failure
+	switch {
+	case !d.outbox.BeginsWithSnapshot(d.cfg):
+		return state == checkpoint.SnapshotBegun
+	case d.info == nil || !d.info.Exists:
+		return true
+	case d.cfg.Postgres.Snapshot == config.SnapshotInitial:
+		return state != checkpoint.SnapshotDelivered && state != checkpoint.SnapshotUnknown
+	}
+	return state == checkpoint.SnapshotBegun || d.outbox.SnapshotMode == "always"
+}
+
 func (d *database) checkPrivileges(ctx context.Context) {
 	f := &d.facts
-	owed, _ := checkpoint.Owed(ctx, d.conn, d.cfg.Postgres.Slot) // checkOwnTables reports a failure
 	opt := d.source.Desired(setup.Desired{Tables: d.tables, Deletes: d.cfg.Retention.Published > 0})
-	if owed || d.outbox.BeginsWithSnapshot(d.cfg) && (d.info == nil || !d.info.Exists) {
+	if d.snapshotsAtStart(ctx) {
 		opt.OlderRows = setup.SnapshotFirst
 	}
 	lacking, err := setup.Lacking(ctx, d.conn, opt)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
@@ -29,8 +30,8 @@ const (
 	// application differs from every relay's name, so that no relay takes the check for another instance.
 	application = "walpost/check"
 
-	connectTimeout  = 5 * time.Second // unless the DSN has one
-	postgresTimeout = 30 * time.Second
+	connectTimeout  = 5 * time.Second  // unless the DSN has one
+	postgresSilence = 30 * time.Second // without a completed query
 )
 
 // database gathers the facts about PostgreSQL. A check that cannot run leaves its outcome at the zero value.
@@ -44,6 +45,7 @@ type database struct {
 	facts   health.CheckPostgresFacts
 
 	beforeUpgrade bool
+	upgrade       health.CheckUpgradeFacts
 
 	tables     []slot.Table
 	unselected error // a selected table is not published
@@ -80,7 +82,7 @@ func newDatabase(opt Options) (*database, error) {
 }
 
 func (d *database) gather(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, max(postgresTimeout, 3*d.hosts.All().ConnectTimeout))
+	ctx, cancel := silence.WithTimeout(ctx, max(postgresSilence, 3*d.hosts.All().ConnectTimeout))
 	defer cancel()
 	err := d.hosts.Locate(ctx)
 	if err == nil {
@@ -95,7 +97,7 @@ func (d *database) gather(ctx context.Context) {
 		d.facts.Connection = pg.Describe(err)
 		return
 	}
-	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkOtherReaders, d.checkSource, d.checkOlderRows, d.checkGuards, d.sampleTopics, d.excuseStrayRows} {
+	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkOtherReaders, d.checkSource, d.checkOlderRows, d.checkGuards, d.sampleTopics, d.compareWithRelay} {
 		if step(ctx); d.conn.IsClosed() {
 			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
 			return
@@ -130,6 +132,11 @@ func (d *database) checkServer(ctx context.Context) {
 // firstShare is the name of the slot or cursor, or that of the cursor's first share.
 func (d *database) firstShare() string {
 	return checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares)[0]
+}
+
+// newStore returns a store of the first share, which the caller must close.
+func (d *database) newStore() *checkpoint.Store {
+	return checkpoint.NewStore(d.hosts.Writable(), d.firstShare(), application)
 }
 
 // wanted names what the relay of this database uses in Kafka. Before init, only the prefix of the IDs is final.

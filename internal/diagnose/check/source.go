@@ -39,7 +39,7 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	if o.NeverCreated = !exist; o.NeverCreated {
 		return
 	}
-	store := checkpoint.NewStore(d.hosts.Writable(), name, application)
+	store := d.newStore()
 	defer store.Close(ctx)
 	err := store.Usable(ctx)
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// maxTopics bounds the topics that are checked.
+// maxTopics bounds the sampled topics that are checked.
 const maxTopics = 100
 
 // topics are those to which the relay would publish.
@@ -28,16 +28,15 @@ type topics struct {
 	matches    func(string) bool // whether the routing can produce a name; may be nil
 	sampled    bool              // false if the outbox could not be read
 	allow      route.Allow
-	strayRows  bool     // notAllowed only warns
-	refused    []string // their faults only warn
+	dated      bool // the names depend on the time, so that earlier ones do not return
 }
 
-func (t *topics) add(name string) {
+func (t *topics) add(name string, limit int) {
 	list := &t.names
 	if !t.allow.Has(name) {
 		list = &t.notAllowed
 	}
-	if at, found := slices.BinarySearch(*list, name); !found && len(*list) < maxTopics {
+	if at, found := slices.BinarySearch(*list, name); !found && len(*list) < limit {
 		*list = slices.Insert(*list, at, name)
 	}
 }
@@ -53,7 +52,7 @@ func (d *database) sampleTopics(ctx context.Context) {
 func (d *connectorChecks) routeSample(ctx context.Context) {
 	opt, spec := d.options, *d.options.Spec
 	if slices.ContainsFunc(spec.Router.After, func(c transform.Config) bool { return strings.HasSuffix(c.Class, "TimestampRouter") }) {
-		d.topics.sampled = true // the topic depends on the time of the event, so only existing topics are checked
+		d.topics.sampled, d.topics.dated = true, true // only existing topics are checked
 		return
 	}
 	// Routing converts the key, and the configured converter might register its schema.
@@ -78,7 +77,7 @@ func (d ownChecks) routeSample(ctx context.Context) {
 	report, err := tablecheck.ReviewTopics(ctx, d.conn, d.cfg, d.tables)
 	d.topics.sampled, d.facts.Routes = err == nil, report.Routes
 	for _, topic := range report.Topics {
-		d.topics.add(topic)
+		d.topics.add(topic, maxTopics)
 	}
 	if report.Illegal != nil {
 		d.facts.Routing.Err = report.Illegal
@@ -105,7 +104,7 @@ func (d *database) sampleTable(ctx context.Context, translator route.Translator,
 	}
 	return tablecheck.SampleRows(ctx, d.conn, def, rel, func(c *decoder.Change) {
 		if topic, _, _ := placed.Place(c); topic != "" {
-			d.topics.add(topic)
+			d.topics.add(topic, maxTopics)
 		}
 	})
 }

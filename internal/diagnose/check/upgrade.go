@@ -2,19 +2,26 @@ package check
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/source/routing"
 	"github.com/walpost/walpost/sink"
 )
 
-// refusedTopicsSQL lists the topics that Kafka refuses to the running relay too: their events are in quarantine, or were
-// discarded without the topic ever being used.
-const refusedTopicsSQL = `
-select distinct topic from walpost.quarantine q
+// writtenTopicsSQL leaves out a connector's heartbeats, which the relay skips if their topic is not allowed.
+const writtenTopicsSQL = `
+select array(select distinct topic from walpost.checkpoint_offset where slot = any($1) and not starts_with(topic, '__debezium-heartbeat'))`
+
+// quarantinedTopicsSQL lists the topics that the running relay cannot publish to either, with the reasons: their events are
+// in quarantine, or were discarded without the topic ever being used.
+const quarantinedTopicsSQL = `
+select distinct topic, reason from walpost.quarantine q
  where slot = any($1) and reason = any($2) and state <> 'published'
    and (state <> 'discarded' or not exists (select from walpost.checkpoint_offset o where o.slot = q.slot and o.topic = q.topic))`
 
@@ -28,28 +35,45 @@ func (d *database) relayCannotRouteEither(ctx context.Context, shares []string) 
 	return err == nil && quarantined && last == d.cfg.Routing()
 }
 
-// excuseStrayRows finds the routing faults that concern single rows, and so must not block an upgrade. A new mapping that
-// routes no row still fails, and so does excluding a topic that is in use. checkOwnTables reports unreadable tables.
-func (d *database) excuseStrayRows(ctx context.Context) {
+// compareWithRelay adds the topics in use before an upgrade, and gathers the facts that excuse faults. Rows without a legal
+// topic only warn, unless a new mapping routes no row.
+func (d *database) compareWithRelay(ctx context.Context) {
 	if !d.beforeUpgrade {
 		return
 	}
-	shares := checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares)
-	rows, _ := d.conn.Query(ctx, refusedTopicsSQL, shares, []string{sink.TopicMissing, sink.TopicDenied, sink.Unavailable})
-	d.topics.refused, _ = pgx.CollectRows(rows, pgx.RowTo[string])
-
-	if len(d.topics.names) == 0 && !d.relayCannotRouteEither(ctx, shares) {
-		return
-	}
-	if routing := &d.facts.Routing; routing.Err != nil {
-		routing.Err, routing.Warnings = nil, append(routing.Warnings, routing.Err)
-	}
-	if d.stored != nil {
-		for partition := range d.stored.Offsets {
-			if slices.Contains(d.topics.notAllowed, partition.Topic) {
-				return
-			}
+	shares, routesRows := checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares), len(d.topics.names) > 0
+	if d.facts.OwnTables.OK() {
+		if err := d.readTopicsInUse(ctx, shares); err != nil {
+			d.facts.OwnTables.CheckOutcome = d.unlessDenied(pg.Describe(err))
 		}
 	}
-	d.topics.strayRows = true
+	if len(d.upgrade.InUse) > 0 {
+		watcher := routing.Watcher{Config: d.cfg, Outbox: d.outbox, Hosts: d.hosts, Store: d.newStore(), Application: application}
+		defer watcher.Store.Close(ctx)
+		d.upgrade.SameRouting = watcher.Unchanged(ctx, d.tables)
+	}
+	if r := &d.facts.Routing; r.Err != nil && (routesRows || d.upgrade.SameRouting || d.relayCannotRouteEither(ctx, shares)) {
+		r.Err, r.Warnings = nil, append(r.Warnings, r.Err)
+	}
+}
+
+func (d *database) readTopicsInUse(ctx context.Context, shares []string) error {
+	var written []string
+	if err := d.conn.QueryRow(ctx, writtenTopicsSQL, shares).Scan(&written); err != nil {
+		return err
+	}
+	if !d.topics.dated {
+		d.upgrade.InUse = slices.DeleteFunc(written, func(name string) bool { return !d.outbox.Produces(name) })
+	}
+	for _, name := range d.upgrade.InUse {
+		d.topics.add(name, math.MaxInt)
+	}
+	d.upgrade.Quarantined = make(map[string][]string)
+	var topic, reason string
+	rows, _ := d.conn.Query(ctx, quarantinedTopicsSQL, shares, []string{sink.TopicMissing, sink.TopicDenied, sink.Unavailable, health.NotMappable})
+	_, err := pgx.ForEachRow(rows, []any{&topic, &reason}, func() error {
+		d.upgrade.Quarantined[topic] = append(d.upgrade.Quarantined[topic], reason)
+		return nil
+	})
+	return err
 }

@@ -186,6 +186,39 @@ func (r *Router) Reaches(topic string) bool {
 	return strings.HasPrefix(topic, r.parts[0].Text) && r.allow.Has(topic)
 }
 
+// Produces reports whether the template or an entry of the map can give a topic, whether or not that is allowed.
+func (r *Router) Produces(topic string) bool {
+	for _, byValue := range r.mapped {
+		for _, parts := range byValue {
+			if canExpand(parts, nil, topic) {
+				return true
+			}
+		}
+	}
+	return canExpand(r.parts, r.mapped, topic)
+}
+
+// canExpand reports whether some values expand parts to text. mapped has the values that bypass each part, or is empty.
+func canExpand(parts template.Template, mapped []map[string]template.Template, text string) bool {
+	if len(parts) == 0 {
+		return text == ""
+	}
+	p, laterMapped := &parts[0], mapped[min(1, len(mapped)):]
+	if p.Field == template.Literal {
+		rest, found := strings.CutPrefix(text, p.Text)
+		return found && canExpand(parts[1:], laterMapped, rest)
+	}
+	for end := 1; end <= len(text); end++ {
+		value := text[:end]
+		filtered := string(p.Apply([]byte(value), 0)) // a filter leaves its own results unchanged
+		bypassed := len(mapped) > 0 && len(p.Filters) == 0 && mapped[0][value] != nil
+		if filtered == value && !bypassed && canExpand(parts[1:], laterMapped, text[end:]) {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *Router) partition(ev *event.Event) (int32, error) {
 	if ev.Partition == nil && ev.AggregateID == nil {
 		return sink.Spread(ev.ID), nil

@@ -79,3 +79,21 @@ func TestSampleFix(t *testing.T) {
 		}
 	}
 }
+
+func TestProduces(t *testing.T) {
+	for _, c := range []struct {
+		Options
+		yes, no string
+	}{
+		{Options{Topic: "orders"}, "orders", "orders.old"},
+		{Options{Topic: "shop.<aggregate_type>", Allow: []string{"shop.cart"}}, "shop.order", "shop."},
+		{Options{Topic: "shop.<aggregate_type>.v2"}, "shop.order.v2", "shop.order"},
+		{Options{Topic: "<schema>.<aggregate_type>"}, "a.b.c", "order"},
+		{Options{Topic: "shop.<aggregate_type|last|snake>"}, "shop.order_line", "shop.OrderLine"},
+		{Options{Topic: "shop.<aggregate_type>", Map: map[string]string{"order": "orders"}}, "orders", "shop.order"},
+	} {
+		if r := router(t, c.Options); !r.Produces(c.yes) || r.Produces(c.no) {
+			t.Errorf("%+v: want %s, and not %s", c.Options, c.yes, c.no)
+		}
+	}
+}

@@ -73,6 +73,8 @@ type Traits struct {
 	Routing map[string]string
 	// Topics reports whether events can be routed to a topic.
 	Topics func(name string) bool
+	// Produces reports whether the routing can give a topic, whatever topics.allow says.
+	Produces func(name string) bool
 	// AskTopics lets a broker create missing topics.
 	AskTopics bool
 	// TopicGroups are a connector's topic.creation.groups.

@@ -34,6 +34,7 @@ func Own(cfg *config.Config) *Outbox {
 		Template:    cfg.Routing(),
 		Routing:     routingSettings(cfg),
 		Topics:      m.router.Reaches,
+		Produces:    m.router.Produces,
 		Failover:    true,
 	}}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/kafka/placement"
+	"github.com/walpost/walpost/sink"
 )
 
 // CheckKafkaFacts is an inspected cluster with the configuration that it has to serve.
@@ -24,10 +25,9 @@ type CheckKafkaFacts struct {
 
 	TransactionalID, Group string   // their names
 	Sampled                bool     // the outbox could be read for its topics, or did not need to be
-	NotAllowed             []string // topics of outbox rows that topics.allow excludes
+	NotAllowed             []string // topics of outbox rows, or in use, that topics.allow excludes
 	Lossy                  []string // topics.lossy
-	StrayRows              bool     // NotAllowed concerns single rows, and only warns
-	Refused                []string // topics whose events the running relay has quarantined; their faults only warn
+	Upgrade                CheckUpgradeFacts
 
 	Placement map[string]*placement.Sample // by topic; nil for a topic that could not be read
 
@@ -167,10 +167,20 @@ func failUnless(excused bool) Severity {
 	return Fail
 }
 
+// failure returns the severity of a topic's fault, which is named by its quarantine reason.
+func (c *kafkaCheck) failure(topic, fault string) Severity {
+	return failUnless(c.Matched || c.Upgrade.excuses(topic, fault)) // a matched topic may belong to another application
+}
+
 func (c *kafkaCheck) topics() {
+	failed := slices.DeleteFunc(slices.Clone(c.NotAllowed), func(topic string) bool { return c.Upgrade.excuses(topic, NotMappable) })
+	origin := "the outbox has rows for"
+	if len(c.Upgrade.InUse) > 0 {
+		origin = "the routing leads to"
+	}
 	switch item := c.item("topics", ""); {
 	case len(c.NotAllowed) > 0:
-		item.add(failUnless(c.StrayRows), "the outbox has rows for topics that topics.allow excludes: "+strings.Join(c.NotAllowed, ", "), "add them to topics.allow, or correct the routing")
+		item.add(failUnless(len(failed) == 0), origin+" topics that topics.allow excludes: "+strings.Join(c.NotAllowed, ", "), "add them to topics.allow, or correct the routing")
 	case !c.Sampled:
 		item.skip()
 	case len(c.Topics) == 0:
@@ -181,20 +191,24 @@ func (c *kafkaCheck) topics() {
 		item.pass("the routing leads to %s", Plural(len(c.Topics), "topic"))
 	}
 	for _, t := range c.Topics {
-		failure := failUnless(c.Matched || slices.Contains(c.Refused, t.Name)) // a matched topic may belong to another application
-		c.topicACL(t, failure)
+		failures := c.Count(Fail)
+		c.topicACL(t, c.failure(t.Name, sink.TopicDenied))
 		switch item := c.item("topic", t.Name).by(kafkaAdministrator); {
 		case t.Hidden:
 			item.skip()
 		case t.Err != nil:
-			item.problem(failure, t.Err)
+			item.problem(c.failure(t.Name, sink.Unavailable), t.Err)
 		case t.Missing:
-			c.missingTopic(item, t, failure)
+			c.missingTopic(item, t, c.failure(t.Name, sink.TopicMissing))
 		default:
-			c.existingTopic(item, t, failure)
+			c.existingTopic(item, t, c.failure(t.Name, sink.Unavailable))
 			c.partitioner(t.Name)
 		}
+		if c.Count(Fail) > failures {
+			failed = append(failed, t.Name)
+		}
 	}
+	c.Upgrade.reportInUse(c.item("topics_in_use", ""), failed)
 }
 
 func (c *kafkaCheck) partitioner(topic string) {

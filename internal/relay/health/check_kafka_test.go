@@ -1,9 +1,11 @@
 package health
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/sink"
 )
 
 func TestCheckAcceptsLossyTopics(t *testing.T) {
@@ -18,6 +20,38 @@ func TestCheckAcceptsLossyTopics(t *testing.T) {
 			c.existingTopic(c.item("topic", topic), kafkafacts.Topic{Name: topic, Configs: configs}, Fail)
 			if c.Count(Warn) != want {
 				t.Errorf("%s with %v: got %d warnings, want %d", topic, configs, c.Count(Warn), want)
+			}
+		}
+	}
+}
+
+func TestCheckBeforeUpgradeExcusesTopics(t *testing.T) {
+	t.Parallel()
+	denied := kafkafacts.Topic{Name: "t", Hidden: true, Write: kafkafacts.Access{Denied: []string{"a:9092"}}}
+	faults := map[string]CheckKafkaFacts{
+		sink.TopicDenied:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{denied}}},
+		sink.TopicMissing: {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Missing: true}}}},
+		sink.Unavailable:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Leaderless: 1}}}},
+		NotMappable:       {NotAllowed: []string{"t"}},
+	}
+	for fault, facts := range faults {
+		for name, want := range map[string]struct {
+			upgrade       CheckUpgradeFacts
+			fails, retire bool
+		}{
+			"plain check":         {CheckUpgradeFacts{}, true, false},
+			"in use":              {CheckUpgradeFacts{InUse: []string{"t"}, SameRouting: true}, true, true},
+			"in use, quarantined": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {fault}}}, false, false},
+			"in use, other fault": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {"other"}}}, true, true},
+			"retired":             {CheckUpgradeFacts{InUse: []string{"u"}, SameRouting: true}, false, false},
+			"new routing":         {CheckUpgradeFacts{InUse: []string{"u"}}, true, false},
+		} {
+			c := kafkaCheck{CheckKafkaFacts: facts, connected: []kafkafacts.Broker{{Address: "a:9092"}}}
+			c.Upgrade = want.upgrade
+			c.topics()
+			retire := slices.ContainsFunc(c.Lines, func(l CheckLine) bool { return l.Code == "topics_in_use" })
+			if c.Count(Fail) > 0 != want.fails || retire != want.retire {
+				t.Errorf("%s, %s: %+v", fault, name, c.Lines)
 			}
 		}
 	}

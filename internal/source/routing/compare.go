@@ -3,12 +3,14 @@ package routing
 import (
 	"context"
 	"math/bits"
+	"strings"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
+	"github.com/walpost/walpost/slot"
 )
 
 var announceHint = problem.If("the change is intended", "announce it with %q", walpost.MaintenanceStart)
@@ -58,4 +60,31 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 		Text: "a takeover by standby instance " + health.InstanceID(w.Application) + " would change " + health.FirstNames(found.changes),
 		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	})}, nil
+}
+
+// Unchanged reports whether the last relay has recorded this instance's template, map, tables and routing columns.
+// It is false if they cannot be compared.
+func (w *Watcher) Unchanged(ctx context.Context, tables []slot.Table) bool {
+	recorded, err := w.Store.Routing(ctx)
+	if err != nil {
+		return false
+	}
+	found, err := w.probeRouting(ctx, recorded, tables)
+	return err == nil && w.sameTopics(found.current, recorded)
+}
+
+// sameTopics reports whether recorded has the outbox's settings and the probed topics of current. Earlier releases
+// record only the settings.
+func (w *Watcher) sameTopics(current, recorded routing) bool {
+	probed := recorded[probedWith] == recorded.settingsDigest()
+	compared := routing{}
+	for name, value := range current {
+		if _, setting := w.Outbox.Routing[name]; setting || probed && value != "" && strings.HasPrefix(name, topicOf) {
+			if _, known := recorded[name]; !known {
+				return false
+			}
+			compared[name] = value
+		}
+	}
+	return len(compared.changesFrom(recorded)) == 0
 }

@@ -14,23 +14,29 @@ import (
 // probed is a configuration with its table.
 type probed struct {
 	topic, key, partitioner string
+	routedBy                string
 	entries                 map[string]string
 	extra                   decoder.Column
 }
 
 func (p probed) compare(before routing, written ...string) (routing, []string) {
+	w, relations := p.watcher()
+	return w.compareProbes(before, relations, written)
+}
+
+func (p probed) watcher() (*Watcher, []*decoder.Relation) {
 	cfg := &config.Config{Topic: "shop.<aggregate_type>"}
 	if p.topic != "" {
 		cfg.Topic = p.topic
 	}
 	cfg.Topics.Map = p.entries
 	cfg.Kafka.Partitioner = p.partitioner
-	cfg.Postgres.Tables = []config.Table{{Schema: "public", Name: "outbox", Columns: config.Columns{AggregateID: p.key}}}
+	cfg.Postgres.Tables = []config.Table{{Schema: "public", Name: "outbox", Columns: config.Columns{AggregateID: p.key, AggregateType: p.routedBy}}}
 	rel := &decoder.Relation{Namespace: "public", Name: "outbox", Columns: []decoder.Column{p.extra}}
 	for name := range strings.FieldsSeq("event_id aggregate_type aggregate_id event_type payload") {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: 25})
 	}
-	return (&Watcher{Config: cfg, Outbox: tables.Own(cfg)}).compareProbes(before, []*decoder.Relation{rel}, written)
+	return &Watcher{Config: cfg, Outbox: tables.Own(cfg)}, []*decoder.Relation{rel}
 }
 
 func TestProbes(t *testing.T) {
@@ -152,5 +158,32 @@ func TestProbesOutliveNewTopics(t *testing.T) {
 	recorded[stored.KeptEventsPrefix+"shop.kiln"] = "true"
 	if _, changes := (probed{key: "event_type"}).compare(recorded); len(changes) != 1 {
 		t.Errorf("got %q, want the key's change", changes)
+	}
+}
+
+func TestSameTopics(t *testing.T) {
+	t.Parallel()
+	byKind := probed{routedBy: "kind", extra: decoder.Column{Name: "kind", TypeOID: 25}}
+	for name, c := range map[string]struct {
+		before, after probed
+		want          bool
+	}{
+		"nothing":          {probed{}, probed{}, true},
+		"the partitioner":  {probed{partitioner: "murmur2"}, probed{partitioner: "crc32"}, true},
+		"the template":     {probed{}, probed{topic: "v2.<aggregate_type>"}, false},
+		"the map":          {probed{}, probed{entries: map[string]string{"pot": "pots"}}, false},
+		"a named column":   {probed{}, byKind, false},
+		"a default column": {byKind, probed{}, false},
+	} {
+		recorded, _ := c.before.compare(routing{})
+		current, _ := c.after.compare(recorded)
+		if w, _ := c.after.watcher(); w.sameTopics(current, recorded) != c.want {
+			t.Errorf("after a change of %s: want %t", name, c.want)
+		}
+	}
+	w, _ := probed{}.watcher()
+	current, _ := probed{}.compare(routing{})
+	if w.sameTopics(current, routing{}) || !w.sameTopics(current, w.configuredRouting()) {
+		t.Error("want a change if nothing is recorded, and none if only the settings are")
 	}
 }
