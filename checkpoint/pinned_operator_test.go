@@ -40,6 +40,19 @@ func TestPinnedOperator(t *testing.T) {
 		p.want([]string{"waiting"})(p.store.TopicsAfter(p.ctx, "stuck"))
 	})
 
+	p.step("more topics than the summary lists", func(p *pinned) {
+		var list []checkpoint.Quarantined
+		for n := range 130 {
+			q := inTopic(fmt.Sprint("topic", n%120), topicEvent(n+1, "a"))
+			q.Reason = "missing"
+			list = append(list, q)
+		}
+		p.keep(list...)
+		q, err := p.store.Quarantine(p.ctx)
+		p.ok(err)
+		p.want([]checkpoint.QuarantineTotal{{Reason: "missing", Topics: 120, Events: 130, Oldest: q.Oldest}})(q.Totals, nil)
+	})
+
 	p.step("lists", func(p *pinned) {
 		p.keepNumbered(refusedEvent(1, "a"), behindEvent(2, "a"), behindEvent(3, "a"), refusedEvent(4, "b"), behindEvent(5, "b"),
 			inTopic("stuck", topicEvent(6, "a")), asRow(refusedEvent(7, "")))

@@ -32,6 +32,17 @@ type QuarantineSummary struct {
 	Topics   []string           // the first ListedTopics topics that are quarantined as a whole; see TopicsAfter
 	Unlisted bool               // Reasons is incomplete
 	Partly   []string           // the topics with an unavailable partition
+
+	// Totals count all events that have a topic, by reason. They are read only if Unlisted is set.
+	Totals []QuarantineTotal
+}
+
+// QuarantineTotal counts the events and topics of one reason.
+type QuarantineTotal struct {
+	Reason string
+	Topics int
+	Events int64
+	Oldest time.Time
 }
 
 // String returns one line with the three most frequent causes.
@@ -125,6 +136,11 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 	q.Bytes += pieces
 	if q.Topics, err = topicsAfter(ctx, db, slot, ""); err != nil {
 		return nil, err
+	}
+	if q.Unlisted {
+		if q.Totals, err = all[QuarantineTotal](ctx, db, bind("countQuarantinedTopics", args{"slot": slot})); err != nil {
+			return nil, err
+		}
 	}
 	if q.Unlisted || slices.ContainsFunc(q.Reasons, func(r QuarantineReason) bool { return r.Reason == "partition_unavailable" }) {
 		q.Partly, err = all[string](ctx, db, bind("listTopicsWithUnavailablePartition", args{"slot": slot}))

@@ -16,6 +16,13 @@ select state = 'behind' or reason = '' as blocked, coalesce(listed_reason, '') a
   from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
  where slot = @slot and state in ('refused', 'behind', 'topic') group by 1, 2, 3 order by 4 desc, 2, 3;
 
+-- name: countQuarantinedTopics
+-- countQuarantinedTopics counts the topics and the refused events of each reason.
+select reason, count(*) as topics, sum(events)::bigint as events, min(oldest) as oldest
+  from (select reason, count(*) as events, min(noted_at) as oldest from walpost.quarantine
+         where slot = @slot and state in ('refused', 'topic') and reason <> '' and topic <> '' group by reason, topic) by_topic
+ group by reason;
+
 -- name: sumPieces
 -- sumPieces returns the stored size of the pieces, except those of discarded rows that an operator can still retry.
 select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part p

@@ -65,10 +65,10 @@ func (p *Page) newView(f *health.Facts) *view {
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		v.Quarantine = new(*q)
 		v.Quarantine.Reasons = nil
-		groups := health.GroupQuarantine(q.Reasons)
+		groups := health.GroupQuarantine(q)
 		for _, group := range groups[:min(len(groups), mostRows)] {
 			if group.Topics != nil {
-				group.Topic += fmt.Sprintf(" and %d more topics", len(group.Topics)-1)
+				group.Topic += fmt.Sprintf(" and %d more topics", group.TopicCount-1)
 			}
 			v.Quarantine.Reasons = append(v.Quarantine.Reasons, group.QuarantineReason)
 		}

@@ -39,7 +39,7 @@ func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *health.Fa
 	rows, _ := conn.Query(ctx, keptTopicsSQL, f.Name, stored.KeptEventsPrefix)
 	kept, _ := pgx.CollectRows(rows, pgx.RowTo[string])
 	if q := f.Quarantine; q != nil {
-		for _, r := range health.GroupQuarantine(q.Reasons) {
+		for _, r := range health.GroupQuarantine(q) {
 			if r.Topic != "" && !slices.Contains(topics, r.Topic) {
 				topics = append(topics, r.Topic)
 			}

@@ -73,6 +73,12 @@ func TestIncidentAlerts(t *testing.T) {
 			f.standsBy()
 			f.stalls(PostgresUnreachable, syscall.ECONNREFUSED)
 		}},
+		"more junk topics than the summary lists": {Quarantined, Ticket, "1302 topics", "100", func(f *Facts) {
+			f.Quarantine = &checkpoint.QuarantineSummary{Events: 1400, Unlisted: true, Totals: []checkpoint.QuarantineTotal{{Reason: sink.TopicMissing, Topics: 1302, Events: 1400}}}
+			for i := range 100 {
+				f.Quarantine.Reasons = append(f.Quarantine.Reasons, checkpoint.QuarantineReason{Reason: sink.TopicMissing, Topic: fmt.Sprint("junk", i), Events: 1})
+			}
+		}},
 		"junk topics": {Quarantined, Ticket, "60", "junk", func(f *Facts) {
 			f.Quarantine = &checkpoint.QuarantineSummary{Events: 60}
 			for i := range 60 {

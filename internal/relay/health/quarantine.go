@@ -34,28 +34,37 @@ const GapFirst = "first close the gap, unless the quarantine is full: the gap ma
 // QuarantineGroup is the quarantined events with one reason in one topic, or in many.
 type QuarantineGroup struct {
 	checkpoint.QuarantineReason          // of the first topic, but with the count and age of all
-	Topics                      []string // nil for a single topic
+	Topics                      []string // those that the summary lists; nil for a single topic
+	TopicCount                  int      // including the unlisted ones
 }
 
 // GroupQuarantine merges the topics of each reason that has more than mostTopics. The largest group comes first.
-func GroupQuarantine(reasons []checkpoint.QuarantineReason) (groups []QuarantineGroup) {
-	topics := map[string][]string{}
-	for _, r := range reasons {
-		if r.Topic != "" {
-			topics[r.Reason] = append(topics[r.Reason], r.Topic)
+func GroupQuarantine(q *checkpoint.QuarantineSummary) (groups []QuarantineGroup) {
+	merged := map[string]QuarantineGroup{}
+	for _, r := range q.Reasons {
+		if r.Topic == "" {
+			continue
 		}
+		g, seen := merged[r.Reason]
+		if !seen {
+			g.QuarantineReason = r
+		} else if g.Events += r.Events; r.Oldest.Before(g.Oldest) {
+			g.Oldest = r.Oldest
+		}
+		g.Topics = append(g.Topics, r.Topic)
+		g.TopicCount++
+		merged[r.Reason] = g
 	}
-	for _, r := range reasons {
-		i := slices.IndexFunc(groups, func(g QuarantineGroup) bool { return g.Reason == r.Reason && g.Topics != nil })
-		switch {
-		case r.Topic == "" || len(topics[r.Reason]) <= mostTopics:
+	for _, total := range q.Totals {
+		g := merged[total.Reason]
+		g.TopicCount, g.Events, g.Oldest = total.Topics, total.Events, total.Oldest
+		merged[total.Reason] = g
+	}
+	for _, r := range q.Reasons {
+		if g := merged[r.Reason]; r.Topic == "" || g.TopicCount <= mostTopics {
 			groups = append(groups, QuarantineGroup{QuarantineReason: r})
-		case i < 0:
-			groups = append(groups, QuarantineGroup{r, topics[r.Reason]})
-		default:
-			if groups[i].Events += r.Events; r.Oldest.Before(groups[i].Oldest) {
-				groups[i].Oldest = r.Oldest
-			}
+		} else if r.Topic == g.Topic {
+			groups = append(groups, g)
 		}
 	}
 	slices.SortStableFunc(groups, func(a, b QuarantineGroup) int { return cmp.Compare(b.Events, a.Events) })
@@ -69,7 +78,7 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 	}
 	gapFirst := slices.ContainsFunc(gaps, PrecedesQuarantine)
 	more := q.Events - q.Behind
-	for _, group := range GroupQuarantine(q.Reasons) {
+	for _, group := range GroupQuarantine(q) {
 		r := group.QuarantineReason
 		more -= r.Events
 		where := ""
@@ -85,11 +94,11 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 			hint = problem.Describe("the topic's limit has been raised: run %q", retryCommand(r))
 		}
 		if group.Topics != nil {
-			where = fmt.Sprintf(" for %d topics (%s)", len(group.Topics), FirstNames(group.Topics))
-			cause = fmt.Sprintf("%d topics refuse them (%s)", len(group.Topics), r.Reason)
+			where = fmt.Sprintf(" for %d topics (%s)", group.TopicCount, firstOf(group.Topics, group.TopicCount))
+			cause = fmt.Sprintf("%d topics refuse them (%s)", group.TopicCount, r.Reason)
 			hint = hint.Prefix("for topic %s: ", r.Topic)
 			if r.Reason == sink.TopicMissing {
-				cause = fmt.Sprintf("%d topics are missing", len(group.Topics))
+				cause = fmt.Sprintf("%d topics are missing", group.TopicCount)
 				hint = unintendedTopics.Else("Otherwise the events are published once their topics exist")
 			}
 			hint = problem.Do("%q shows them", walpost.QuarantineListCode.With(r.Reason)).Append(hint)

@@ -157,10 +157,13 @@ func UnagedText(p *slot.Pinner) string {
 }
 
 // FirstNames lists names on one line, and only counts those beyond the tenth.
-func FirstNames(names []string) string {
-	const most = 10
-	if len(names) <= most {
+func FirstNames(names []string) string { return firstOf(names, len(names)) }
+
+// firstOf is FirstNames for the known names of a longer list.
+func firstOf(names []string, total int) string {
+	names = names[:min(len(names), 10)]
+	if len(names) == total {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
 }
