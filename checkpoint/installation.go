@@ -32,7 +32,8 @@ type KafkaOnly struct {
 	Topic     string
 	Partition int32
 	Offset    int64
-	// Events is 1, or the number of further events from Offset on that are not listed singly.
+	// Events is 1, or the number of further events from Offset on that are not listed singly. It is 0 for a topic that was not
+	// compared, and for a restore point.
 	Events  int64
 	EventID string
 	Key     string // the aggregate's id
@@ -86,6 +87,21 @@ func (s *Store) NoteKafkaOnly(ctx context.Context, list []KafkaOnly) error {
 			"uncertain":   column(list, func(e *KafkaOnly) bool { return e.Uncertain }),
 			"version":     column(list, func(e *KafkaOnly) int64 { return e.Version }),
 		}))
+	})
+}
+
+// RestorePoints returns the entries without a topic. Each describes a restored checkpoint in Key and Time, until a
+// relay has compared the topics that are newer than that checkpoint.
+func (s *Store) RestorePoints(ctx context.Context) ([]KafkaOnly, error) {
+	return fetch(ctx, s, "read the restore points", func(ctx context.Context, conn *pgx.Conn) ([]KafkaOnly, error) {
+		return all[KafkaOnly](ctx, conn, s.bind("listRestorePoints", nil))
+	})
+}
+
+// DeleteRestorePoint deletes the restore point with an Offset.
+func (s *Store) DeleteRestorePoint(ctx context.Context, offset int64) error {
+	return s.do(ctx, "delete a restore point", func(ctx context.Context, conn *pgx.Conn) error {
+		return s.bind("deleteRestorePoint", args{"log_offset": offset}).exec(ctx, conn)
 	})
 }
 

@@ -30,6 +30,13 @@ func TestPinnedRecords(t *testing.T) {
 		p.want(checkpoint.KafkaOnlySummary{})(checkpoint.SumKafkaOnly(p.ctx, p.db, p.slot))
 		p.wantRows("t|because", "select distinct closed_by = session_user, closed_because from walpost.kafka_only where slot = $1")
 		p.want(int64(47))(checkpoint.LastLostID(p.ctx, p.db, p.slot))
+
+		points := []checkpoint.KafkaOnly{{Partition: -1, Offset: 8, Key: "{}", Time: pastDay(8), Uncertain: true, NotedAt: time.Now()}}
+		p.ok(p.store.NoteKafkaOnly(p.ctx, points))
+		p.ok(checkpoint.CloseKafkaOnly(p.ctx, p.db, p.slot, "too early"))
+		p.want(points)(p.store.RestorePoints(p.ctx))
+		p.ok(p.store.DeleteRestorePoint(p.ctx, 8))
+		p.wantRows("2", "select count(*) from walpost.kafka_only where slot = $1")
 	})
 
 	p.bothSources("maintenance", func(p *pinned) {

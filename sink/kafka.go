@@ -360,6 +360,7 @@ func (k *Kafka) Status() Status {
 		Lost:               len(k.losses.lost) > 0,
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
+		Producer:           Producer{k.session.owned.id, k.session.owned.epoch},
 		Deleted:            k.losses.deleted,
 		Certificate:        k.certificate,
 		Missing:            k.losses.missingTopics(),

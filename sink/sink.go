@@ -116,6 +116,7 @@ type Status struct {
 	Cluster            string // the id that the cluster gave last; empty: none
 	Moved              error  // the configured addresses lead to another cluster, and events still go to this one; nil: they do not
 	Protection         Protection
+	Producer           Producer // the id and epoch that the sink has obtained last
 	// Deleted are topics that predecessors have written, and that the cluster has not known since the start. They are sorted.
 	Deleted []string
 	// Missing are these, and the topics that this process has seen and that the cluster does not know now. No record has to wait for them.

@@ -216,7 +216,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/relay": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
 		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables", "internal/relay/backfill", "internal/relay/continuity",
 		"internal/relay/health", "internal/relay/quarantine", "internal/pg/streaming", "sink", "slot",
 	},

@@ -67,6 +67,15 @@ inserted as (
   on conflict (slot, topic, partition, log_offset) do nothing)
 select count(*) from claim;
 
+-- name: listRestorePoints
+-- listRestorePoints returns the entries that request a comparison of the newer topics, even if an operator has closed them.
+select topic, partition, log_offset as offset, events, event_id, key, record_time as time, 0::bigint as version, uncertain, noted_at
+  from walpost.kafka_only where slot = @slot and topic = '';
+
+-- name: deleteRestorePoint
+-- deleteRestorePoint deletes such an entry.
+delete from walpost.kafka_only where slot = @slot and topic = '' and log_offset = @log_offset;
+
 -- name: sumKafkaOnly
 -- sumKafkaOnly counts the events of the open entries.
 select coalesce(sum(events), 0)::bigint as events, coalesce(sum(events) filter (where uncertain), 0)::bigint as uncertain

@@ -151,9 +151,9 @@ func mendFinding(f *verify.Finding, refill bool, pending *problem.Remedy) *probl
 			"so commit order (Kafka) differs from insert order (the table); an operator moved the quarantined event").
 			Or("or it was in quarantine during a backfill")
 	case verify.Late:
-		return problem.Do("no action is needed: the event was missing or wrong and has been republished").Then(restoreOrder)
+		return problem.Do("do not replay it again: the event was missing or wrong and has been republished").Then(restoreOrder)
 	case verify.Doubled:
-		return problem.Do("no action is needed: consumers that deduplicate by id skip it").
+		return problem.Do("check that the consumers deduplicate by id, because the duplicate cannot be removed from Kafka").
 			Then("%q shows whether a protection is off, and docs/guarantees.md lists the other causes of duplicates", walpost.Status)
 	case verify.UnknownReplay:
 		return problem.Do("find out who writes to the topic").
@@ -306,7 +306,10 @@ func verified(r *verify.Report, gap bool) string {
 		} else if events == 1 {
 			some = "it"
 		}
-		b.WriteString("; " + some + " is in its topic exactly once, under its key, and in order per aggregate")
+		b.WriteString("; " + some + " is in its topic exactly once, under its key")
+		if late > 0 || events > withoutOrder(r) {
+			b.WriteString(", and in order per aggregate")
+		}
 		if late > 0 {
 			fmt.Fprintf(&b, " except for %s in %s aggregates, which were published later, after newer ones", thousands(late), thousands(r.LateAggregates))
 		}
@@ -356,10 +359,24 @@ func verified(r *verify.Report, gap bool) string {
 	for _, what := range slices.Sorted(maps.Keys(r.Other)) {
 		fmt.Fprintf(&b, "; %s %s were not compared", thousands(r.Other[what]), what)
 	}
+	if r.NewerTopics != "" {
+		b.WriteString("; " + cli.SingleSpaced(r.NewerTopics))
+	}
 	for _, g := range r.GivenUp {
 		fmt.Fprintf(&b, "; gap %d of %s may have had events that are in no table, and was given up by %s: '%s'", g.ID, g.Noted.UTC().Format(time.DateTime), g.By, cli.SingleSpaced(g.Reason))
 	}
 	return b.String() + "."
+}
+
+// withoutOrder counts the events whose order was not compared, including those that have no record.
+func withoutOrder(r *verify.Report) int64 {
+	n := r.Orderless
+	for _, s := range r.Settled {
+		if slices.Contains([]string{"quarantined", "discarded", "expired", "compacted", "outdated", "excluded", "unordered"}, s.What) {
+			n += s.Events
+		}
+	}
+	return n
 }
 
 type reportVerified struct {

@@ -83,3 +83,30 @@ func TestSentenceOfDeletedRows(t *testing.T) {
 		t.Errorf("with a finding: %s", text)
 	}
 }
+
+// TestSentenceClaimsOnlyAComparedOrder: without one event whose order was compared, the sentence does not say "in order".
+func TestSentenceClaimsOnlyAComparedOrder(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		report verify.Report
+		want   bool
+	}{
+		"some":                    {verify.Report{Events: 7, Orderless: 6}, true},
+		"none":                    {verify.Report{Events: 7, Orderless: 7}, false},
+		"the rest is quarantined": {verify.Report{Events: 7, Orderless: 6, Settled: []verify.Settled{{What: "quarantined", Events: 1}}}, false},
+	} {
+		if text := verified(&c.report, false); strings.Contains(text, "in order") != c.want {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+}
+
+// TestFindingsAskForAction: a finding's hint can be the next step of a run that exits with 3.
+func TestFindingsAskForAction(t *testing.T) {
+	t.Parallel()
+	for _, kind := range verify.Kinds {
+		if hint := mendFinding(&verify.Finding{Kind: kind}, false, nil).String(); strings.Contains(hint, "no action") {
+			t.Errorf("%s: %s", kind, hint)
+		}
+	}
+}

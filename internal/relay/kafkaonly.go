@@ -71,13 +71,23 @@ func (k *kafkaOnlyCount) known() checkpoint.KafkaOnlySummary {
 	return checkpoint.KafkaOnlySummary{}
 }
 
+// canCompare reports whether the checkpoint describes this database and this Kafka cluster.
+func (t *term) canCompare(h slot.History, c *checkpoint.Checkpoint, cluster string) bool {
+	return c != nil && c.LSN > 0 && c.SystemID == h.SystemID && !continuity.AnotherKafka(c.KafkaCluster, cluster) && !t.checkpointer.disabled()
+}
+
+// wentBack reports whether the server's history shows a restore or a failover.
+func (t *term) wentBack(h slot.History, c *checkpoint.Checkpoint) bool {
+	return t.inherited.suspicion.wentBack || c.Timeline != 0 && c.Timeline != h.Timeline
+}
+
 // prepareComparison looks for signs that the database lacks events which are in Kafka.
 func (t *term) prepareComparison(plan *sink.Recovery, h slot.History, walEnd pglogrepl.LSN, c *checkpoint.Checkpoint, cluster string) {
-	if c == nil || c.LSN == 0 || c.SystemID != h.SystemID || continuity.AnotherKafka(c.KafkaCluster, cluster) || t.checkpointer.disabled() {
+	if !t.canCompare(h, c, cluster) {
 		return
 	}
 	to := c.CompareTo // another instance did not come to the end of it
-	if to == 0 && (t.inherited.suspicion.wentBack || c.Timeline != 0 && c.Timeline != h.Timeline) {
+	if to == 0 && t.wentBack(h, c) {
 		to = walEnd
 	}
 	// The checkpoint is written a second after an event. One that is much older was restored with its database.
@@ -123,6 +133,7 @@ func (r *Relay) compareKafka(ctx context.Context) {
 	}
 	backoff := retry.Backoff{Min: checkpointInterval, Max: 30 * time.Second}
 	counted := time.Time{}
+	var newerCompared *term
 	for wait := checkpointInterval; retry.Wait(ctx, wait) == nil; {
 		wait = checkpointInterval
 		t := r.current()
@@ -150,44 +161,26 @@ func (r *Relay) compareKafka(ctx context.Context) {
 				r.kafkaOnly.summary.Store(&sum)
 			}
 		}
+		if r.opt.NewerTopics != nil && newerCompared != t {
+			if err := t.compareNewerTopics(ctx); err == nil || errors.Is(err, checkpoint.ErrNoStore) {
+				newerCompared, counted = t, time.Time{}
+			} else if ctx.Err() == nil {
+				wait = backoff.Next()
+				r.log.Warn("cannot yet check the topics that are newer than the checkpoint", zap.Error(err), zap.Duration("retry_in", wait))
+			}
+		}
 	}
 }
 
 // nameKafkaOnly is false when it is not time for that yet.
 func (t *term) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 	named := kafkaOnly{more: make(map[sink.Partition]*checkpoint.KafkaOnly)}
-	ready, err := t.kafka.Unmatched(ctx, func(found []sink.Unmatched) error {
-		there, certain, err := make([]bool, len(found)), false, error(nil)
-		if t.opt.InDatabase != nil {
-			if there, certain, err = t.opt.InDatabase(ctx, found); err != nil {
-				return err
-			}
-		}
-		t.compare.mu.Lock()
-		known := t.compare.newest.Add(-commitSlack)
-		t.compare.mu.Unlock()
-		// A record has no time from the brokers' future, though its commit may.
-		now := t.now()
-		known = known.Add(-max(t.status.serverNow(now).Sub(now), 0))
-		for i := range found {
-			// Where the tables do not tell, what is older than an event that has come again
-			// was in the database, too.
-			if !there[i] && (certain || !t.opt.Timed || !found[i].Time.Before(known)) {
-				named.add(&found[i], route.EventID(t.opt.Translator, found[i].Headers), !certain)
-			}
-		}
-		return nil
-	})
+	ready, err := t.kafka.Unmatched(ctx, func(found []sink.Unmatched) error { return t.addLost(ctx, &named, found) })
 	if !ready || err != nil {
 		return false, err
 	}
-	for piece := range slices.Chunk(named.all(), 1000) {
-		if err := callStore(ctx, func(call context.Context) error { return t.opt.Store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
-			t.log.Warn("cannot store the list of Kafka-only events; logging a sample instead", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
-			break
-		} else if err != nil {
-			return false, err
-		}
+	if err := t.noteKafkaOnly(ctx, named.all()); err != nil {
+		return false, err
 	}
 	if err := callStore(ctx, func(call context.Context) error { return t.opt.Store.CompareTo(call, 0) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return false, err
@@ -197,10 +190,45 @@ func (t *term) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 	t.compare.mu.Unlock()
 	t.kafka.Compared()
 	t.log.Info("finished checking for events that exist only in Kafka", zap.Int64("kafka_only", named.total))
-	if named.total > 0 {
-		t.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.Stringer("hint", health.KafkaOnlyHint))
-	}
+	named.warn(t.log)
 	return true, nil
+}
+
+// addLost adds those of the found events that the database lacks.
+func (t *term) addLost(ctx context.Context, named *kafkaOnly, found []sink.Unmatched) error {
+	there, certain, err := make([]bool, len(found)), false, error(nil)
+	if t.opt.InDatabase != nil && len(found) > 0 {
+		if there, certain, err = t.opt.InDatabase(ctx, found); err != nil {
+			return err
+		}
+	}
+	t.compare.mu.Lock()
+	known := t.compare.newest.Add(-commitSlack)
+	t.compare.mu.Unlock()
+	// A record has no time from the brokers' future, though its commit may.
+	now := t.now()
+	known = known.Add(-max(t.status.serverNow(now).Sub(now), 0))
+	for i := range found {
+		// Where the tables do not tell, what is older than an event that has come again
+		// was in the database, too.
+		if !there[i] && (certain || !t.opt.Timed || !found[i].Time.Before(known)) {
+			named.add(&found[i], route.EventID(t.opt.Translator, found[i].Headers), !certain)
+		}
+	}
+	return nil
+}
+
+// noteKafkaOnly stores entries, or logs a sample if there is no table for them.
+func (t *term) noteKafkaOnly(ctx context.Context, list []checkpoint.KafkaOnly) error {
+	for piece := range slices.Chunk(list, 1000) {
+		if err := callStore(ctx, func(call context.Context) error { return t.opt.Store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
+			t.log.Warn("cannot store the list of Kafka-only events; logging a sample instead", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // kafkaOnly collects events, in the order of each partition.
@@ -231,6 +259,12 @@ func (k *kafkaOnly) add(u *sink.Unmatched, id string, uncertain bool) {
 		}
 	}
 	k.list = append(k.list, e)
+}
+
+func (k *kafkaOnly) warn(log *zap.Logger) {
+	if k.total > 0 {
+		log.Warn(checkpoint.KafkaOnlySummary{Events: k.total, Uncertain: k.uncertain}.String(), zap.Stringer("hint", health.KafkaOnlyHint))
+	}
 }
 
 func (k *kafkaOnly) all() []checkpoint.KafkaOnly {

@@ -151,6 +151,8 @@ type Options struct {
 	// InDatabase says which events the database has; certain is false where that cannot be told
 	// of the others, because the outbox tables may not be read. May be nil.
 	InDatabase func(context.Context, []sink.Unmatched) (there []bool, certain bool, err error)
+	// NewerTopics extends the search for lost events to Topics. May be nil.
+	NewerTopics *NewerTopics
 	// Timed says that no record's time is before its commit.
 	Timed bool
 	// NewSink makes the sink, which reports settled records to acked.

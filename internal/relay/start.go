@@ -108,6 +108,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return err
 	}
+	t.noteRestorePoint(ctx, from, stored, cluster, plan.Producers)
 	t.topicIDs.due.Store(true)
 	t.reportRecreated(keptIDs, ids)
 	t.checkpointer.findLost(ctx, h.LSN)

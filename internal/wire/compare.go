@@ -2,6 +2,8 @@ package wire
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -42,6 +45,16 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	opt.Shared = opt.Shared || len(opt.LeftOut) > 0 // their records would count as having no row
 	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return nil, err
+	}
+	listed, err := checkpoint.ListKafkaOnly(ctx, conn, cfg.Postgres.Slot)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, err
+	}
+	opt.NewerTopics = health.NotCompared(listed)
+	for _, e := range listed {
+		if e.Events > 0 && !slices.Contains(opt.Written, e.Topic) { // the topic is newer than a restored checkpoint
+			opt.Written = append(opt.Written, e.Topic)
+		}
 	}
 	opt.Topics = writtenTopics(opt.Written, outbox)
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
@@ -153,4 +166,13 @@ func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	return w.outbox.InDatabase(ctx, conn, events)
+}
+
+// backgroundReader implements relay.NewerTopics.Reader.
+func (w *wiring) backgroundReader(ctx context.Context) (*dedup.Reader, error) {
+	reader, err := KafkaToCompare(ctx, w.opt.Config, w.opt.ReadFile)
+	if err == nil {
+		reader.Serving = func() bool { return true } // another service's offline partition must not block the search
+	}
+	return reader, err
 }

@@ -147,6 +147,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,
 		InDatabase:     w.inDatabase,
+		NewerTopics:    &relay.NewerTopics{Store: w.store, Reader: w.backgroundReader},
 		Timed:          outbox.Timed,
 		Quarantine:     w.quarantine(),
 		Predecessor:    w.snapshots.Predecessor,

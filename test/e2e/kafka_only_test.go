@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,6 +117,56 @@ func TestKafkaOnlyAfterAYoungBackup(t *testing.T) {
 	r = o.start()
 	o.awaitClosed(counterReset)
 	o.wantKafkaOnly(r, 11, 12, 13)
+	r.stop()
+}
+
+// TestKafkaOnlyInANewerTopic: the restored checkpoint does not know two topics. The lost events of the relay's topic are
+// listed, although "recover --offline" has advanced the checkpoint. Another service's topic is only named.
+func TestKafkaOnlyInANewerTopic(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{})
+	r := o.publishTen()
+	backup, err := primary.Snapshot(t.Context())
+	must.OK(t, err)
+	o.createTopic("refund")
+	o.insertMany("refund", 11, 3, 3)
+	r.awaitPublished(13)
+	r.stop()
+	var want []string
+	lost := o.read("refund")
+	for _, record := range lost {
+		want = append(want, eventID(record))
+	}
+	slices.Sort(want)
+	foreign := lost[0]
+	foreign.Topic = o.createTopic("invoice")
+	o.produce(0, &foreign)
+
+	must.OK(t, primary.Restore(t.Context(), backup, pgserver.Restoration{}))
+	o.reconnect()
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.run("recover", "--offline") // its exit code depends on whether the gap can be proven closed
+	r = o.start()
+	testkit.Await(t, "the check of the newer topics", func() bool {
+		return query[bool](o, `select count(*) > 0 and bool_and(topic <> '') from walpost.kafka_only`)
+	})
+	if got := query[[]string](o, `select array_agg(event_id order by event_id collate "C") from walpost.kafka_only where events > 0 and not uncertain`); !slices.Equal(got, want) {
+		t.Errorf("listed %q, want %q", got, want)
+	}
+	if n := query[int](o, `select count(*) from walpost.checkpoint_offset where topic <> $1`, o.topic("order")); n != 0 {
+		t.Errorf("the checkpoint has %d partitions of the newer topics", n)
+	}
+	if _, stderr, _ := o.run("kafka-only"); !strings.Contains(stderr, foreign.Topic) || strings.Contains(stderr, o.topic("refund")) {
+		t.Errorf("kafka-only must name only %s as not compared: %s", foreign.Topic, stderr)
+	}
+	if out, _, _ := o.run("verify", "--settle", "0s", "-o", "json"); !strings.Contains(out, `"kafka_only"`) || !strings.Contains(out, foreign.Topic) {
+		t.Errorf("verify: %s", out)
+	}
+	o.must("kafka-only", "--close", "refunded")
+	if _, stderr, _ := o.run("kafka-only"); stderr != "" {
+		t.Errorf("after --close: %s", stderr)
+	}
 	r.stop()
 }
 

@@ -365,7 +365,9 @@ create table if not exists walpost.kafka_only (
   partition   integer not null,
   -- The record's offset.
   log_offset  bigint not null,
-  -- 1, or the number of further events from this offset on that are not listed singly.
+  -- 1, or the number of further events from this offset on that are not listed singly. 0 for a topic that was not
+  -- compared. A row with 0 and an empty `topic` describes a restored checkpoint in `key` and `record_time`, until the relay has
+  -- compared the newer topics.
   events      bigint not null,
   -- The event's id. Empty in a row that stands for further events.
   event_id    text not null,

@@ -52,7 +52,7 @@ func Stop(ctx context.Context, a *command.App) error {
 	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, s.Conn, s.Config.Postgres.Slot)
 		if err == nil && !stopped {
-			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance window is open"), HintText: "no action is needed: the window may have expired"}
+			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance window is open"), HintText: "check whether the window has expired, or was opened for another slot"}
 		}
 		if err == nil {
 			err = relayKnows(ctx, s.Conn, s.Config)

@@ -3,13 +3,16 @@ package recovercmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
@@ -21,8 +24,8 @@ func KafkaOnly(ctx context.Context, a *command.App, reason string, plan bool, sh
 		return err
 	}
 	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
-		sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
-		return sum.Events > 0, err
+		list, err := checkpoint.ListKafkaOnly(ctx, conn, share)
+		return len(list) > 0, err
 	})
 	if err != nil {
 		return err
@@ -44,8 +47,13 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 			sum.Uncertain += e.Events
 		}
 	}
+	uncompared := health.NotCompared(list)
+	if uncompared != "" {
+		s.Warn(uncompared, problem.Do("run this again once the relay has started, and reconcile the named topics yourself if they belong to this outbox"))
+	}
+	list = slices.DeleteFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Events == 0 })
 	switch {
-	case sum.Events == 0:
+	case sum.Events == 0 && (reason == "" || uncompared == ""):
 		return s.Say("no event is known to be in Kafka only")
 	case reason != "":
 		op := command.Operation{Reason: reason, Plan: []string{fmt.Sprintf("mark %d events that exist only in Kafka as resolved", sum.Events)}}

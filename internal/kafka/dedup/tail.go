@@ -69,6 +69,7 @@ type Tail struct {
 	ranges map[Partition]client.Bounds // the offsets that were to be read
 	mu     sync.Mutex                  // guards Index, LastOwn, NewestOwn and full during the scan
 	full   bool                        // there were more than MaxEvents
+	shared map[string]bool             // if not nil, rereadPartition adds the topics with records of other producers than Own
 }
 
 func newTail(opt TailOptions) *Tail {

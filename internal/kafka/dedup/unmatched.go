@@ -2,6 +2,8 @@ package dedup
 
 import (
 	"context"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -48,11 +50,48 @@ func (r *Reader) OwnEvents(ctx context.Context, t *Tail, topics func(string) boo
 	return nil
 }
 
+// OwnEventsSince yields the own producers' events in the partitions that since selects and that are not known. It returns
+// the topics that it cannot vouch for: they have records of other producers, or were not read completely.
+func (r *Reader) OwnEventsSince(ctx context.Context, since Since, known []Partition, own map[int64]bool, each func([]OwnEvent) error) ([]string, error) {
+	s := r.BackgroundSurvey(r.NewBudget(r.Limits.Total))
+	starts, err := s.offsetsSince(ctx, since, math.MaxInt)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range known {
+		delete(starts, p)
+		delete(s.Skipped, p)
+	}
+	ends, err := s.listOffsets(ctx, slices.Collect(maps.Keys(starts)), client.Latest)
+	if err != nil {
+		return nil, err
+	}
+	t, limited := newTail(TailOptions{Own: own}), maps.Clone(starts)
+	t.shared = make(map[string]bool)
+	keepNewest(limited, ends, DefaultMaxEvents)
+	for p, start := range limited {
+		if start > starts[p] {
+			t.shared[p.Topic] = true
+		}
+		t.ranges[p] = client.Bounds{First: start, Last: ends[p], Leader: -1}
+		if err := s.rereadPartition(ctx, t, p, false, each); err != nil {
+			return nil, err
+		}
+	}
+	for p := range s.Skipped {
+		t.shared[p.Topic] = true
+	}
+	return slices.Sorted(maps.Keys(t.shared)), nil
+}
+
 func (s *Survey) rereadPartition(ctx context.Context, t *Tail, p Partition, onlyUnmatched bool, each func([]OwnEvent) error) error {
 	b, hasher := t.ranges[p], NewHasher()
 	cursor := &client.Cursor{Partition: p, Leader: b.Leader}
 	var found []OwnEvent
 	collect := func(r *codec.Record) error {
+		if t.shared != nil && !t.opt.Own[r.Producer.ID] && r.Marker == codec.NoMarker {
+			t.shared[p.Topic] = true
+		}
 		if r.Transactional || !t.opt.Own[r.Producer.ID] || r.Offset >= b.Last || !isRelayedEvent(r) {
 			return nil
 		}

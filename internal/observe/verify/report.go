@@ -120,6 +120,8 @@ type Report struct {
 	Rowless  int64
 	// LeftOut are outbox tables that were not compared, so that the window cannot be proven.
 	LeftOut tables.Set
+	// NewerTopics says which topics the search for lost events has not covered after a restore, or is empty.
+	NewerTopics string
 	// Mended are wrong records that are still in the topics, and for which a replay has published a correct copy.
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.

@@ -18,7 +18,7 @@ type tally struct {
 func newTally(opt *Options, inv *inventory) *tally {
 	report := Report{
 		From: inv.window.from, To: inv.window.to, Later: inv.rows.afterWindow,
-		Records: inv.records.entries.count, Other: inv.records.ignored, Trusted: opt.Trusted, LeftOut: opt.LeftOut,
+		Records: inv.records.entries.count, Other: inv.records.ignored, Trusted: opt.Trusted, LeftOut: opt.LeftOut, NewerTopics: opt.NewerTopics,
 	}
 	return &tally{Report: report, limit: opt.Limit, replayable: make(map[Kind][]Finding), ledger: inv.ledger.clone(), history: inv.records.history}
 }
