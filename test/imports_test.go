@@ -58,6 +58,7 @@ var mayImport = map[string][]string{
 	"internal/base/smallfile":    {},
 	"internal/base/socket":       {},
 	"internal/base/walpost":      {"internal/base/shell"},
+	"internal/base/words":        {},
 
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",
@@ -66,8 +67,8 @@ var mayImport = map[string][]string{
 		"internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/health",
-		"internal/relay/retention", "internal/source/cleanup",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/retention",
+		"internal/source/cleanup",
 	},
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
@@ -79,13 +80,12 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/initcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/pg", "internal/record/event",
-		"internal/record/tablecheck", "internal/record/tables", "internal/relay/health", "internal/source", "internal/source/readers",
-		"internal/source/setup", "slot",
+		"internal/record/tablecheck", "internal/record/tables", "internal/source", "internal/source/readers", "internal/source/setup", "slot",
 	},
 	"internal/command/locatecmd": {
 		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/debezium", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows",
-		"internal/record/tables", "internal/record/zone", "internal/relay/health", "internal/source", "outbox", "sink", "slot",
+		"internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tables",
+		"internal/record/zone", "internal/source", "outbox", "sink", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
@@ -118,8 +118,8 @@ var mayImport = map[string][]string{
 		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "internal/source/setup", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/record/mapping", "internal/relay/health",
-		"internal/source", "internal/wire", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/record/mapping", "internal/source",
+		"internal/wire", "slot",
 	},
 
 	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},

@@ -16,9 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/process"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/comparecmd"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newOwnCompareCommand(a *app) *cobra.Command {
@@ -99,7 +99,7 @@ func (a *app) compareRecords(cmd *cobra.Command, args []string, opt comparecmd.O
 		return err
 	}
 	if a.Connector == nil && result.Pending > 0 {
-		a.Warn(health.Plural(result.Pending, "event")+" had no record, and could not be compared",
+		a.Warn(words.Plural(result.Pending, "event")+" had no record, and could not be compared",
 			problem.Plain("unless these rows are new or waiting for a retry, check whether the old relay skips them or sends them elsewhere"))
 	}
 	return a.comparisonError(result)
@@ -110,15 +110,15 @@ func (a *app) comparisonError(r *comparecmd.Result) error {
 	err := &problem.Error{Code: cli.Findings}
 	switch {
 	case r.Different() > 0 && a.Connector == nil:
-		err.Text = fmt.Sprintf("%s of %s records differ from those in the topics", thousands(r.Different()), thousands(r.Compared))
+		err.Text = fmt.Sprintf("%s of %s records differ from those in the topics", words.Thousands(r.Different()), words.Thousands(r.Compared))
 		err.HintText = "merge the proposed settings into your configuration, and compare again; --show-payloads shows how values differ"
 	case r.Different() > 0:
-		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", thousands(r.Different()), thousands(r.Compared))
+		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", words.Thousands(r.Different()), words.Thousands(r.Compared))
 		err.HintText = "check the named settings against the running connector and its worker; --show-payloads shows how values differ"
 	case r.Compared > 0:
 		return nil
 	case r.Pending > 0 && a.Connector != nil:
-		err.Text = "nothing was compared: no record of Debezium's was found for " + health.Plural(r.Pending, "event")
+		err.Text = "nothing was compared: no record of Debezium's was found for " + words.Plural(r.Pending, "event")
 		err.HintText = "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait"
 	default:
 		err.Text = "nothing was compared: the slot had no event to publish"
@@ -140,13 +140,13 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 		t.Row(a.equalRecords(r))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(r.Topics)) {
-		t.Row("  "+topic, fmt.Sprintf("%*s", len(thousands(r.Equal)), thousands(r.Topics[topic])))
+		t.Row("  "+topic, fmt.Sprintf("%*s", len(words.Thousands(r.Equal)), words.Thousands(r.Topics[topic])))
 	}
 	if r.Pending > 0 {
-		t.Row(thousands(r.Pending) + " pending: " + pending)
+		t.Row(words.Thousands(r.Pending) + " pending: " + pending)
 	}
 	if r.Unpublished > 0 {
-		t.Row(thousands(r.Unpublished) + " published by neither")
+		t.Row(words.Thousands(r.Unpublished) + " published by neither")
 	}
 	var added []string
 	for _, d := range slices.Concat(r.Differences, r.Notes) {
@@ -180,17 +180,17 @@ func (a *app) printComparison(r *comparecmd.Result) error {
 
 func (a *app) equalRecords(r *comparecmd.Result) string {
 	if a.Connector == nil {
-		return fmt.Sprintf("%s of %s records equal those in the topics", thousands(r.Equal), thousands(r.Compared))
+		return fmt.Sprintf("%s of %s records equal those in the topics", words.Thousands(r.Equal), words.Thousands(r.Compared))
 	}
-	text := fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", thousands(r.Equal), thousands(r.Compared))
+	text := fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", words.Thousands(r.Equal), words.Thousands(r.Compared))
 	if r.Varied > 0 {
-		text += fmt.Sprintf("; %s more differ only in what varies between Debezium's own runs", thousands(r.Varied))
+		text += fmt.Sprintf("; %s more differ only in what varies between Debezium's own runs", words.Thousands(r.Varied))
 	}
 	return text
 }
 
 func differenceTitle(d *comparecmd.Difference) string {
-	return strings.TrimSpace(d.Kind+" "+cli.Printable([]byte(d.Header))) + ": " + health.Plural(d.Count, "event")
+	return strings.TrimSpace(d.Kind+" "+cli.Printable([]byte(d.Header))) + ": " + words.Plural(d.Count, "event")
 }
 
 // compareBriefly compares the unconfirmed events for the takeover's plan, whose result and exit code it leaves alone.
@@ -215,6 +215,6 @@ func (a *app) compareBriefly(cmd *cobra.Command, cfg *config.Config) {
 		a.Warn(fmt.Sprintf("%v (%s)", err, strings.Join(kinds, "; ")), next)
 	}
 	if r != nil && r.Pending > 0 {
-		a.Note(health.Plural(r.Pending, "event") + " pending and not compared: no record was found, and Debezium has not confirmed them")
+		a.Note(words.Plural(r.Pending, "event") + " pending and not compared: no record was found, and Debezium has not confirmed them")
 	}
 }

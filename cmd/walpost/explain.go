@@ -13,9 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newExplainCommand(a *app) *cobra.Command {
@@ -61,9 +61,9 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 	entries := report.Sorted()
 	verdict, result, code := "Runs as it is.", "runs as it is", cli.OK
 	if n := report.Count(connectorconfig.SeverityRefused); n > 0 {
-		verdict, result, code = "Cannot run yet: "+health.Plural(int64(n), "setting")+".", "refused", cli.Usage
+		verdict, result, code = "Cannot run yet: "+words.Plural(int64(n), "setting")+".", "refused", cli.Usage
 	} else if n := report.Differences(); n > 0 {
-		verdict, result, code = "Runs, with "+health.Plural(int64(n), "difference")+".", "runs with differences", cli.Findings
+		verdict, result, code = "Runs, with "+words.Plural(int64(n), "difference")+".", "runs with differences", cli.Findings
 	}
 	if spec != nil {
 		problems := report.Unresolved
@@ -72,10 +72,10 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 			entries, problems = append(found, entries...), len(found)
 		}
 		// The exit code stays, because explain often runs without the relay's secrets and files.
-		if count := health.Plural(int64(problems), "setting"); problems > 0 && code == cli.OK {
+		if count := words.Plural(int64(problems), "setting"); problems > 0 && code == cli.OK {
 			verdict, result = "Does not run here yet: "+count+" to resolve.", "incomplete"
 		} else if problems > 0 {
-			verdict = "Does not run here yet: " + count + " to resolve, and " + health.Plural(int64(report.Differences()), "difference") + "."
+			verdict = "Does not run here yet: " + count + " to resolve, and " + words.Plural(int64(report.Differences()), "difference") + "."
 		}
 	}
 	verdict += " Records are those of Debezium " + report.Version
@@ -154,7 +154,7 @@ func printExplanation(w io.Writer, verdict, file string, entries []connectorconf
 		if others == 1 {
 			mean = " means"
 		}
-		b.WriteString("\n" + health.Plural(int64(others), "further setting") + mean + " the same (--all lists them).\n")
+		b.WriteString("\n" + words.Plural(int64(others), "further setting") + mean + " the same (--all lists them).\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

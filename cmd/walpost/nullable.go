@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 // Conversions for report fields that can be null.
@@ -28,7 +28,7 @@ func limit(n *int64) string {
 	if n == nil {
 		return "unlimited"
 	}
-	return health.Size(n) + " allowed"
+	return words.Size(n) + " allowed"
 }
 
 func moment(t time.Time) *time.Time {

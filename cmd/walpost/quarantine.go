@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newQuarantineCommand(a *app) *cobra.Command {
@@ -126,7 +126,7 @@ func (a *app) listQuarantine(ctx context.Context, f *quarantinecmd.Options) erro
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Stdout, "%s, %d blocked by earlier ones; %q shows the next step\n", health.Plural(l.Summary.Events, "event"), l.Summary.Behind, walpost.QuarantineShow)
+	_, err = fmt.Fprintf(a.Stdout, "%s, %d blocked by earlier ones; %q shows the next step\n", words.Plural(l.Summary.Events, "event"), l.Summary.Behind, walpost.QuarantineShow)
 	return err
 }
 
@@ -165,7 +165,7 @@ func (a *app) showQuarantined(ctx context.Context, r *quarantinecmd.Selected, on
 		size += ", from the outbox table"
 	}
 	table.Row("payload", size)
-	table.Row("since", fmt.Sprintf("%s, %s", e.Since.Format(time.RFC3339), health.Plural(e.Attempts, "attempt")))
+	table.Row("since", fmt.Sprintf("%s, %s", e.Since.Format(time.RFC3339), words.Plural(e.Attempts, "attempt")))
 	if e.NextTry != "" {
 		table.Row("next retry", e.NextTry)
 	}

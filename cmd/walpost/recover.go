@@ -10,10 +10,10 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/recovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 type recoverFlags struct {
@@ -93,7 +93,7 @@ func costText(cost *recovercmd.Cost, unknown string) string {
 	if cost == nil {
 		return "cost: unknown: " + unknown
 	}
-	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d after newer events of their aggregates", health.Plural(cost.Events, "event"), cost.Again, cost.BehindNewer)
+	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d after newer events of their aggregates", words.Plural(cost.Events, "event"), cost.Again, cost.BehindNewer)
 }
 
 // printRecovery gives each text one line: the relay's role writes the words of a gap.

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -153,7 +154,7 @@ func (a *app) watchStatus(cmd *cobra.Command) error {
 		}
 		if !a.JSON() {
 			cli.ClearScreen(stdout)
-			_, _ = fmt.Fprintf(&errs, "\nas of %s; press Ctrl-C to stop\n\n", health.Stamp(time.Now()))
+			_, _ = fmt.Fprintf(&errs, "\nas of %s; press Ctrl-C to stop\n\n", words.Stamp(time.Now()))
 		}
 		if _, err := out.WriteTo(cli.Verbatim(stdout)); err != nil {
 			return err

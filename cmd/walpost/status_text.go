@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -55,7 +56,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 }
 
 func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
-	t.Row("published", health.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.PublishedSec, l.InFlight))
+	t.Row("published", words.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.PublishedSec, l.InFlight))
 	if why := l.Protection.Fence; why != nil {
 		t.Row("at-least-once", "fence off", *why)
 	}
@@ -89,20 +90,20 @@ func slotRows(t *cli.Table, f *health.Facts) {
 	}
 	if i.Exists {
 		if f.Unreachable != nil {
-			t.Row("", "", "last known state, from before "+health.Stamp(f.At))
+			t.Row("", "", "last known state, from before "+words.Stamp(f.At))
 		}
 		if p := i.RestartPinner; p != nil {
 			t.Row("", "", "WAL is retained by "+health.Pinner(p))
 			t.Row("", "", "to release it: "+p.End())
 		}
-		confirmed, lag := "unknown", health.Size(i.LagBytes)
+		confirmed, lag := "unknown", words.Size(i.LagBytes)
 		if i.ConfirmedFlushLSN != nil {
 			confirmed = i.ConfirmedFlushLSN.String()
 		}
 		if f.Relay != nil && f.Relay.LagSeconds != nil {
 			lag += fmt.Sprintf(" (%.1f s)", *f.Relay.LagSeconds)
 		}
-		t.Row("confirmed", confirmed, "lag "+lag+", retained WAL "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
+		t.Row("confirmed", confirmed, "lag "+lag+", retained WAL "+words.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 	}
 	if others := health.OthersText(i, &f.WAL); others != "" {
 		t.Row("WAL", "", others)
@@ -116,7 +117,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 	r := newReportStandby(s)
 	switch {
 	case r.Problem == nil:
-		t.Row("standby", r.Address, "has the slot, "+health.Size(r.BehindBytes)+" behind")
+		t.Row("standby", r.Address, "has the slot, "+words.Size(r.BehindBytes)+" behind")
 	case s.Usable || s.Err != nil:
 		t.Row("standby", r.Address, *r.Problem)
 	default:
@@ -125,7 +126,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 }
 
 func publicationRow(t *cli.Table, cfg *config.Config, f *health.Facts) {
-	state := "publishes " + health.FirstNames(tableNames(f.Tables))
+	state := "publishes " + words.FirstNames(tableNames(f.Tables))
 	switch {
 	case f.Unknown(health.OfPublication) && f.Published == nil && f.PublicationErr == nil:
 		state = "state unknown"
@@ -149,18 +150,18 @@ func cursorRows(t *cli.Table, f *health.Facts) {
 	}
 	lease := "no instance has the lease"
 	if c.Held {
-		lease = "instance " + c.Owner + " has the lease until " + health.Stamp(c.LeaseUntil)
+		lease = "instance " + c.Owner + " has the lease until " + words.Stamp(c.LeaseUntil)
 	}
 	t.Row("cursor", f.Name, "of "+c.Outbox+", "+lease)
-	waiting := health.Plural(f.Waiting, "event")
+	waiting := words.Plural(f.Waiting, "event")
 	if !knowsWaiting(f) {
 		waiting = "unknown"
 	} else if f.Waiting == health.MostWaiting {
 		waiting = "at least " + waiting
 	}
-	since := "in " + health.Plural(c.Windows, "window")
+	since := "in " + words.Plural(c.Windows, "window")
 	if !f.WaitingSince.IsZero() {
-		since += ", the oldest since " + health.Stamp(f.WaitingSince)
+		since += ", the oldest since " + words.Stamp(f.WaitingSince)
 	}
 	t.Row("waiting", waiting, since)
 }
@@ -181,14 +182,14 @@ func storeRows(t *cli.Table, f *health.Facts) {
 		t.Row("outbox", "not kept", command.LostSlotText(f.Deleting))
 	}
 	if from, to := startup.Templates(f.TopicChange); from != to {
-		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", from, to, health.Stamp(f.TopicChange.At)))
+		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", from, to, words.Stamp(f.TopicChange.At)))
 		t.Row("", "", startup.TopicHint.String())
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {
-		t.Row("quarantine", health.Plural(q.Events, "event"), fmt.Sprintf("%d blocked by earlier events", q.Behind))
+		t.Row("quarantine", words.Plural(q.Events, "event"), fmt.Sprintf("%d blocked by earlier events", q.Behind))
 	}
 	if m := f.Maintenance; m != nil {
-		t.Row("maintenance", "until "+health.Stamp(m.Until), m.Reason+", announced by "+m.By)
+		t.Row("maintenance", "until "+words.Stamp(m.Until), m.Reason+", announced by "+m.By)
 	}
 	for _, g := range f.Gaps {
 		text := g.Reason
@@ -200,6 +201,6 @@ func storeRows(t *cli.Table, f *health.Facts) {
 		t.Row("gap", fmt.Sprint(g.ID), text)
 	}
 	if n := f.KafkaOnly.Events; n > 0 {
-		t.Row("kafka only", health.Plural(n, "event"), "in Kafka, but lost from the database")
+		t.Row("kafka only", words.Plural(n, "event"), "in Kafka, but lost from the database")
 	}
 }

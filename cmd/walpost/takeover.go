@@ -12,11 +12,11 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -134,7 +134,7 @@ func planExit(p *takeover.Plan) error {
 					n++
 				}
 			}
-			return &problem.Error{Code: cli.Findings, Err: errors.New("the takeover is possible, with " + health.Plural(int64(n), "finding")), HintText: `see the lines that begin with "finding"`}
+			return &problem.Error{Code: cli.Findings, Err: errors.New("the takeover is possible, with " + words.Plural(int64(n), "finding")), HintText: `see the lines that begin with "finding"`}
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -139,13 +140,13 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 		t.Row("slot", i.Name+", not active")
 	}
 	if i.Exists {
-		t.Row("", "wal_status "+health.OrUnknown(i.WALStatus)+", retained "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
+		t.Row("", "wal_status "+words.OrUnknown(i.WALStatus)+", retained "+words.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 		confirmed := "unknown"
 		if i.ConfirmedFlushLSN != nil {
 			confirmed = i.ConfirmedFlushLSN.String()
 		}
 		t.Row("position", confirmed+", of "+i.CurrentLSN.String())
-		t.Row("backlog", health.Size(i.LagBytes)+" of WAL across all tables; "+firstUnconfirmed(p))
+		t.Row("backlog", words.Size(i.LagBytes)+" of WAL across all tables; "+firstUnconfirmed(p))
 	}
 	t.Row("tables", strings.Join(tableNames(p.Tables), ", "))
 	t.Row("publication", publicationText(&p.Publication))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,12 +15,12 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func newVerifyCommand(a *app) *cobra.Command {
@@ -218,14 +217,6 @@ func findingText(k verify.Kind) string {
 	}[k]
 }
 
-func thousands(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
-
 // windowText begins the sentence.
 func windowText(r *verify.Report) string {
 	to := r.To.UTC().Format(time.DateTime) + " UTC"
@@ -251,7 +242,7 @@ func verified(r *verify.Report, gap bool) string {
 		other = "other "
 	}
 	if len(r.LeftOut) > 0 {
-		b.WriteString("the events of " + cli.SingleSpaced(health.FirstNames(r.LeftOut.Strings())) + " were not compared; ")
+		b.WriteString("the events of " + cli.SingleSpaced(words.FirstNames(r.LeftOut.Strings())) + " were not compared; ")
 		other = "other "
 	}
 	if gap {
@@ -259,13 +250,13 @@ func verified(r *verify.Report, gap bool) string {
 	}
 	for i := range r.Findings {
 		if f := &r.Findings[i]; f.Why == verify.WhyGone {
-			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a record were deleted or updated during the comparison; ", thousands(f.Deleted))
+			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a record were deleted or updated during the comparison; ", words.Thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Why == verify.WhyUntimed {
-			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows cannot be dated, have no record, and may have expired in Kafka or been excluded by a snapshot_condition; ", thousands(f.Deleted))
+			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows cannot be dated, have no record, and may have expired in Kafka or been excluded by a snapshot_condition; ", words.Thousands(f.Deleted))
 			other, events = "other ", events-f.Deleted
 		} else if f.Kind == verify.Unproven {
-			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: the rows of %s are deleted, from %s to %s, and %s; ", thousands(f.Deleted),
+			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: the rows of %s are deleted, from %s to %s, and %s; ", words.Thousands(f.Deleted),
 				f.Time.UTC().Format("2006-01-02 15:04:05"), f.Until.UTC().Format("2006-01-02 15:04:05"), map[verify.Why]string{
 					verify.WhyIDs:     "their ids contain no timestamp (as UUIDv7 does) to assign them to this period",
 					verify.WhyShared:  "other producers write to their topics, so records cannot be matched to these rows",
@@ -277,7 +268,7 @@ func verified(r *verify.Report, gap bool) string {
 	var parts []string
 	for _, k := range verify.Kinds {
 		if n := r.Counts[k]; n > 0 && k != verify.Unproven && k != verify.Late {
-			parts = append(parts, thousands(n)+" "+findingText(k))
+			parts = append(parts, words.Thousands(n)+" "+findingText(k))
 		}
 	}
 	late := r.Counts[verify.Late]
@@ -285,18 +276,18 @@ func verified(r *verify.Report, gap bool) string {
 	case events == 0 && (gap || len(r.Deleting) > 0 || r.Counts[verify.Unknown] > 0):
 		b.WriteString("no " + other + "event is known")
 	case gap:
-		fmt.Fprintf(&b, "%s %sevents are known", thousands(events), other)
+		fmt.Fprintf(&b, "%s %sevents are known", words.Thousands(events), other)
 	case events == 0:
 		b.WriteString("no " + other + "event was committed")
 	case events == 1:
 		b.WriteString("1 " + other + "event was committed")
 	default:
-		fmt.Fprintf(&b, "%s %sevents were committed", thousands(events), other)
+		fmt.Fprintf(&b, "%s %sevents were committed", words.Thousands(events), other)
 	}
 	switch {
 	case len(parts) > 0:
 		if late > 0 {
-			parts = append(parts, thousands(late)+" "+findingText(verify.Late))
+			parts = append(parts, words.Thousands(late)+" "+findingText(verify.Late))
 		}
 		b.WriteString("; verify found: " + strings.Join(parts, ", "))
 	case events > 0:
@@ -311,7 +302,7 @@ func verified(r *verify.Report, gap bool) string {
 			b.WriteString(", and in order per aggregate")
 		}
 		if late > 0 {
-			fmt.Fprintf(&b, " except for %s in %s aggregates, which were published later, after newer ones", thousands(late), thousands(r.LateAggregates))
+			fmt.Fprintf(&b, " except for %s in %s aggregates, which were published later, after newer ones", words.Thousands(late), words.Thousands(r.LateAggregates))
 		}
 	}
 	if len(r.Apart) > 0 {
@@ -327,10 +318,10 @@ func verified(r *verify.Report, gap bool) string {
 			"unordered": "cannot be checked for order, because their table's sequence was restarted",
 		}[s.What]
 		if s.What == "repeated" {
-			fmt.Fprintf(&b, "; %s are duplicated because %s", thousands(s.Events), s.Reason)
+			fmt.Fprintf(&b, "; %s are duplicated because %s", words.Thousands(s.Events), s.Reason)
 			continue
 		}
-		fmt.Fprintf(&b, "; %s %s", thousands(s.Events), text)
+		fmt.Fprintf(&b, "; %s %s", words.Thousands(s.Events), text)
 		if s.By != "" {
 			b.WriteString(" by " + s.By)
 		}
@@ -339,25 +330,25 @@ func verified(r *verify.Report, gap bool) string {
 		}
 	}
 	if r.Replayed > 0 {
-		fmt.Fprintf(&b, "; %s more records come from replays (%q)", thousands(r.Replayed), walpost.Replay)
+		fmt.Fprintf(&b, "; %s more records come from replays (%q)", words.Thousands(r.Replayed), walpost.Replay)
 	}
 	if r.Mended > 0 {
-		fmt.Fprintf(&b, "; %s records with a wrong payload, key or topic are still in Kafka, and a replay has republished their events", thousands(r.Mended))
+		fmt.Fprintf(&b, "; %s records with a wrong payload, key or topic are still in Kafka, and a replay has republished their events", words.Thousands(r.Mended))
 	}
 	if len(r.Trusted) > 0 {
 		b.WriteString("; these replays are accepted because of --trust-replay: " + cli.SingleSpaced(strings.Join(r.Trusted, ", ")))
 	}
 	if r.Deleted > 0 {
-		fmt.Fprintf(&b, "; the rows of %s have since been deleted, and were checked against the ledger", thousands(r.Deleted))
+		fmt.Fprintf(&b, "; the rows of %s have since been deleted, and were checked against the ledger", words.Thousands(r.Deleted))
 	}
 	if r.Uncompared > 0 {
-		fmt.Fprintf(&b, "; %s more records belong to another period according to their ids, and their rows are deleted", thousands(r.Uncompared))
+		fmt.Fprintf(&b, "; %s more records belong to another period according to their ids, and their rows are deleted", words.Thousands(r.Uncompared))
 	}
 	if r.Orderless > 0 {
-		fmt.Fprintf(&b, "; the order of %s events was not compared, because their original order cannot be determined", thousands(r.Orderless))
+		fmt.Fprintf(&b, "; the order of %s events was not compared, because their original order cannot be determined", words.Thousands(r.Orderless))
 	}
 	for _, what := range slices.Sorted(maps.Keys(r.Other)) {
-		fmt.Fprintf(&b, "; %s %s were not compared", thousands(r.Other[what]), what)
+		fmt.Fprintf(&b, "; %s %s were not compared", words.Thousands(r.Other[what]), what)
 	}
 	if r.NewerTopics != "" {
 		b.WriteString("; " + cli.SingleSpaced(r.NewerTopics))
@@ -463,7 +454,7 @@ func (a *app) verifiedJSON(r *verify.Report, refill bool, pending *problem.Remed
 func uncomparableText(r *verify.Report) string {
 	text := "verify cannot compare the outbox with Kafka, because " + command.DeletesRows(r.Deleting)
 	if r.Rowless > 0 {
-		text += fmt.Sprintf(" (records without a row: %s)", thousands(r.Rowless))
+		text += fmt.Sprintf(" (records without a row: %s)", words.Thousands(r.Rowless))
 	}
 	return text
 }

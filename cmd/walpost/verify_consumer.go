@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -64,7 +65,7 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.Options, opt verif
 		return err
 	}
 	if report.Events == 0 && report.Records > 0 {
-		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its id header",
+		return cli.UsageError("none of the "+words.Thousands(report.Records)+" records has a UUID in its id header",
 			"name topics that walpost or Debezium's event router writes; for ids that are not UUIDs, add --any-id")
 	}
 	a.noteSettle(cmd, f)
@@ -79,19 +80,19 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	processed, mends := r.Events, make(map[verify.Kind]string)
 	for _, c := range consumerFindings {
 		if n := r.Counts[c.kind]; n > 0 {
-			others, processed, mends[c.kind] = append(others, thousands(n)+" "+c.text), processed-n, c.mend
+			others, processed, mends[c.kind] = append(others, words.Thousands(n)+" "+c.text), processed-n, c.mend
 		}
 	}
 	for _, s := range r.Settled {
-		others, processed = append(others, fmt.Sprintf("%s were discarded by %s: '%s'", thousands(s.Events), s.By, cli.SingleSpaced(s.Reason))), processed-s.Events
+		others, processed = append(others, fmt.Sprintf("%s were discarded by %s: '%s'", words.Thousands(s.Events), s.By, cli.SingleSpaced(s.Reason))), processed-s.Events
 	}
 	if n := r.Records - r.Events; n > 0 {
-		others = append(others, thousands(n)+" more records are not events")
+		others = append(others, words.Thousands(n)+" more records are not events")
 	}
 	if r.Cut {
 		others = append(others, "Kafka has removed older records, which are not compared")
 	}
-	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
+	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), words.Thousands(r.Events), opt.Name, words.Thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."
 	if a.JSON() {
 		out := a.verifiedJSON(r, false, nil, text)

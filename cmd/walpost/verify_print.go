@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -68,9 +69,9 @@ func (a *app) printFindings(findings []verify.Finding) error {
 		}
 		switch {
 		case f.Why == verify.WhyGone || f.Why == verify.WhyUntimed:
-			id = thousands(f.Deleted) + " rows"
+			id = words.Thousands(f.Deleted) + " rows"
 		case f.Why != "":
-			id = fmt.Sprintf("%s deleted rows, from %s to %s", thousands(f.Deleted), f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
+			id = fmt.Sprintf("%s deleted rows, from %s to %s", words.Thousands(f.Deleted), f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 		case f.Kind == verify.Unbalanced:
 			id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 		}
@@ -113,7 +114,7 @@ func (a *app) printReplay(r *verifycmd.Result, replay string) error {
 	wrong := r.Counts[verify.Changed] + r.Counts[verify.WrongKey] + r.Counts[verify.WrongTopic]
 	what := "the missing or wrong events, after the topics' existing records"
 	if n := wrong + r.Counts[verify.Missing]; n > verify.MostReplayed {
-		what = thousands(verify.MostReplayed) + " of the " + thousands(n) + " events that are missing or wrong, after the topics' existing records; then run verify again"
+		what = words.Thousands(verify.MostReplayed) + " of the " + words.Thousands(n) + " events that are missing or wrong, after the topics' existing records; then run verify again"
 	}
 	condition := ""
 	if wrong > 0 {

@@ -14,10 +14,10 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/cleanup"
 )
@@ -183,9 +183,9 @@ func cleanupOutcome(results []*retention.Result) string {
 	for _, r := range results {
 		rows, dropped, locked = rows+r.Deleted.Rows, dropped+len(r.Dropped), locked+r.Locked
 	}
-	text := health.Plural(rows, "row") + " deleted"
+	text := words.Plural(rows, "row") + " deleted"
 	if dropped > 0 {
-		text += fmt.Sprintf(", with %s", health.Plural(int64(dropped), "partition"))
+		text += fmt.Sprintf(", with %s", words.Plural(int64(dropped), "partition"))
 	}
 	if locked > 0 {
 		text += "; others are locked by another session and are left for the next cleanup"

@@ -12,10 +12,10 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/cleanup"
 )
@@ -96,7 +96,7 @@ func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 			}
 			covers := "its rows could not be counted"
 			if rows, err := scopeHold(ctx, s, id, h.Tenant); err == nil {
-				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
+				if covers = "it covers " + words.Plural(int64(rows), "row") + " now"; rows > mostHeld {
 					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
 				}
 				if rows == 0 {
@@ -129,7 +129,7 @@ func scopeHold(ctx context.Context, s *command.Session, id int64, tenant string)
 		}
 	}
 	if whole != nil {
-		s.Warn(fmt.Sprintf("hold %d applies to every tenant's rows in %s: no column or header identifies those of tenant %q", id, health.FirstNames(whole), tenant),
+		s.Warn(fmt.Sprintf("hold %d applies to every tenant's rows in %s: no column or header identifies those of tenant %q", id, words.FirstNames(whole), tenant),
 			problem.Do("check the tenant's spelling; a table needs a column tenant_id or tenant, or a header such as {name: tenant_id, value: <schema>}"))
 	}
 	return retention.CountHeld(ctx, s.Conn, tables, id, mostHeld+1)

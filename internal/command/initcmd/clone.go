@@ -9,9 +9,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -78,7 +78,7 @@ func logAbandoned(ctx context.Context, s *command.Session, reason string) (*chec
 	if err != nil || len(gaps) == 0 && q.Events == 0 {
 		return nil, command.OptionalStore(err)
 	}
-	given := fmt.Sprintf("%s in quarantine and %s", health.Plural(q.Events, "event"), health.Plural(int64(len(gaps)), "open gap"))
+	given := fmt.Sprintf("%s in quarantine and %s", words.Plural(q.Events, "event"), words.Plural(int64(len(gaps)), "open gap"))
 	if reason == "" {
 		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -142,7 +142,7 @@ func describeScan(expected map[string]bool, spans map[dedup.Partition]*dedup.Spa
 	for _, name := range slices.Sorted(maps.Keys(partitions)) {
 		extent := "not found"
 		if partitions[name] > 0 {
-			extent = health.Plural(partitions[name], "partition")
+			extent = words.Plural(partitions[name], "partition")
 		}
 		topics = append(topics, fmt.Sprintf("topic %s (%s)", name, extent))
 	}

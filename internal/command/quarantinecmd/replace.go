@@ -18,13 +18,13 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -62,7 +62,7 @@ func (r *Selected) Replace(ctx context.Context) error {
 		return err
 	case overtaken > 0 && len(r.sel.Numbers) == 0:
 		return &problem.Error{
-			Code: cli.Findings, Err: fmt.Errorf("nothing was replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
+			Code: cli.Findings, Err: fmt.Errorf("nothing was replaced, because for %s %w", words.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
 			Fix: problem.Do("name the events by their IDs, or select the others with --code; %s", checkpoint.ErrNewerInKafka.Remedy()),
 		}
 	}
@@ -217,7 +217,7 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 		return nil, cli.UsageError("the replacement is still not a valid event: "+cli.SingleSpaced(unfit[0].Error()), "also replace the invalid part with --to-topic, --key or --payload")
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		steps = append(steps, fmt.Sprintf("publish %s to topic %s, with the header walpost-replaced", health.Plural(topics[name], "replacement event"), name))
+		steps = append(steps, fmt.Sprintf("publish %s to topic %s, with the header walpost-replaced", words.Plural(topics[name], "replacement event"), name))
 	}
 	if f.joins && len(types) > 1 {
 		steps = append(steps, fmt.Sprintf("publish events of several aggregate types to that topic, such as %q: --aggregate-type selects one", slices.Sorted(maps.Keys(types))))

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -34,12 +35,12 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 	if err != nil {
 		return op, 0, err
 	}
-	op.Plan = []string{doing + " " + health.Plural(events, "event")}
+	op.Plan = []string{doing + " " + words.Plural(events, "event")}
 	if named := int64(len(slices.Compact(slices.Sorted(slices.Values(r.sel.Numbers))))); named > events && events > 0 {
 		op.Plan[0] += fmt.Sprintf(" of the %d requested: the other IDs do not match a currently refused event", named)
 	}
 	if behind > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("publish %s, in order", health.Plural(behind, "blocked event")))
+		op.Plan = append(op.Plan, fmt.Sprintf("publish %s, in order", words.Plural(behind, "blocked event")))
 	}
 	gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot) // they are only needed for a warning
 	if events > 0 && slices.ContainsFunc(gaps, health.PrecedesQuarantine) {
@@ -79,7 +80,7 @@ func (r *Selected) Retry(ctx context.Context) error {
 		left = overtaken
 	}
 	if left > 0 {
-		why := fmt.Errorf("%s not retried, because %w", health.Plural(left, "event"), checkpoint.ErrNewerInKafka)
+		why := fmt.Errorf("%s not retried, because %w", words.Plural(left, "event"), checkpoint.ErrNewerInKafka)
 		if left == refused {
 			return &problem.Error{Code: cli.Findings, Err: why, Fix: checkpoint.ErrNewerInKafka.Remedy()}
 		}
@@ -100,7 +101,7 @@ func (r *Selected) Retry(ctx context.Context) error {
 		if overtaken > 0 {
 			had = "may have been"
 		}
-		op.Plan = append(op.Plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may precede them in Kafka; a compacted topic then keeps the old one", health.Plural(late, "event"), had, checkpoint.LateHeader))
+		op.Plan = append(op.Plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may precede them in Kafka; a compacted topic then keeps the old one", words.Plural(late, "event"), had, checkpoint.LateHeader))
 		more, err := r.withoutPayload(ctx)
 		if err != nil {
 			return err
@@ -187,7 +188,7 @@ func (r *Selected) Discard(ctx context.Context) error {
 		return err
 	}
 	if large > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("delete the stored data of %s that exceeded the size limit: retry cannot undo this", health.Plural(large, "row")))
+		op.Plan = append(op.Plan, fmt.Sprintf("delete the stored data of %s that exceeded the size limit: retry cannot undo this", words.Plural(large, "row")))
 	}
 	if err := r.warnOfVersionGaps(ctx, events); err != nil {
 		return err
@@ -203,7 +204,7 @@ func (r *Selected) Discard(ctx context.Context) error {
 		if len(numbers) == 0 {
 			return "", r.nothingSelected(ctx)
 		}
-		outcome := fmt.Sprintf("%s discarded: %s; any blocked events follow", health.Plural(len(numbers), "event"), r.flags.Reason)
+		outcome := fmt.Sprintf("%s discarded: %s; any blocked events follow", words.Plural(len(numbers), "event"), r.flags.Reason)
 		if r.flags.Offline {
 			_, _, err = r.WithRelay(ctx, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}
@@ -224,14 +225,14 @@ func (r *Selected) betweenTries(ctx context.Context, done string, change func(ch
 	if r.flags.Offline {
 		wait = 0 // no relay runs that could end the try
 	} else {
-		_, _ = fmt.Fprintf(r.Stderr, "note: the relay is retrying %s; waiting up to %s for the attempt to finish\n", health.Plural(tried, "event"), wait)
+		_, _ = fmt.Fprintf(r.Stderr, "note: the relay is retrying %s; waiting up to %s for the attempt to finish\n", words.Plural(tried, "event"), wait)
 	}
 	tried, err = checkpoint.BetweenTries(ctx, r.Conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
 		numbers, err = change(db)
 		return err
 	})
 	if err == nil && tried > 0 {
-		err = beingTried(fmt.Sprintf("%s %s; ", health.Plural(len(numbers), "event"), done), tried)
+		err = beingTried(fmt.Sprintf("%s %s; ", words.Plural(len(numbers), "event"), done), tried)
 	}
 	return numbers, err
 }
@@ -239,7 +240,7 @@ func (r *Selected) betweenTries(ctx context.Context, done string, change func(ch
 // beingTried says why events cannot be changed now, and what ends that.
 func beingTried(before string, n int64) error {
 	return &problem.Error{
-		Code: cli.Findings, Err: fmt.Errorf("%sthe relay is retrying %s, which may still reach Kafka", before, health.Plural(n, "event")),
+		Code: cli.Findings, Err: fmt.Errorf("%sthe relay is retrying %s, which may still reach Kafka", before, words.Plural(n, "event")),
 		HintText: "run the command again with a longer --wait: a retry finishes when Kafka accepts or refuses the events, or after quarantine.topic_missing_after if the cluster responds. If no relay is running, start one to determine whether Kafka has them",
 	}
 }
@@ -295,31 +296,31 @@ func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 		}
 		if o.Waiting == 0 && o.Discarded > 0 {
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d discarded concurrently by another command", health.Plural(o.Published, "event"), o.Discarded),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d discarded concurrently by another command", words.Plural(o.Published, "event"), o.Discarded),
 				Fix: problem.Do("%q shows who discarded an event and why; %q publishes it anyway", walpost.QuarantineShow, walpost.RetryEvent),
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
 			why := stored.ParseQuarantineDetail(o.Detail).Latest
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", health.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause)),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", words.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause)),
 				Fix: why.Remedy().Then("the relay retries them automatically"),
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d blocked by an earlier event of their key", health.Plural(o.Published, "event"), o.Refused),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d blocked by an earlier event of their key", words.Plural(o.Published, "event"), o.Refused),
 				Fix: problem.Do("%q shows that event: they follow when it is published or discarded", walpost.QuarantineList),
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d refused again: %s", health.Plural(o.Published, "event"), o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d refused again: %s", words.Plural(o.Published, "event"), o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
 				Fix: problem.Do("%q shows each reason and the command that fixes it", walpost.Status),
 			}
 		}
 		p.Show("events", int64(len(numbers)-o.Waiting), int64(len(numbers)))
-		outcome = health.Plural(len(numbers), "event") + " published; any blocked events follow"
+		outcome = words.Plural(len(numbers), "event") + " published; any blocked events follow"
 		return int64(o.Waiting), nil
 	})
 	return outcome, err
@@ -350,7 +351,7 @@ func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, e
 			least, moved = left, time.Now()
 		}
 		if time.Since(moved) > r.flags.Wait {
-			return command.NotDone(fmt.Sprintf("%s still not retried after %s", health.Plural(left, "event"), r.flags.Wait), r.RelayStall(ctx), "if no relay is running, add --offline; ")
+			return command.NotDone(fmt.Sprintf("%s still not retried after %s", words.Plural(left, "event"), r.flags.Wait), r.RelayStall(ctx), "if no relay is running, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err

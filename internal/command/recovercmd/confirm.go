@@ -8,9 +8,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // confirm closes the selected gaps if all of them are backfilled but unproven. Otherwise it changes nothing.
@@ -45,6 +45,6 @@ func (r *recovering) confirm(ctx context.Context) error {
 				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("gap %d has changed, and was not confirmed", g.ID), Fix: problem.Do("run %q", walpost.Status)}
 			}
 		}
-		return health.Plural(int64(len(r.gaps)), "gap") + " confirmed and closed: " + r.flags.Confirm, nil
+		return words.Plural(int64(len(r.gaps)), "gap") + " confirmed and closed: " + r.flags.Confirm, nil
 	})
 }

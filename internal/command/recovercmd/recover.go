@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -145,7 +146,7 @@ func (r *recovering) run(ctx context.Context) (err error) {
 		return err
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
-		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine during the recovery", health.Plural(more, "event")), Fix: toQuarantine}
+		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine during the recovery", words.Plural(more, "event")), Fix: toQuarantine}
 	}
 	return nil
 }
@@ -345,7 +346,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 	if !r.Config.Messages() && r.Config.Postgres.MarkColumn == "" {
 		made += r.Textf("; events may still be missing: %q checks those whose rows are still in the table", walpost.VerifyNow)
 	}
-	return fmt.Sprintf("%s closed without publishing anything: %s%s", health.Plural(int64(len(r.gaps)), "gap"), r.flags.GiveUp, made), nil
+	return fmt.Sprintf("%s closed without publishing anything: %s%s", words.Plural(int64(len(r.gaps)), "gap"), r.flags.GiveUp, made), nil
 }
 
 func (r *recovering) do(ctx context.Context, _ string) (string, error) {
@@ -655,5 +656,5 @@ func (r *recovering) inQuarantine(ctx context.Context) string {
 	if events == 0 {
 		return ""
 	}
-	return r.Textf("; but the quarantine has %s, which may belong to the gap: %s", health.Plural(events, "event"), toQuarantine)
+	return r.Textf("; but the quarantine has %s, which may belong to the gap: %s", words.Plural(events, "event"), toQuarantine)
 }

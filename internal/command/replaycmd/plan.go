@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -286,7 +287,7 @@ func (r *replaying) steps() []string {
 	if len(where) > 10 {
 		where = append(where[:10], fmt.Sprintf("%d more topics", len(p.Topics)-10))
 	}
-	first := fmt.Sprintf("republish %s (%s)", health.Plural(p.Events, "event"), health.Size(&p.Bytes))
+	first := fmt.Sprintf("republish %s (%s)", words.Plural(p.Events, "event"), words.Size(&p.Bytes))
 	if len(where) > 0 {
 		first += " to " + strings.Join(where, ", ")
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // The publishing of a replay, with progress that is saved for --resume.
@@ -86,7 +86,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 	}
 	if err == nil {
-		outcome := fmt.Sprintf("%s republished; the walpost-replay header is %s", health.Plural(state.Events, "event"), name)
+		outcome := fmt.Sprintf("%s republished; the walpost-replay header is %s", words.Plural(state.Events, "event"), name)
 		if n := r.plan.Newer; n != nil {
 			outcome += fmt.Sprintf("; %s were skipped: %s", n, r.plan.later())
 		}

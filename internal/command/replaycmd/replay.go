@@ -14,13 +14,13 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -185,7 +185,7 @@ func (r *replaying) unreadError() error {
 		return nil
 	}
 	return &problem.Error{
-		Code: cli.Findings, Err: errors.New("the replay does not include " + health.FirstNames(r.plan.Unread)),
+		Code: cli.Findings, Err: errors.New("the replay does not include " + words.FirstNames(r.plan.Unread)),
 		HintText: "if you need those events, fix the tables, and select the events in a new replay",
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/slot"
@@ -31,7 +31,7 @@ func (r *slotRun) drainCursor(ctx context.Context, wait time.Duration, plan bool
 	if plan {
 		return r.PrintSteps(op.Plan)
 	}
-	began := health.Stamp(time.Now())
+	began := words.Stamp(time.Now())
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) {
 			if _, done, err := r.awaitReader(ctx, r.info.Name, wait); err != nil {
@@ -82,7 +82,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 	}
 	op := command.Operation{Reason: r.flags.Reason, GivesUp: rows > 0, Plan: append([]string{fmt.Sprintf("drop cursor %q", name)}, leaving(int(q.Events))...)}
 	if rows > 0 {
-		given := health.Plural(rows, "event") + " of " + cursor.Outbox
+		given := words.Plural(rows, "event") + " of " + cursor.Outbox
 		if err := r.refuse(given); err != nil {
 			return err
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -34,7 +34,7 @@ func (r *slotRun) drain(ctx context.Context, wait time.Duration, plan bool) erro
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
-	op := command.Operation{Plan: []string{fmt.Sprintf("publish every event up to %s, the current end of the WAL; the slot is %s behind", r.info.CurrentLSN, health.Size(r.info.LagBytes))}}
+	op := command.Operation{Plan: []string{fmt.Sprintf("publish every event up to %s, the current end of the WAL; the slot is %s behind", r.info.CurrentLSN, words.Size(r.info.LagBytes))}}
 	if !r.info.Active {
 		op.Plan = append(op.Plan, "run a relay in this process, unless another relay acquires the slot first")
 	}
@@ -43,7 +43,7 @@ func (r *slotRun) drain(ctx context.Context, wait time.Duration, plan bool) erro
 		return err
 	}
 	if q.Events > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("do not wait for %s in quarantine", health.Plural(q.Events, "event")))
+		op.Plan = append(op.Plan, fmt.Sprintf("do not wait for %s in quarantine", words.Plural(q.Events, "event")))
 	}
 	if plan {
 		return r.PrintSteps(op.Plan)
@@ -69,7 +69,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 	if err != nil {
 		return "", err
 	}
-	p := cli.NewProgress(r.Stderr, func(n int64) string { return health.Size(&n) })
+	p := cli.NewProgress(r.Stderr, func(n int64) string { return words.Size(&n) })
 	defer p.End()
 	for asked := time.Now(); ; {
 		info, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
@@ -173,7 +173,7 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	}
 	if q.Events > 0 {
 		return r.Textf("everything up to %s is published, except for %s in quarantine: see %q",
-			end, health.Plural(q.Events, "event"), walpost.QuarantineList), nil
+			end, words.Plural(q.Events, "event"), walpost.QuarantineList), nil
 	}
 	return "everything up to " + end + " is published", nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -87,7 +88,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	op := command.Operation{Reason: "guard.on_critical is release", Plan: []string{
 		fmt.Sprintf("record a gap, so that events committed between %s and %s are backfilled from the table", plan.From, plan.To),
-		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which releases up to " + health.Size(r.info.RetainedBytes) + " of WAL",
+		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which releases up to " + words.Size(r.info.RetainedBytes) + " of WAL",
 	}}
 	// A relay that begins to stop does not interrupt its release.
 	return r.Operate(context.WithoutCancel(ctx), op, func(ctx context.Context, _ string) (string, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -193,7 +194,7 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		}
 	}
 	if lag := int64(r.to - r.from); r.to > r.from && lag > muchWAL {
-		r.Note(fmt.Sprintf("counting the events in %s of WAL, for %s at most", health.Size(&lag), r.flags.Wait))
+		r.Note(fmt.Sprintf("counting the events in %s of WAL, for %s at most", words.Size(&lag), r.flags.Wait))
 	}
 	changes, counted, err := r.peek(ctx, r.from)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -59,7 +59,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 func (r *slotRun) waiting(ctx context.Context) string {
 	switch {
 	case r.events > 0:
-		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
+		return fmt.Sprintf("%s committed between %s and %s (%s)", words.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
 	case r.counted:
 		return ""
 	}
@@ -143,7 +143,7 @@ func (r *slotRun) quarantined(ctx context.Context, publish *problem.Remedy) (eve
 		return events, nil
 	}
 	return events, &problem.Error{
-		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
+		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, words.Plural(int64(events), "event")),
 		Fix: publish.Or("or leave them to the next slot of these tables with --leave-gap"),
 	}
 }
@@ -153,7 +153,7 @@ func leaving(events int) []string {
 	if events == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("leave %s in quarantine, until %q creates a slot for these tables again", health.Plural(int64(events), "event"), walpost.Init)}
+	return []string{fmt.Sprintf("leave %s in quarantine, until %q creates a slot for these tables again", words.Plural(int64(events), "event"), walpost.Init)}
 }
 
 // Drop drops the slot. It refuses while events are unpublished or quarantined, unless the options say what becomes of them.
@@ -220,7 +220,7 @@ func (r *slotRun) warnOfPatroni(ctx context.Context) {
 }
 
 func (r *slotRun) dropping() string {
-	return fmt.Sprintf("drop slot %q, which retains %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
+	return fmt.Sprintf("drop slot %q, which retains %s of WAL", r.info.Name, words.Size(r.info.RetainedBytes))
 }
 
 // dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
@@ -307,7 +307,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if lacking > 0 {
-		return fmt.Sprintf("at least %d of %s would be lost permanently: no table has their rows", lacking, health.Plural(r.events, "event")), nil
+		return fmt.Sprintf("at least %d of %s would be lost permanently: no table has their rows", lacking, words.Plural(r.events, "event")), nil
 	}
 	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.Conn, r.info.Name)
 	if gone != "" {
@@ -361,7 +361,7 @@ func (r *slotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
 func (r *slotRun) skip(ctx context.Context, op command.Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("skip %s that %s has published", health.Plural(r.sentByOther, "event"), r.next))
+		op.Plan = append(op.Plan, fmt.Sprintf("skip %s that %s has published", words.Plural(r.sentByOther, "event"), r.next))
 	}
 	// "walpost init" makes no tables for a note before this slot is gone.
 	first := r.bare && r.noPublication && !r.flags.Gap

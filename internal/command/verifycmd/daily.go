@@ -14,10 +14,10 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // "walpost verify --daily" compares whole days, and keeps the results in a file.
@@ -125,7 +125,7 @@ func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Opt
 	days := first.Format(time.DateOnly) + " to " + end.Add(-oneDay).Format(time.DateOnly)
 	if open > 0 {
 		return &problem.Error{
-			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, health.Plural(int64(open), "day")),
+			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, words.Plural(int64(open), "day")),
 			Fix: problem.Do("%s, and run this again; if they cannot be fixed, start after that day with --from", mend),
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -85,7 +86,7 @@ func TestHistory(t *testing.T) {
 	if len(changes) != mostEntries || s.At.Sub(samples[0].at).Round(time.Minute) != time.Hour {
 		t.Errorf("%d changes, samples since %s", len(changes), s.At.Sub(samples[0].at))
 	}
-	c := newChart("", samples, s.At, func(s sample) float64 { return s.published }, 1, health.Rate)
+	c := newChart("", samples, s.At, func(s sample) float64 { return s.published }, 1, words.Rate)
 	if c.Now != "20 events/s" || c.Peak != c.Now || c.Window != "60 min ago" || strings.Contains(c.Line, "NaN") {
 		t.Errorf("now %s, peak %s, from %s", c.Now, c.Peak, c.Window)
 	}
@@ -119,15 +120,15 @@ func TestGapsAreUnknownWithoutPostgres(t *testing.T) {
 
 func TestStandbyHasNoRate(t *testing.T) {
 	t.Parallel()
-	for streaming, want := range map[bool]string{true: health.Rate(0), false: "no data"} {
+	for streaming, want := range map[bool]string{true: words.Rate(0), false: "no data"} {
 		var h history
 		s := admin.Status{At: time.Now()}
 		s.Slot.Streaming = streaming
 		h.record(&s)
 		s.At = s.At.Add(sampleInterval)
 		h.record(&s)
-		c := newChart("", h.samples, s.At, func(s sample) float64 { return s.published }, 1, health.Rate)
-		if c.Now != want || (c.Peak == health.Rate(0)) != streaming {
+		c := newChart("", h.samples, s.At, func(s sample) float64 { return s.published }, 1, words.Rate)
+		if c.Now != want || (c.Peak == words.Rate(0)) != streaming {
 			t.Errorf("streaming %t: %+v", streaming, c)
 		}
 	}

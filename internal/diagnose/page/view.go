@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -55,11 +56,11 @@ func (p *Page) newView(f *health.Facts) *view {
 	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
 		last := samples[len(samples)-1]
 		if !math.IsNaN(last.published) {
-			v.Received, v.Published = health.Rate(last.received), health.Rate(last.published)
+			v.Received, v.Published = words.Rate(last.received), words.Rate(last.published)
 		}
 	}
 	v.Charts = []chart{
-		newChart("Throughput", samples, v.At, func(s sample) float64 { return s.published }, 1, health.Rate),
+		newChart("Throughput", samples, v.At, func(s sample) float64 { return s.published }, 1, words.Rate),
 		newChart("Lag", samples, v.At, func(s sample) float64 { return s.lag }, 1, lagText),
 	}
 	if q := f.Quarantine; q != nil && q.Events > 0 {
@@ -96,19 +97,19 @@ func lagText(seconds float64) string {
 	case seconds < 60:
 		return fmt.Sprintf("%.1f s", seconds)
 	}
-	return health.Age(time.Duration(seconds) * time.Second)
+	return words.Age(time.Duration(seconds) * time.Second)
 }
 
 func retainedOf(f *health.Facts) retained {
 	if f.Slot == nil || f.Slot.RetainedBytes == nil {
 		return retained{Size: "none"}
 	}
-	r := retained{Size: health.Size(f.Slot.RetainedBytes), Severity: health.Pass}
+	r := retained{Size: words.Size(f.Slot.RetainedBytes), Severity: health.Pass}
 	switch f.WAL.Limit {
 	case "":
 		return r
 	case "slot":
-		r.Limit = "max_slot_wal_keep_size is " + health.Size(f.Slot.LimitBytes)
+		r.Limit = "max_slot_wal_keep_size is " + words.Size(f.Slot.LimitBytes)
 	default:
 		r.Limit = "the limit is guard.wal_budget"
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -90,7 +91,7 @@ func (s *Status) Live() *health.Instance {
 	}
 	if p := s.Poison; p != nil {
 		live.Poison = &health.PoisonEvent{
-			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: health.OrUnknown(orEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
+			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: words.OrUnknown(orEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
 		}
 	}
 	for _, g := range s.Gaps {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/kafka/placement"
@@ -72,7 +73,7 @@ func CheckKafka(f CheckKafkaFacts) CheckReport {
 	case f.Err != nil:
 		cluster.problem(Fail, f.Err)
 	default:
-		cluster.pass("cluster %q advertises %s and supports idempotent producers", c.connected[0].ClusterID, Plural(c.advertised, "broker"))
+		cluster.pass("cluster %q advertises %s and supports idempotent producers", c.connected[0].ClusterID, words.Plural(c.advertised, "broker"))
 		c.optionalACL("transactional_id_acl", f.Cluster.TransactionalID, "Write", "transactional ID "+f.TransactionalID, "--transactional-id",
 			"a crash duplicates the events in flight")
 		c.optionalACL("group_acl", f.Cluster.Group, "Read", "group "+f.Group, "--group", "the relay of a database clone can take over the topics")
@@ -156,7 +157,7 @@ func (c *kafkaCheck) optionalACL(code string, access kafkafacts.Access, operatio
 	case len(access.Denied) > 0:
 		item.add(Warn, fmt.Sprintf("%s on %s is denied%s, so %s", operation, resource, deniedOn(access), consequence), fix)
 	default:
-		item.pass("%s on %s is allowed by %s", operation, resource, Plural(access.Allowed, "broker"))
+		item.pass("%s on %s is allowed by %s", operation, resource, words.Plural(access.Allowed, "broker"))
 	}
 }
 
@@ -186,9 +187,9 @@ func (c *kafkaCheck) topics() {
 	case len(c.Topics) == 0:
 		item.add(Warn, "no topic was checked: no outbox row names one, and no visible topic matches the routing", "create the topics or insert an event, and run the check again")
 	case c.Matched:
-		item.pass("no outbox row names a topic; checked %s matching the routing", Plural(len(c.Topics), "existing topic"))
+		item.pass("no outbox row names a topic; checked %s matching the routing", words.Plural(len(c.Topics), "existing topic"))
 	default:
-		item.pass("the routing leads to %s", Plural(len(c.Topics), "topic"))
+		item.pass("the routing leads to %s", words.Plural(len(c.Topics), "topic"))
 	}
 	for _, t := range c.Topics {
 		failures := c.Count(Fail)
@@ -220,7 +221,7 @@ func (c *kafkaCheck) partitioner(topic string) {
 	case sample.Moving() > 0:
 		item.problem(Warn, sample.Mismatch())
 	case sample.Keys > 0:
-		item.pass("the newest records match %s (%s sampled)", sample.Configured, Plural(sample.Keys, "key"))
+		item.pass("the newest records match %s (%s sampled)", sample.Configured, words.Plural(sample.Keys, "key"))
 	}
 }
 
@@ -251,7 +252,7 @@ func (c *kafkaCheck) topicACL(t kafkafacts.Topic, failure Severity) {
 	}
 	all := operations()
 	if needs = slices.DeleteFunc(needs, func(n need) bool { return len(n.access.Denied) == 0 }); len(needs) == 0 {
-		item.pass("%s allowed by %s", strings.Join(all, ", "), Plural(t.Write.Allowed, "broker"))
+		item.pass("%s allowed by %s", strings.Join(all, ", "), words.Plural(t.Write.Allowed, "broker"))
 		return
 	}
 	worst := needs[0]
@@ -271,7 +272,7 @@ func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic, failure Se
 	}
 	switch {
 	case c.Create && c.ReplicationFactor > c.advertised:
-		item.by("").add(Fail, fmt.Sprintf("the topic does not exist, and replication factor %d exceeds the cluster's %s", c.ReplicationFactor, Plural(c.advertised, "broker")),
+		item.by("").add(Fail, fmt.Sprintf("the topic does not exist, and replication factor %d exceeds the cluster's %s", c.ReplicationFactor, words.Plural(c.advertised, "broker")),
 			"set topics.replication_factor to "+strconv.Itoa(c.advertised))
 	case c.Create:
 		item.pass("the topic does not exist yet; topics.create is set")
@@ -289,7 +290,7 @@ func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure S
 	name := shell.Quote(t.Name)
 	describe := c.tool("kafka-topics") + " --describe --topic " + name
 	alter := c.tool("kafka-configs") + " --alter --entity-type topics --entity-name " + name + " --add-config "
-	seen := fmt.Sprintf("%s, replication factor %d", Plural(t.Partitions, "partition"), t.Replicas)
+	seen := fmt.Sprintf("%s, replication factor %d", words.Plural(t.Partitions, "partition"), t.Replicas)
 	minInSync, _ := strconv.Atoi(t.Configs["min.insync.replicas"])
 	retention, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64)
 	if minInSync > 0 {

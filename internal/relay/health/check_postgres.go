@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 // CheckOutcome is the result of a check that init or the relay makes, too. The zero value means that it did not run.
@@ -160,7 +161,7 @@ func (f *CheckPostgresFacts) checkRouting(item checkItem) {
 
 func (f *CheckPostgresFacts) checkOutbox(w *checkWriter) {
 	if !f.Messages {
-		names := FirstNames(f.TableNames)
+		names := words.FirstNames(f.TableNames)
 		if item := w.item("table", "").by(checkTableOwner); item.outcome(f.Tables) {
 			item.pass("found %s", names)
 		}

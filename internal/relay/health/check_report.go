@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 // CheckLine is one line of "walpost check". Code and Subject identify it, whatever its severity.
@@ -125,7 +126,7 @@ func (i checkItem) certificate(chain []*x509.Certificate, now time.Time, renew s
 	case left < 0:
 		i.add(Warn, fmt.Sprintf("certificate %q expired at %s", name, end), renew)
 	case left < certificateNotice:
-		i.add(Warn, fmt.Sprintf("certificate %q expires in %s, at %s", name, Plural(int(left.Hours()/24), "day"), end), renew)
+		i.add(Warn, fmt.Sprintf("certificate %q expires in %s, at %s", name, words.Plural(int(left.Hours()/24), "day"), end), renew)
 	default:
 		i.pass("certificate %q is valid until %s", name, end)
 	}

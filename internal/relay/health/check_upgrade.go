@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 // CheckUpgradeFacts is what the check before an upgrade knows about the running relay. The zero value excuses no fault.
@@ -26,7 +27,7 @@ func (u CheckUpgradeFacts) excuses(topic, fault string) bool {
 func (u CheckUpgradeFacts) reportInUse(item checkItem, failed []string) {
 	failed = slices.DeleteFunc(failed, func(topic string) bool { return !slices.Contains(u.InUse, topic) })
 	if len(failed) > 0 {
-		item.advise(Fail, "the relay has used "+FirstNames(failed)+", and the new configuration can still route events there",
+		item.advise(Fail, "the relay has used "+words.FirstNames(failed)+", and the new configuration can still route events there",
 			problem.Do("fix the failures above").Or("To retire a topic, delete it in Kafka and run %q", walpost.ForgetTopic.With(failed[0])))
 	}
 }

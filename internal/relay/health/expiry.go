@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -69,7 +70,7 @@ func (f *Facts) AddLossyTopics(lossy []string, keptEvents func(topic string) boo
 			if code == TopicLossy { // ending an intended compaction would expire the last value of every key
 				hint = problem.Do(accept).Else("otherwise %s", correct)
 			}
-			return finding(code, rule.text+" in "+Plural(len(topics), "topic")+": "+FirstNames(topics), hint)
+			return finding(code, rule.text+" in "+words.Plural(len(topics), "topic")+": "+words.FirstNames(topics), hint)
 		}
 		if topics := switched[true]; topics != nil {
 			f.Found = append(f.Found, report(rule.code, topics))

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
@@ -205,9 +206,9 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 func routingChanged(changes []checkpoint.RoutingChange) Finding {
 	var texts []string
 	for _, c := range changes {
-		texts = append(texts, c.Text+" at "+Stamp(c.At))
+		texts = append(texts, c.Text+" at "+words.Stamp(c.At))
 	}
-	found := finding(RoutingChanged, "the routing has changed, so consumers may have missed events or read them out of order: "+FirstNames(texts),
+	found := finding(RoutingChanged, "the routing has changed, so consumers may have missed events or read them out of order: "+words.FirstNames(texts),
 		problem.Do("revert the change if it is unintended, check the consumers, and run %q", walpost.Acknowledge).
 			Then("%q lists events in the wrong topic", walpost.Verify))
 	found.Cause, found.Since = found.Cause+" ("+changes[len(changes)-1].Text+")", changes[0].At

@@ -1,6 +1,10 @@
 package health
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/walpost/walpost/internal/base/words"
+)
 
 // SnapshotState is the state of the initial snapshot. It is empty if none is due.
 type SnapshotState string
@@ -19,7 +23,7 @@ type SnapshotProgress struct {
 
 // String returns the rows, and their share of the total if that is known.
 func (p SnapshotProgress) String() string {
-	rows := Plural(int64(p.Rows), "row")
+	rows := words.Plural(int64(p.Rows), "row")
 	if p.Total == 0 {
 		return rows
 	}

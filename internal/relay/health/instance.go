@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -152,7 +153,7 @@ func (l *Instance) Unready() *Finding {
 	case hold.Topic != "":
 		f = finding(reason, eventsWait(detail), l.Hint)
 	default:
-		f = finding(reason, notPublishing(OrUnknown(detail)), l.Hint)
+		f = finding(reason, notPublishing(words.OrUnknown(detail)), l.Hint)
 	}
 	switch {
 	case l.State == string(Stopped), f.Code == DSNChanged:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -39,7 +40,7 @@ func InstanceOf(s *Snapshot) *Instance {
 	}
 	if p := s.Poison; p != nil {
 		i.Poison = &PoisonEvent{
-			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN.String(), Topic: OrUnknown(p.Topic), Reason: p.Reason, Since: p.Since.UTC(),
+			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN.String(), Topic: words.OrUnknown(p.Topic), Reason: p.Reason, Since: p.Since.UTC(),
 		}
 	}
 	for _, g := range s.Gaps {

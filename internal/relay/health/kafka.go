@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
@@ -80,7 +81,7 @@ func (f *Facts) otherKafka() *Finding {
 // DeletedTopics reports topics that had records. They have no gap until they exist again: nothing could fill it.
 func DeletedTopics(topics []string) (list []Finding) {
 	if len(topics) > mostTopics {
-		text := fmt.Sprintf("%d topics had records and were deleted, or walpost's principal no longer has ACLs for them: %s", len(topics), FirstNames(topics))
+		text := fmt.Sprintf("%d topics had records and were deleted, or walpost's principal no longer has ACLs for them: %s", len(topics), words.FirstNames(topics))
 		return []Finding{finding(TopicDeleted, text, retention.DeletedTopicHint(""))}
 	}
 	for _, topic := range topics {

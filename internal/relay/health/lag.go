@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -41,11 +42,11 @@ func (f *Facts) bottleneck() *Finding {
 		found = finding(LagKafka, quota.Detail, quota.Hint)
 		found.Cause = KafkaThrottled.Kind().Cause
 	case r.BufferLimited:
-		found = finding(LagBuffer, fmt.Sprintf("the relay can send only relay.in_flight_bytes (%s) per round trip to Kafka, which takes %s", Size(&r.LimitBytes), trip),
+		found = finding(LagBuffer, fmt.Sprintf("the relay can send only relay.in_flight_bytes (%s) per round trip to Kafka, which takes %s", words.Size(&r.LimitBytes), trip),
 			"raise relay.in_flight_bytes, and the relay's memory limit with it")
 		found.Cause += fmt.Sprintf(" at a round-trip time of %s", trip)
 	case r.InFlight > 0 && (r.RoundTrip >= slowAck || 2*r.InFlightBytes > r.LimitBytes || len(r.Holds) > 0 || r.At.Sub(r.LastAck) > stuck):
-		found = finding(LagKafka, fmt.Sprintf("Kafka has yet to acknowledge %s; recent round trips took %s", Plural(r.InFlight, "event"), trip),
+		found = finding(LagKafka, fmt.Sprintf("Kafka has yet to acknowledge %s; recent round trips took %s", words.Plural(r.InFlight, "event"), trip),
 			"check the load of the brokers and the network to them")
 	case 2*f.Sender.Blocked > f.Sender.Samples:
 		found = finding(LagRelay, "PostgreSQL is waiting for the relay to read the stream, and Kafka keeps up", "check the relay's CPU limit and the network to PostgreSQL")
@@ -64,7 +65,7 @@ func (f *Facts) decoding() *Finding {
 	if f.Slot == nil || f.Slot.LagBytes == nil || *f.Slot.LagBytes < Backlog || 2*(s.Blocked+s.Idle) > s.Samples {
 		return nil
 	}
-	size := Size(f.Slot.LagBytes)
+	size := words.Size(f.Slot.LagBytes)
 	found := finding(LagPostgres, "PostgreSQL has "+size+" of WAL left to decode, which includes the changes of all other tables",
 		"wait for decoding to catch up; if the lag keeps growing, slow down bulk writes on this server")
 	if found.Cause = "PostgreSQL is decoding " + size + " of WAL"; s.Spills {

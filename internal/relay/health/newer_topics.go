@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 // NotCompared says which topics the list of Kafka-only events does not cover, or returns "". The list is sorted by topic.
@@ -19,5 +20,5 @@ func NotCompared(list []checkpoint.KafkaOnly) string {
 	if topics == nil {
 		return ""
 	}
-	return "these topics match the routing but were not compared, because they have records of unknown producers or could not be read: " + FirstNames(slices.Compact(topics))
+	return "these topics match the routing but were not compared, because they have records of unknown producers or could not be read: " + words.FirstNames(slices.Compact(topics))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -109,9 +110,9 @@ func UnseenStandbys(slot string, followers []string, listed int) *Finding {
 	if len(followers) <= listed {
 		return nil
 	}
-	unseen := Plural(len(followers)-listed, "standby")
+	unseen := words.Plural(len(followers)-listed, "standby")
 	found := finding(StandbyUnseen,
-		fmt.Sprintf("cannot check slot %q on %s that the DSN does not list, so a failover may lose the slot; the primary replicates to %s", slot, unseen, FirstNames(followers)),
+		fmt.Sprintf("cannot check slot %q on %s that the DSN does not list, so a failover may lose the slot; the primary replicates to %s", slot, unseen, words.FirstNames(followers)),
 		problem.Do("run %q with every server's own address in --dsn, or check on each standby that pg_replication_slots has the slot and "+
 			"that it is not temporary", walpost.Status))
 	found.Cause = "the slot cannot be checked on " + unseen

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
@@ -94,7 +95,7 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 			hint = problem.Describe("the topic's limit has been raised: run %q", retryCommand(r))
 		}
 		if group.Topics != nil {
-			where = fmt.Sprintf(" for %d topics (%s)", group.TopicCount, firstOf(group.Topics, group.TopicCount))
+			where = fmt.Sprintf(" for %d topics (%s)", group.TopicCount, words.FirstOf(group.Topics, group.TopicCount))
 			cause = fmt.Sprintf("%d topics refuse them (%s)", group.TopicCount, r.Reason)
 			hint = hint.Prefix("for topic %s: ", r.Topic)
 			if r.Reason == sink.TopicMissing {
@@ -106,10 +107,10 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap, 
 		if gapFirst && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
 			hint = problem.Do(GapFirst).Then("Then: %s", hint)
 		}
-		f := finding(Quarantined, fmt.Sprintf("%s%s quarantined since %s: %s", Plural(r.Events, "event"), where, r.Oldest.UTC().Format(time.RFC3339), why),
+		f := finding(Quarantined, fmt.Sprintf("%s%s quarantined since %s: %s", words.Plural(r.Events, "event"), where, r.Oldest.UTC().Format(time.RFC3339), why),
 			hint.Then("Next retry: %s", NextTry(r.Reason, r.RetryAt, r.WholeTopic)))
 		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
-		f.Cause = Plural(r.Events, "event") + " quarantined: " + cause
+		f.Cause = words.Plural(r.Events, "event") + " quarantined: " + cause
 		if fits && !gapFirst && group.Topics == nil {
 			f.run(retryCommand(r))
 		} else if !gapFirst || r.WholeTopic {

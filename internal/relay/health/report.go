@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -145,7 +146,7 @@ func (f *Facts) since(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return " since " + Stamp(t) + " (" + Age(f.At.Sub(t)) + ")"
+	return " since " + words.Stamp(t) + " (" + words.Age(f.At.Sub(t)) + ")"
 }
 
 // flow describes a healthy relay.
@@ -153,17 +154,17 @@ func (f *Facts) flow() string {
 	r := f.Relay
 	switch {
 	case !f.besideActive():
-		return "instance " + OrUnknown(f.InstanceName(f.ActiveInstance())) + " is active"
+		return "instance " + words.OrUnknown(f.InstanceName(f.ActiveInstance())) + " is active"
 	case r.State == string(CatchingUp) && r.LagSeconds != nil:
-		return fmt.Sprintf("catching up at %s, lag %s", Rate(r.PublishedSec), Age(seconds(*r.LagSeconds)))
+		return fmt.Sprintf("catching up at %s, lag %s", words.Rate(r.PublishedSec), words.Age(seconds(*r.LagSeconds)))
 	case r.State == string(CatchingUp):
-		return "catching up at " + Rate(r.PublishedSec)
+		return "catching up at " + words.Rate(r.PublishedSec)
 	case f.bottleneck() != nil:
-		return Rate(r.PublishedSec) + ", lag " + Age(seconds(*r.LagSeconds))
+		return words.Rate(r.PublishedSec) + ", lag " + words.Age(seconds(*r.LagSeconds))
 	case r.PublishedSec == 0 && r.InFlight == 0:
 		return "idle, no events are waiting"
 	}
-	return "up to date, " + Rate(r.PublishedSec)
+	return "up to date, " + words.Rate(r.PublishedSec)
 }
 
 // missing says whether events may be lost.
@@ -191,7 +192,7 @@ func (f *Facts) missing() string {
 		parts = append(parts, "events written until the publication is fixed; recoverable while their rows are in the outbox")
 	}
 	if n := len(f.DeletedTopics); n > 0 {
-		parts = append(parts, "the records of "+Plural(int64(n), "deleted topic"))
+		parts = append(parts, "the records of "+words.Plural(int64(n), "deleted topic"))
 	}
 	if list(f.Found).has(TopicCompacted, TopicRetention) {
 		parts = append(parts, "possibly events that Kafka's compaction or retention has deleted")
@@ -200,7 +201,7 @@ func (f *Facts) missing() string {
 		parts = append(parts, "possibly rows from before the first start")
 	}
 	if n := f.KafkaOnly.Events; n > 0 {
-		parts = append(parts, Plural(n, "published event")+" from the database")
+		parts = append(parts, words.Plural(n, "published event")+" from the database")
 	}
 	switch {
 	case len(parts) > 0:
@@ -208,7 +209,7 @@ func (f *Facts) missing() string {
 	case f.Unknown(OfGaps), f.GapsDenied != nil, f.NoTables:
 		return "unknown"
 	case f.Quarantine != nil && f.Quarantine.Events > 0:
-		return "none detected; the quarantine contains " + Plural(f.Quarantine.Events, "event")
+		return "none detected; the quarantine contains " + words.Plural(f.Quarantine.Events, "event")
 	}
 	return "none detected"
 }
@@ -217,18 +218,18 @@ func (f *Facts) missing() string {
 func (f *Facts) GapExtent(g checkpoint.Gap) string {
 	text := "an unknown number of events"
 	if problem := stored.ParseGapProblem(g.Problem); g.Unproven() {
-		text = "backfill complete (" + Plural(problem.Summary.Events, "event") + " published)"
+		text = "backfill complete (" + words.Plural(problem.Summary.Events, "event") + " published)"
 	} else if problem.Backfilled {
 		text = "possibly events that the backfill could not find"
 	} else if e, counted := f.Exposed[g.ID]; counted {
-		if text = "up to " + Plural(e.Rows, "event"); !e.First.IsZero() {
-			text += " written from " + Stamp(e.First) + " to " + Stamp(e.Last)
+		if text = "up to " + words.Plural(e.Rows, "event"); !e.First.IsZero() {
+			text += " written from " + words.Stamp(e.First) + " to " + words.Stamp(e.Last)
 		} else if e.Rows == 0 {
 			text = "no rows in the outbox"
 		}
 	}
 	if !g.NotedAt.IsZero() {
-		text += ", detected " + Stamp(g.NotedAt)
+		text += ", detected " + words.Stamp(g.NotedAt)
 	}
 	return text
 }
@@ -267,7 +268,7 @@ func (f *Facts) postgresState(found []Finding) PartState {
 
 func (f *Facts) relayState() PartState {
 	if r := f.Relay; r != nil {
-		s := PartState{Relay, Pass, r.State, "since " + Stamp(r.Since)}
+		s := PartState{Relay, Pass, r.State, "since " + words.Stamp(r.Since)}
 		if r.Instance != "" {
 			s.Detail += ", instance " + r.Instance
 		}
@@ -296,7 +297,7 @@ func (f *Facts) relayState() PartState {
 	case f.waiter() != nil:
 		return PartState{Relay, Fail, "waiting", "instance " + f.waiter().ID + " is " + f.waiter().activity() + "; " + unasked}
 	case len(f.Instances) > 0:
-		return PartState{Relay, Fail, "not streaming", Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
+		return PartState{Relay, Fail, "not streaming", words.Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
 	case f.SlotErr != nil && f.HadSlot: // a relay may not have announced its wait yet
 		return PartState{Relay, Fail, "not streaming", unasked}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
@@ -45,7 +46,7 @@ func (CursorSource) inactive(_ *Facts, relayHint *problem.Remedy) (text string, 
 func (CursorSource) runCommand() walpost.Command { return walpost.RunPoll }
 
 func (CursorSource) late(f *Facts) (text string, hint *problem.Remedy) {
-	return "events are waiting, the oldest since " + Stamp(f.WaitingSince), problem.Do("check the relay that has the lease, %s: %s", f.Owner.Name(), askThere)
+	return "events are waiting, the oldest since " + words.Stamp(f.WaitingSince), problem.Do("check the relay that has the lease, %s: %s", f.Owner.Name(), askThere)
 }
 
 func (CursorSource) olderRows() (noun string, hint *problem.Remedy) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
@@ -61,7 +62,7 @@ func (f *Facts) slotFault() Finding {
 	found := FindingOf(sourceCode(f.SlotErr), f.SlotErr)
 	if d := f.Dropped; d != nil {
 		found.Cause, found.Since, found.Part = "an operator dropped the slot", d.At, Relay
-		found.Text = fmt.Sprintf("slot %q was dropped at %s by %s", f.Name, Stamp(d.At), d.Operator)
+		found.Text = fmt.Sprintf("slot %q was dropped at %s by %s", f.Name, words.Stamp(d.At), d.Operator)
 		if d.Reason != "" {
 			because := fmt.Sprintf(" with the reason %q", d.Reason)
 			found.Cause, found.Text = found.Cause+because, found.Text+because
@@ -160,7 +161,7 @@ func (SlotSource) late(f *Facts) (text string, hint *problem.Remedy) {
 	if pid := f.Slot.ActivePID; pid != nil {
 		hint = hint.Or("If that relay has exited, %s", slot.SilentSenderHint(*pid))
 	}
-	return fmt.Sprintf("events of slot %q are waiting: only those committed before %s are known to be published", f.Name, Stamp(f.WaitingSince)), hint
+	return fmt.Sprintf("events of slot %q are waiting: only those committed before %s are known to be published", f.Name, words.Stamp(f.WaitingSince)), hint
 }
 
 func (SlotSource) olderRows() (noun string, hint *problem.Remedy) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 )
 
 func (s *Snapshot) reachesPostgres() bool { return s.SlotErr == nil && s.At.Sub(s.SlotAt) < Silence }
@@ -53,7 +54,7 @@ func (s *Snapshot) standbyFault() *Finding {
 
 // CannotTakeOver restates the fault of an instance that has nothing to publish.
 func CannotTakeOver(fault Finding, detail string) Finding {
-	found := finding(StandbyRelay, "this standby instance cannot take over: "+OrUnknown(detail), fault.Hint)
+	found := finding(StandbyRelay, "this standby instance cannot take over: "+words.OrUnknown(detail), fault.Hint)
 	found.Cause += " (" + fault.Cause + ")"
 	found.Since = fault.Since
 	found.Role, found.Origin = fault.Role, RelayOnly

@@ -6,42 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
-
-// Stamp is a time in UTC.
-func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-
-// Age is a duration in its two largest units.
-func Age(d time.Duration) string {
-	s := int64(max(d, 0) / time.Second)
-	switch {
-	case s < 60:
-		return fmt.Sprintf("%ds", s)
-	case s < 3600:
-		return fmt.Sprintf("%dm %ds", s/60, s%60)
-	case s < 86400:
-		return fmt.Sprintf("%dh %dm", s/3600, s/60%60)
-	}
-	return fmt.Sprintf("%dd %dh", s/86400, s/3600%24)
-}
-
-// Rate is a number of events per second.
-func Rate(perSecond float64) string {
-	if perSecond > 0 && perSecond < 10 {
-		return fmt.Sprintf("%.2g events/s", min(perSecond, 9.9))
-	}
-	return fmt.Sprintf("%.0f events/s", perSecond)
-}
-
-// Plural is a count with its noun.
-func Plural[N int | int64 | uint64](n N, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
@@ -83,31 +51,6 @@ func Pinner(p *slot.Pinner) string {
 	return fmt.Sprintf("the transaction of PID %d, %s old", p.PID, age)
 }
 
-// OrUnknown is s, unless that is empty.
-func OrUnknown(s string) string {
-	if s == "" {
-		return "unknown"
-	}
-	return s
-}
-
-// Size is for people: 48 MB, 1.0 GB, in units of 1024 as PostgreSQL counts.
-func Size(n *int64) string {
-	if n == nil {
-		return "unknown"
-	}
-	units := [...]string{"B", "KB", "MB", "GB", "TB", "PB", "EB"}
-	v, unit := float64(*n), 0
-	for ; v >= 1024 && unit < len(units)-1; unit++ {
-		v /= 1024
-	}
-	digits := 0
-	if unit > 0 && v < 10 {
-		digits = 1
-	}
-	return strconv.FormatFloat(v, 'f', digits, 64) + " " + units[unit]
-}
-
 // WALText is one line that names everything that holds much WAL back.
 func WALText(i *slot.Info, v *guard.Verdict) string {
 	others := OthersText(i, v)
@@ -116,7 +59,7 @@ func WALText(i *slot.Info, v *guard.Verdict) string {
 	}
 	text := fmt.Sprintf("slot %q retains no WAL", i.Name)
 	if i.RetainedBytes != nil {
-		text = fmt.Sprintf("slot %q retains %s of WAL", i.Name, Size(i.RetainedBytes))
+		text = fmt.Sprintf("slot %q retains %s of WAL", i.Name, words.Size(i.RetainedBytes))
 		if v.Limit != "" {
 			text += ": " + v.String()
 		}
@@ -138,7 +81,7 @@ func OthersText(i *slot.Info, v *guard.Verdict) string {
 			guard.OtherSlot: fmt.Sprintf("another slot, %q, retains", i.OtherSlot), guard.Archiver: "a failing archiver retains", guard.KeepSize: "wal_keep_size retains",
 		}[h.Who]
 		if h.Bytes > 0 {
-			text += " " + Size(&h.Bytes) + " of"
+			text += " " + words.Size(&h.Bytes) + " of"
 		}
 		list = append(list, text+" WAL")
 	}
@@ -154,16 +97,4 @@ func OlderText(p *slot.Pinner) string {
 func UnagedText(p *slot.Pinner) string {
 	return fmt.Sprintf("The backfill starts when older transactions have finished. The oldest belongs to PID %d; pg_read_all_stats would show its age. "+
 		"If this PID persists, wait for its transaction or terminate it: %s", p.PID, p.End())
-}
-
-// FirstNames lists names on one line, and only counts those beyond the tenth.
-func FirstNames(names []string) string { return firstOf(names, len(names)) }
-
-// firstOf is FirstNames for the known names of a longer list.
-func firstOf(names []string, total int) string {
-	names = names[:min(len(names), 10)]
-	if len(names) == total {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
 }

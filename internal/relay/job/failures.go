@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -67,7 +68,7 @@ func (f *failures) findings(j *Job) []health.Finding {
 	if f.unexplained < minFailures || time.Since(f.since) < minFailingTime {
 		return nil
 	}
-	text := fmt.Sprintf("the background job %q has been failing since %s: %v", j.Name, health.Stamp(f.since), f.last)
+	text := fmt.Sprintf("the background job %q has been failing since %s: %v", j.Name, words.Stamp(f.since), f.last)
 	found := health.FindingOf(health.JobFailed, problem.New(text, health.RemedyOf(f.last)))
 	found.Subject = j.Name
 	return []health.Finding{found}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -66,7 +67,7 @@ func (w *senderWatch) findings() []health.Finding {
 		return nil
 	}
 	note := health.Advice(health.OtherSender,
-		"rows of "+health.FirstNames(tables)+" keep being updated: if the old relay or the application still sends and marks them, events arrive twice",
+		"rows of "+words.FirstNames(tables)+" keep being updated: if the old relay or the application still sends and marks them, events arrive twice",
 		health.OtherSender.Kind().Next)
 	note.Origin = health.Surveyed // commands take a RelayOnly finding for a fault
 	return []health.Finding{note}
