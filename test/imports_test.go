@@ -62,9 +62,10 @@ var mayImport = map[string][]string{
 
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",
-		"internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin", "internal/pg",
-		"internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/continuity", "internal/relay/health",
-		"internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
+		"internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
+		"internal/observe/diagnosis", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/record/zone",
+		"internal/relay", "internal/relay/continuity", "internal/relay/health", "internal/source", "internal/source/readers", "internal/source/setup",
+		"internal/wire", "sink", "slot",
 	},
 	"internal/command/cleanupcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/retention",
@@ -89,29 +90,29 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/record/event",
-		"internal/record/rows", "internal/relay/health", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis",
+		"internal/record/event", "internal/record/rows", "sink", "slot",
 	},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rows",
-		"internal/relay/health", "internal/source/setup", "outbox", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/diagnosis", "internal/pg",
+		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/source/setup", "outbox", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
-		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
-		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/guard",
-		"internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
+		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg", "internal/pg/stored",
+		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill",
+		"internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup",
+		"internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
-		"internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay/health",
+		"internal/observe/diagnosis", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables",
 		"internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
 	},
 	"internal/command/requirecmd": {"internal/command", "internal/config", "internal/pg", "internal/record/rows", "outbox", "slot"},
 	"internal/command/slotcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/pg", "internal/pg/stored", "internal/relay/continuity",
-		"internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/readers", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/diagnosis", "internal/pg", "internal/pg/stored",
+		"internal/relay/continuity", "internal/relay/guard", "internal/source", "internal/source/readers", "slot",
 	},
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium",
@@ -130,8 +131,8 @@ var mayImport = map[string][]string{
 	"internal/daemon": {
 		"internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/command/takeovercmd", "internal/config",
 		"internal/config/connection", "internal/debezium", "internal/diagnose/page", "internal/diagnose/status", "internal/observe/admin",
-		"internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
-		"internal/wire", "slot",
+		"internal/observe/diagnosis", "internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health",
+		"internal/relay/job", "internal/wire", "slot",
 	},
 
 	"internal/debezium": {
@@ -164,17 +165,19 @@ var mayImport = map[string][]string{
 	"internal/diagnose/check": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
-		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/record/route", "internal/record/rowchange",
-		"internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source", "internal/source/routing",
-		"internal/source/setup", "internal/source/topology", "sink", "slot",
+		"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/observe/diagnosis", "internal/pg", "internal/record/route",
+		"internal/record/rowchange", "internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/source",
+		"internal/source/routing", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/diagnose/page": {
-		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/guard", "internal/relay/health",
+		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/relay/guard",
+		"internal/relay/health",
 	},
 	"internal/diagnose/status": {
-		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/pg", "internal/pg/stored",
-		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source",
-		"internal/source/readers", "internal/source/setup", "internal/source/topology", "slot",
+		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/observe/diagnosis",
+		"internal/pg", "internal/pg/stored", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/job", "internal/source", "internal/source/readers", "internal/source/setup", "internal/source/topology",
+		"slot",
 	},
 
 	"internal/kafka/client":        {"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/responsecheck"},
@@ -185,7 +188,11 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin":   {"checkpoint", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
+	"internal/observe/admin": {"checkpoint", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
+	"internal/observe/diagnosis": {
+		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
+		"internal/relay/guard", "internal/relay/health", "internal/relay/retention", "sink", "slot",
+	},
 	"internal/observe/metrics": {"sink", "slot"},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
@@ -225,11 +232,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
-	"internal/relay/health": {
-		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
-		"internal/relay/retention", "sink", "slot",
-	},
-	"internal/relay/job": {"checkpoint", "internal/pg", "internal/relay/health", "slot"},
+	"internal/relay/health":     {"checkpoint", "internal/kafka/client", "internal/pg", "sink", "slot"},
+	"internal/relay/job":        {"checkpoint", "internal/pg", "internal/relay/health", "slot"},
 	"internal/relay/poll": {
 		"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/marks", "internal/relay/poll/position",
 		"internal/relay/poll/scan", "internal/relay/poll/window", "slot",
@@ -250,7 +254,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg",
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg",
 		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/poll", "internal/source/setup", "slot",
 	},
@@ -261,12 +265,12 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
 	"internal/source/routing": {
-		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/pg", "internal/pg/stored", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job",
-		"sink", "slot",
+		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/observe/diagnosis", "internal/pg", "internal/pg/stored",
+		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health",
+		"internal/relay/job", "sink", "slot",
 	},
 	"internal/source/setup":  {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
-	"internal/source/shares": {"checkpoint", "internal/config", "internal/pg", "internal/relay", "internal/relay/health"},
+	"internal/source/shares": {"checkpoint", "internal/config", "internal/observe/diagnosis", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
 		"checkpoint", "internal/config", "internal/debezium/takeover",
 		"internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/record/tables",
@@ -284,11 +288,11 @@ var mayImport = map[string][]string{
 
 	"internal/wire": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/metrics", "internal/observe/tracing",
-		"internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables",
-		"internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
-		"internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/routing", "internal/source/shares",
-		"internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot",
+		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
+		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck",
+		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/poll",
+		"internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source", "internal/source/cleanup",
+		"internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot",
 	},
 }
 

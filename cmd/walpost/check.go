@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/check"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -66,7 +67,7 @@ func (a *app) check(cmd *cobra.Command, beforeUpgrade bool) error {
 	if a.JSON() {
 		err = cli.WriteJSON(a.Stdout, struct {
 			OK bool `json:"ok"`
-			health.CheckReport
+			diagnosis.CheckReport
 		}{!failed, report})
 	} else {
 		_, err = io.WriteString(a.Stdout, checkText(report))
@@ -78,7 +79,7 @@ func (a *app) check(cmd *cobra.Command, beforeUpgrade bool) error {
 }
 
 // checkText groups the lines by part. A fix has a line of its own and is never wrapped, so that it can be pasted.
-func checkText(report health.CheckReport) string {
+func checkText(report diagnosis.CheckReport) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	for _, part := range []struct {

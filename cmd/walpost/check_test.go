@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -21,7 +21,7 @@ func TestCheckSentences(t *testing.T) {
 	certificate := func(name string, days int) *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: now.AddDate(0, 0, days)}
 	}
-	ran, allowed := health.CheckOutcome{Ran: true}, kafkafacts.Access{Allowed: 2}
+	ran, allowed := diagnosis.CheckOutcome{Ran: true}, kafkafacts.Access{Allowed: 2}
 	topic := func(name string, replicas, inSync, leaderless int, minInSync, policy string) kafkafacts.Topic {
 		return kafkafacts.Topic{
 			Name: name, Partitions: 6, Replicas: replicas, InSync: inSync, Leaderless: leaderless, Write: allowed, Read: allowed, DescribeConfigs: allowed,
@@ -32,17 +32,17 @@ func TestCheckSentences(t *testing.T) {
 		Address: "a:9093", Advertised: true, Reached: kafkafacts.Connected, IPs: []string{"192.0.2.1"}, Remote: "192.0.2.1:9093", ClusterID: "one",
 		TLSVersion: "TLS 1.3", Chain: []*x509.Certificate{certificate("a", 90), certificate("CA", 13)},
 	}
-	got := checkText(health.JoinChecks(
-		health.CheckPostgres(health.CheckPostgresFacts{
+	got := checkText(diagnosis.JoinChecks(
+		diagnosis.CheckPostgres(diagnosis.CheckPostgresFacts{
 			Now: now, Address: "192.0.2.9:5432", Database: "shop", Role: "the relay", TLSVersion: "TLS 1.3", Version: "18.1", WALLevel: "logical",
 			ServerChain: []*x509.Certificate{certificate("db", 15)}, ClientChain: []*x509.Certificate{certificate("relay", -1)},
-			Server: ran, Replication: ran, WALLimit: ran, Capacity: health.CheckOutcome{Ran: true, Err: errors.New("no replication slot\nis free")},
+			Server: ran, Replication: ran, WALLimit: ran, Capacity: diagnosis.CheckOutcome{Ran: true, Err: errors.New("no replication slot\nis free")},
 			TableNames: []string{"public.outbox"}, Tables: ran, Privileges: ran,
-			Lacking:   []health.CheckPrivilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
-			OwnTables: health.CheckObject{NeverCreated: true}, Source: health.SlotSource{},
-			Objects: []health.CheckObject{{Kind: health.PublicationObject, Name: "walpost", NeverCreated: true}, {Kind: health.SlotObject, Name: "walpost", RelayCreates: true}},
+			Lacking:   []diagnosis.CheckPrivilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
+			OwnTables: diagnosis.CheckObject{NeverCreated: true}, Source: diagnosis.SlotSource{},
+			Objects: []diagnosis.CheckObject{{Kind: diagnosis.PublicationObject, Name: "walpost", NeverCreated: true}, {Kind: diagnosis.SlotObject, Name: "walpost", RelayCreates: true}},
 		}),
-		health.CheckKafka(health.CheckKafkaFacts{
+		diagnosis.CheckKafka(diagnosis.CheckKafkaFacts{
 			Now: now, Mechanism: "PLAIN", Username: "$ConnectionString", TransactionalID: "walpost-1-walpost", Group: "walpost-2", Sampled: true,
 			Partitions: 6, ReplicationFactor: -1, Configs: map[string]string{"cleanup.policy": "compact,delete"},
 			Cluster: kafkafacts.Cluster{
@@ -60,7 +60,7 @@ func TestCheckSentences(t *testing.T) {
 				},
 			},
 		}),
-		health.CheckRegistries([]health.CheckRegistryFacts{
+		diagnosis.CheckRegistries([]diagnosis.CheckRegistryFacts{
 			{Converter: "value", Address: "https://one/", Err: errors.New("connection refused")}, {Converter: "value", Address: "https://two/"},
 		}),
 	))

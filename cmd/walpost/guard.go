@@ -8,8 +8,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -58,6 +58,6 @@ func (a *app) printVerdict(v *guard.Verdict, i *slot.Info) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, newReportGuard(v))
 	}
-	_, err := fmt.Fprintf(a.Stdout, "%s: %s\n", v.Stage, health.WALText(i, v))
+	_, err := fmt.Fprintf(a.Stdout, "%s: %s\n", v.Stage, diagnosis.WALText(i, v))
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -93,7 +93,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
-	list := command.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+	list := command.ProblemsOf(diagnosis.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
 	}}, nil, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
@@ -105,7 +105,7 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 func TestMendLeavesTheTopic(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"INVALID_RECORD", "no_such_partition"} {
-		got := health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
+		got := diagnosis.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
 		if strings.Contains(got.String(), "cleanup.policy") || strings.Contains(got.String(), "-2147483648") || !strings.Contains(got.String(), `with "walpost quarantine replace ID --key KEY --reason WHY"; or`) {
 			t.Errorf("%s: %s", reason, got)
 		}
@@ -118,7 +118,7 @@ func TestForgedTextIsNoCommand(t *testing.T) {
 	const forged = "a;touch x;#"
 	hints := []string{checkpoint.RelayFlags(forged), checkpoint.RelayFlags(forged + ".poll")}
 	for _, reason := range []string{forged, "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TIMESTAMP", "INVALID_RECORD", "TOPIC_AUTHORIZATION_FAILED", "no_such_partition"} {
-		hints = append(hints, health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}).String())
+		hints = append(hints, diagnosis.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}).String())
 	}
 	for _, hint := range hints {
 		if n := strings.Count(hint, forged); n == 0 || n != strings.Count(hint, " '"+forged+"'") {
@@ -143,7 +143,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 		"recent, and no words":  {true, "", "after"},
 		"old, and no words":     {false, "", "before"},
 	} {
-		got := health.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
+		got := diagnosis.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
 		if !strings.HasPrefix(got.String(), "set message.timestamp."+c.want+".max.ms=") {
 			t.Errorf("%s: %s", name, got)
 		}
@@ -153,7 +153,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 // TestTopicThatCannotBeMade: once its events are in quarantine, status still says why Kafka has refused the topic.
 func TestTopicThatCannotBeMade(t *testing.T) {
 	t.Parallel()
-	hint := health.Remedy(checkpoint.QuarantineReason{
+	hint := diagnosis.Remedy(checkpoint.QuarantineReason{
 		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
 		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
 	})

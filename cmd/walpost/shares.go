@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -25,7 +26,7 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 	stdout, all := a.Stdout, sharesReport{reportHealth: reportHealth{Healthy: true, Findings: []health.Finding{}, Problems: []reportProblem{}}}
 	var out bytes.Buffer
 	a.Stdout = &out
-	var worst *health.Verdict
+	var worst *diagnosis.Verdict
 	err := a.ForEachShare(command.SharesOf(cfg), func() error {
 		if a.Share != command.SharesOf(cfg)[0] {
 			_, _ = fmt.Fprintln(a.Stdout)

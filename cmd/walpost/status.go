@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -60,7 +61,7 @@ func (a *app) status(cmd *cobra.Command) error {
 }
 
 // statusOfOne is status for the current share.
-func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
+func (a *app) statusOfOne(cmd *cobra.Command) (*diagnosis.Report, error) {
 	cfg, err := a.load(cmd, config.NeedPostgres)
 	if err != nil {
 		return nil, err
@@ -69,7 +70,7 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 }
 
 // statusOf prints the status of one slot or cursor. The error has the exit code.
-func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report, error) {
+func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*diagnosis.Report, error) {
 	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
 		return nil, command.WithExitCode(err)
@@ -77,7 +78,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	if f.WrongSource != nil && !f.HadSlot {
 		return nil, f.WrongSource
 	}
-	r := health.Diagnose(f)
+	r := diagnosis.Diagnose(f)
 	// Without PostgreSQL, only an instance can supply the fields.
 	described := f.Unreachable == nil || f.Relay != nil && pg.IsPassing(f.Unreachable)
 	switch {
@@ -105,7 +106,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 }
 
 // unprintedHint returns a hint without the step that the text output has printed after "Next:".
-func (a *app) unprintedHint(r *health.Report, hint *problem.Remedy) *problem.Remedy {
+func (a *app) unprintedHint(r *diagnosis.Report, hint *problem.Remedy) *problem.Remedy {
 	if a.JSON() {
 		return hint
 	}
@@ -113,7 +114,7 @@ func (a *app) unprintedHint(r *health.Report, hint *problem.Remedy) *problem.Rem
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.
-func (a *app) statusExit(f *health.Facts, r *health.Report) error {
+func (a *app) statusExit(f *diagnosis.Facts, r *diagnosis.Report) error {
 	var unexplained []health.Finding
 	for _, x := range r.Findings {
 		if f.Maintenance == nil || !x.Planned {

@@ -5,19 +5,19 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 )
 
 // cursorReport is the JSON of status with polling. Fields are added and never renamed; null is what is not known.
 type cursorReport struct {
 	reportHealth
-	Relay       *health.Instance   `json:"relay"`
-	Cursor      *reportCursor      `json:"cursor"` // null: there is none
-	Gaps        []admin.Gap        `json:"gaps"`
-	Quarantine  *reportQuarantine  `json:"quarantine"`
-	Maintenance *admin.Maintenance `json:"maintenance"`          // null: none is announced
-	KafkaOnly   int64              `json:"kafka_only_events"`    // published, and lost by the database
-	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the cursor
+	Relay       *diagnosis.Instance `json:"relay"`
+	Cursor      *reportCursor       `json:"cursor"` // null: there is none
+	Gaps        []admin.Gap         `json:"gaps"`
+	Quarantine  *reportQuarantine   `json:"quarantine"`
+	Maintenance *admin.Maintenance  `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64               `json:"kafka_only_events"`    // published, and lost by the database
+	Older       bool                `json:"older_rows_undecided"` // init has found rows from before the cursor
 }
 
 type reportCursor struct {
@@ -31,7 +31,7 @@ type reportCursor struct {
 	Since      *time.Time `json:"waiting_since"`
 }
 
-func (a *app) printCursorStatus(f *health.Facts, found *health.Report) error {
+func (a *app) printCursorStatus(f *diagnosis.Facts, found *diagnosis.Report) error {
 	r := cursorReport{
 		reportHealth: a.newReportHealth(f, found), Relay: f.Relay, Gaps: admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Older: f.Older,
 		Maintenance: admin.MaintenanceFrom(f.Maintenance), Quarantine: newReportQuarantine(f),
@@ -45,6 +45,6 @@ func (a *app) printCursorStatus(f *health.Facts, found *health.Report) error {
 	return cli.WriteJSON(a.Stdout, r)
 }
 
-func knowsWaiting(f *health.Facts) bool {
-	return !f.Unknown(health.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
+func knowsWaiting(f *diagnosis.Facts) bool {
+	return !f.Unknown(diagnosis.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -18,21 +19,21 @@ type statusReport struct {
 	At     time.Time `json:"at"`     // by PostgreSQL's clock
 	Source string    `json:"source"` // instance, or postgres when none answered
 	reportHealth
-	Relay       *health.Instance   `json:"relay"`
-	Slot        reportSlot         `json:"slot"`
-	WAL         reportGuard        `json:"wal_guard"`
-	Publication reportPublication  `json:"publication"`
-	Gaps        []admin.Gap        `json:"gaps"`
-	Quarantine  *reportQuarantine  `json:"quarantine"` // null: there is none
-	Server      reportServer       `json:"server"`
-	Maintenance *admin.Maintenance `json:"maintenance"`          // null: none is announced
-	KafkaOnly   int64              `json:"kafka_only_events"`    // published, and lost by the database
-	Standbys    []reportStandby    `json:"standbys"`             // standbys that the DSN names
-	Topics      *reportTopics      `json:"topics_changed"`       // null: not within a week
-	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the slot
+	Relay       *diagnosis.Instance `json:"relay"`
+	Slot        reportSlot          `json:"slot"`
+	WAL         reportGuard         `json:"wal_guard"`
+	Publication reportPublication   `json:"publication"`
+	Gaps        []admin.Gap         `json:"gaps"`
+	Quarantine  *reportQuarantine   `json:"quarantine"` // null: there is none
+	Server      reportServer        `json:"server"`
+	Maintenance *admin.Maintenance  `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64               `json:"kafka_only_events"`    // published, and lost by the database
+	Standbys    []reportStandby     `json:"standbys"`             // standbys that the DSN names
+	Topics      *reportTopics       `json:"topics_changed"`       // null: not within a week
+	Older       bool                `json:"older_rows_undecided"` // init has found rows from before the slot
 	// Snapshot is "owed" or "running" until the initial snapshot is delivered.
-	Snapshot     health.SnapshotState     `json:"snapshot,omitempty"`
-	SnapshotDone *health.SnapshotProgress `json:"snapshot_progress,omitempty"`
+	Snapshot     diagnosis.SnapshotState     `json:"snapshot,omitempty"`
+	SnapshotDone *diagnosis.SnapshotProgress `json:"snapshot_progress,omitempty"`
 	// Deleting are the tables whose rows the application deletes: a lost slot loses their events.
 	Deleting []string `json:"application_deletes_from,omitempty"`
 }
@@ -75,13 +76,13 @@ type reportServer struct {
 
 // reportHealth is the part that all forms of status have. Problems and Findings are the same list.
 type reportHealth struct {
-	Healthy  bool             `json:"healthy"`
-	Verdict  health.Verdict   `json:"verdict"`
-	Findings []health.Finding `json:"findings"`
-	Problems []reportProblem  `json:"problems"`
-	Notes    []health.Finding `json:"notes,omitempty"`
+	Healthy  bool              `json:"healthy"`
+	Verdict  diagnosis.Verdict `json:"verdict"`
+	Findings []health.Finding  `json:"findings"`
+	Problems []reportProblem   `json:"problems"`
+	Notes    []health.Finding  `json:"notes,omitempty"`
 
-	Instances []health.Replica `json:"instances,omitempty"`
+	Instances []diagnosis.Replica `json:"instances,omitempty"`
 }
 
 // reportStandby says whether a failover to a standby keeps the slot.
@@ -100,14 +101,14 @@ func newReportStandby(s *slot.OnStandby) reportStandby {
 	return r
 }
 
-func newReportQuarantine(f *health.Facts) *reportQuarantine {
+func newReportQuarantine(f *diagnosis.Facts) *reportQuarantine {
 	if f.Quarantine == nil {
 		return nil
 	}
 	return &reportQuarantine{Events: f.Quarantine.Events, Behind: f.Quarantine.Behind}
 }
 
-func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealth {
+func (a *app) newReportHealth(f *diagnosis.Facts, found *diagnosis.Report) reportHealth {
 	r := reportHealth{Healthy: len(found.Findings) == 0, Verdict: found.Verdict, Findings: slices.Clone(found.Findings), Problems: []reportProblem{}, Notes: found.Notes}
 	r.Instances = f.Replicas()
 	for i := range r.Findings {
@@ -119,13 +120,13 @@ func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealt
 }
 
 // printStatus writes the JSON of a slot.
-func (a *app) printStatus(cfg *config.Config, f *health.Facts, found *health.Report) error {
+func (a *app) printStatus(cfg *config.Config, f *diagnosis.Facts, found *diagnosis.Report) error {
 	i := f.Slot
 	r := statusReport{
 		At: f.At, Source: "postgres", reportHealth: a.newReportHealth(f, found), Relay: f.Relay, Older: f.Older, Deleting: f.Deleting,
 		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(f.Maintenance), WAL: newReportGuard(&f.WAL),
-		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(health.OfPublication), Tables: tableNames(f.Tables)},
+		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnosis.OfPublication), Tables: tableNames(f.Tables)},
 		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: known(i.SystemID)},
 		Gaps:        admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Standbys: []reportStandby{}, Quarantine: newReportQuarantine(f),
 	}

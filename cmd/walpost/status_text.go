@@ -7,13 +7,14 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/slot"
 )
 
 // printStatusText prints the four answers of an incident, and then the details.
-func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Report) error {
+func (a *app) printStatusText(cfg *config.Config, f *diagnosis.Facts, r *diagnosis.Report) error {
 	next := "nothing to do"
 	if first := r.First(); first != nil {
 		if next = "see the error below"; first.Next != nil {
@@ -55,7 +56,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	return t.Flush()
 }
 
-func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
+func instanceRows(t *cli.Table, l *diagnosis.Instance, verdict health.Code) {
 	t.Row("published", words.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.PublishedSec, l.InFlight))
 	if why := l.Protection.Fence; why != nil {
 		t.Row("at-least-once", "fence off", *why)
@@ -74,7 +75,7 @@ func instanceRows(t *cli.Table, l *health.Instance, verdict health.Code) {
 	}
 }
 
-func slotRows(t *cli.Table, f *health.Facts) {
+func slotRows(t *cli.Table, f *diagnosis.Facts) {
 	i := f.Slot
 	switch {
 	case !i.Exists && f.Unreachable != nil:
@@ -84,7 +85,7 @@ func slotRows(t *cli.Table, f *health.Facts) {
 	case i.WALStatus == "lost":
 		t.Row("slot", i.Name, "lost")
 	case i.Active:
-		t.Row("slot", i.Name, "active, "+health.Holder(i))
+		t.Row("slot", i.Name, "active, "+diagnosis.Holder(i))
 	default:
 		t.Row("slot", i.Name, "not active")
 	}
@@ -93,7 +94,7 @@ func slotRows(t *cli.Table, f *health.Facts) {
 			t.Row("", "", "last known state, from before "+words.Stamp(f.At))
 		}
 		if p := i.RestartPinner; p != nil {
-			t.Row("", "", "WAL is retained by "+health.Pinner(p))
+			t.Row("", "", "WAL is retained by "+diagnosis.Pinner(p))
 			t.Row("", "", "to release it: "+p.End())
 		}
 		confirmed, lag := "unknown", words.Size(i.LagBytes)
@@ -105,7 +106,7 @@ func slotRows(t *cli.Table, f *health.Facts) {
 		}
 		t.Row("confirmed", confirmed, "lag "+lag+", retained WAL "+words.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 	}
-	if others := health.OthersText(i, &f.WAL); others != "" {
+	if others := diagnosis.OthersText(i, &f.WAL); others != "" {
 		t.Row("WAL", "", others)
 	}
 	for i := range f.Standbys {
@@ -125,10 +126,10 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 	}
 }
 
-func publicationRow(t *cli.Table, cfg *config.Config, f *health.Facts) {
+func publicationRow(t *cli.Table, cfg *config.Config, f *diagnosis.Facts) {
 	state := "publishes " + words.FirstNames(tableNames(f.Tables))
 	switch {
-	case f.Unknown(health.OfPublication) && f.Published == nil && f.PublicationErr == nil:
+	case f.Unknown(diagnosis.OfPublication) && f.Published == nil && f.PublicationErr == nil:
 		state = "state unknown"
 	case f.PublicationErr != nil:
 		state = "missing or misconfigured: see below"
@@ -138,7 +139,7 @@ func publicationRow(t *cli.Table, cfg *config.Config, f *health.Facts) {
 	t.Row("publication", cfg.Postgres.Publication, state)
 }
 
-func cursorRows(t *cli.Table, f *health.Facts) {
+func cursorRows(t *cli.Table, f *diagnosis.Facts) {
 	c := f.Cursor
 	if c == nil {
 		state := "does not exist"
@@ -156,7 +157,7 @@ func cursorRows(t *cli.Table, f *health.Facts) {
 	waiting := words.Plural(f.Waiting, "event")
 	if !knowsWaiting(f) {
 		waiting = "unknown"
-	} else if f.Waiting == health.MostWaiting {
+	} else if f.Waiting == diagnosis.MostWaiting {
 		waiting = "at least " + waiting
 	}
 	since := "in " + words.Plural(c.Windows, "window")
@@ -167,7 +168,7 @@ func cursorRows(t *cli.Table, f *health.Facts) {
 }
 
 // storeRows show walpost's tables. Their causes are in the findings.
-func storeRows(t *cli.Table, f *health.Facts) {
+func storeRows(t *cli.Table, f *diagnosis.Facts) {
 	if f.Snapshot != "" {
 		detail := "the existing rows are published before the slot's events"
 		if f.SnapshotDone != nil {

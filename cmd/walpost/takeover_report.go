@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 )
 
 // planReport is the JSON of takeover --plan. Fields are added and never renamed;
@@ -135,7 +135,7 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 	case !i.Exists:
 		t.Row("slot", i.Name+", does not exist")
 	case i.Active:
-		t.Row("slot", i.Name+", active: "+health.Holder(i))
+		t.Row("slot", i.Name+", active: "+diagnosis.Holder(i))
 	default:
 		t.Row("slot", i.Name+", not active")
 	}

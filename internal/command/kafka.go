@@ -17,8 +17,8 @@ import (
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -47,7 +47,7 @@ func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *sl
 	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
 		s.Note(fmt.Sprintf("Kafka did not respond to this command within %s: %v", kafkaPatience, err))
 	}
-	if f := health.OtherKafka(info, theirs, ours); f != nil {
+	if f := diagnosis.OtherKafka(info, theirs, ours); f != nil {
 		return &problem.Error{Code: cli.Findings, Text: f.Text, Fix: f.Hint}
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -31,7 +31,7 @@ func (s *Session) RefuseInDoubt(ctx context.Context) (*checkpoint.Checkpoint, er
 }
 
 // QueryRelay returns the state of the relay that runs, in this process or at admin.listen, or nil if none answers.
-func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *health.Instance {
+func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *diagnosis.Instance {
 	if s.Running != nil {
 		return new(admin.StatusFrom(s.Running.Snapshot(), s.RelayFlags)).Live()
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -21,39 +21,39 @@ import (
 // Preflight has the checks of "walpost check" that depend on the source.
 type Preflight interface {
 	// NewCheckFacts returns facts that list the source's objects, with no check run yet.
-	NewCheckFacts() health.CheckPostgresFacts
+	NewCheckFacts() diagnosis.CheckPostgresFacts
 	// CheckServer checks that the server at the other end of conn can provide the source, and sets the outcomes in f.
 	// It returns the server's system identifier and the slot, as far as there is one and the server tells.
-	CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *health.CheckPostgresFacts) (systemID string, info *slot.Info)
+	CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *diagnosis.CheckPostgresFacts) (systemID string, info *slot.Info)
 	// CheckTables checks what the source needs of outbox tables that exist.
 	CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (warnings []*slot.Error, err error)
 }
 
-func (s slotSource) NewCheckFacts() health.CheckPostgresFacts {
-	return health.CheckPostgresFacts{Source: health.SlotSource{}, Messages: s.cfg.Messages(), Objects: []health.CheckObject{
-		{Kind: health.PublicationObject, Name: s.cfg.Postgres.Publication},
-		{Kind: health.SlotObject, Name: s.name()},
+func (s slotSource) NewCheckFacts() diagnosis.CheckPostgresFacts {
+	return diagnosis.CheckPostgresFacts{Source: diagnosis.SlotSource{}, Messages: s.cfg.Messages(), Objects: []diagnosis.CheckObject{
+		{Kind: diagnosis.PublicationObject, Name: s.cfg.Postgres.Publication},
+		{Kind: diagnosis.SlotObject, Name: s.name()},
 	}}
 }
 
-func (c cursorSource) NewCheckFacts() health.CheckPostgresFacts {
-	f := health.CheckPostgresFacts{Source: health.CursorSource{}}
+func (c cursorSource) NewCheckFacts() diagnosis.CheckPostgresFacts {
+	f := diagnosis.CheckPostgresFacts{Source: diagnosis.CursorSource{}}
 	for _, share := range c.shares() {
-		f.Objects = append(f.Objects, health.CheckObject{Kind: health.CursorObject, Name: share, Subject: share})
+		f.Objects = append(f.Objects, diagnosis.CheckObject{Kind: diagnosis.CursorObject, Name: share, Subject: share})
 	}
 	return f
 }
 
-func (s slotSource) CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *health.CheckPostgresFacts) (string, *slot.Info) {
+func (s slotSource) CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *diagnosis.CheckPostgresFacts) (string, *slot.Info) {
 	_, err := slot.CheckServer(ctx, conn)
 	if err == nil {
 		err = pg.CheckPlugin(ctx, conn)
 	}
-	f.Server = health.CheckOutcome{Ran: true, Err: err}
+	f.Server = diagnosis.CheckOutcome{Ran: true, Err: err}
 	info, err := s.Inspect(ctx, conn)
 	if err != nil {
-		i := slices.IndexFunc(f.Objects, func(o health.CheckObject) bool { return o.Kind == health.SlotObject })
-		f.Objects[i].CheckOutcome = health.CheckOutcome{Ran: true, Err: err}
+		i := slices.IndexFunc(f.Objects, func(o diagnosis.CheckObject) bool { return o.Kind == diagnosis.SlotObject })
+		f.Objects[i].CheckOutcome = diagnosis.CheckOutcome{Ran: true, Err: err}
 		return "", nil
 	}
 	if info.PassesOver() && !f.Messages {
@@ -80,19 +80,19 @@ func (s slotSource) CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.Con
 }
 
 // checkReplication logs in and sends no replication command. No catalog shows this privilege on every managed service.
-func checkReplication(ctx context.Context, at *pgconn.Config, info *slot.Info) health.CheckOutcome {
+func checkReplication(ctx context.Context, at *pgconn.Config, info *slot.Info) diagnosis.CheckOutcome {
 	conn, err := pg.ConnectReplication(ctx, at)
 	switch {
 	case err == nil:
 		_ = conn.Close(ctx)
 	case pg.SQLState(err) == pgerrcode.TooManyConnections && info.Active:
-		return health.CheckOutcome{Ran: true, Warnings: []error{fmt.Errorf("the slot is streaming, but there is no spare connection: %w", err)}}
+		return diagnosis.CheckOutcome{Ran: true, Warnings: []error{fmt.Errorf("the slot is streaming, but there is no spare connection: %w", err)}}
 	}
-	return health.CheckOutcome{Ran: true, Err: err}
+	return diagnosis.CheckOutcome{Ran: true, Err: err}
 }
 
-func (cursorSource) CheckServer(ctx context.Context, conn *pgx.Conn, _ *pgx.ConnConfig, _ string, f *health.CheckPostgresFacts) (string, *slot.Info) {
-	f.Server = health.CheckOutcome{Ran: true, Err: setup.CheckPolled(ctx, conn)}
+func (cursorSource) CheckServer(ctx context.Context, conn *pgx.Conn, _ *pgx.ConnConfig, _ string, f *diagnosis.CheckPostgresFacts) (string, *slot.Info) {
+	f.Server = diagnosis.CheckOutcome{Ran: true, Err: setup.CheckPolled(ctx, conn)}
 	systemID, _ := poll.SystemID(ctx, conn) // it only completes the names of the ACLs
 	return systemID, nil
 }

@@ -10,11 +10,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
@@ -22,17 +22,17 @@ import (
 // Status supplies the facts of "walpost status" that depend on the source.
 type Status interface {
 	// NewFacts returns facts that name the source and have nothing else.
-	NewFacts() *health.Facts
+	NewFacts() *diagnosis.Facts
 	// Connect connects to the newest server among the hosts of at, and prefers one that has the slot.
 	Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error)
 	// Gather adds what PostgreSQL knows of the source. It returns an error only if no further query can succeed.
-	Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) error
+	Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) error
 	// Reconcile completes the gathered facts with the checkpoint and the status of the local instance; both may be
 	// nil. It returns that status, or nil if the instance relays another source of the same name.
-	Reconcile(f *health.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status
+	Reconcile(f *diagnosis.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status
 	// Recall takes the place of Gather while PostgreSQL is unreachable: it adds what the local instance, which may be
 	// nil, saw last.
-	Recall(f *health.Facts, local *admin.Status)
+	Recall(f *diagnosis.Facts, local *admin.Status)
 	// Unusable reports whether a relay would stop at once because the source is missing or lost. It also returns the
 	// slot, if the source is one.
 	Unusable(ctx context.Context, conn *pgx.Conn) (bool, *slot.Info, error)
@@ -45,12 +45,12 @@ type StatusQuery struct {
 	Outbox      *tables.Outbox
 }
 
-func (s slotSource) NewFacts() *health.Facts {
-	return &health.Facts{Name: s.name(), Source: health.SlotSource{}, Messages: s.cfg.Messages(), StreamsLarge: s.cfg.Postgres.Streaming}
+func (s slotSource) NewFacts() *diagnosis.Facts {
+	return &diagnosis.Facts{Name: s.name(), Source: diagnosis.SlotSource{}, Messages: s.cfg.Messages(), StreamsLarge: s.cfg.Postgres.Streaming}
 }
 
-func (c cursorSource) NewFacts() *health.Facts {
-	return &health.Facts{Name: c.name(), Source: health.CursorSource{}}
+func (c cursorSource) NewFacts() *diagnosis.Facts {
+	return &diagnosis.Facts{Name: c.name(), Source: diagnosis.CursorSource{}}
 }
 
 func (s slotSource) Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error) {
@@ -65,7 +65,7 @@ func (cursorSource) Connect(ctx context.Context, at *pgx.ConnConfig, application
 const topicsShown = 7 * 24 * time.Hour
 
 // Gather inspects the slot, its publication and the standbys.
-func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
 	if f.Slot, err = slot.Inspect(ctx, conn, f.Name); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f
 		f.SlotErr = slot.WithoutTable(f.SlotErr)
 	}
 	each := &Queries{Conn: conn, Facts: f}
-	each.Run(health.OfPublication, func() error { return s.queryPublication(ctx, conn, q, f) })
+	each.Run(diagnosis.OfPublication, func() error { return s.queryPublication(ctx, conn, q, f) })
 	var began bool
 	each.Run("the age of waiting events", func() (err error) {
 		f.WaitingSince, began, err = checkpoint.Late(ctx, conn, f.Name)
@@ -118,7 +118,7 @@ func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f
 const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz from pg_replication_slots s where slot_name = $1`
 
 // queryPublication resolves the outbox tables and checks what depends on them.
-func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
 	selected, err := q.Outbox.Select(ctx, conn)
 	if f.Tables = selected.Published; len(f.Tables) > 0 { // a running relay continues with these
 		f.Unpublished, err = selected.Problem, nil
@@ -160,7 +160,7 @@ func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q Stat
 
 // queryPrimary counts the lag of a slot on a standby from the end of the primary's WAL, where the DSN names
 // both. It also checks the primary's synchronous standbys and its oldest transaction.
-func queryPrimary(ctx context.Context, q StatusQuery, f *health.Facts) {
+func queryPrimary(ctx context.Context, q StatusQuery, f *diagnosis.Facts) {
 	conn, err := pg.Connect(ctx, pg.Primary(q.Hosts), q.Application)
 	if err != nil {
 		return
@@ -183,7 +183,7 @@ func unanswered(err error) bool {
 }
 
 // Gather inspects the cursor and counts the pending rows.
-func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
 	f.Tables = q.Outbox.Named
 	if f.Cursor, err = checkpoint.ReadCursor(ctx, conn, f.Name); err != nil {
 		return pg.Describe(err)
@@ -199,16 +199,16 @@ func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery,
 		return nil
 	}
 	each := &Queries{Conn: conn, Facts: f}
-	each.Run(health.OfWaitingRows, func() error { return c.queryWaiting(ctx, conn, f) })
+	each.Run(diagnosis.OfWaitingRows, func() error { return c.queryWaiting(ctx, conn, f) })
 	return each.Err
 }
 
-func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *health.Facts) (err error) {
+func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (err error) {
 	if !f.Cursor.Held { // else a relay has accepted table and cursor, and its configuration may differ
 		err = CheckCursor(ctx, conn, c.cfg)
 	}
 	if err == nil {
-		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], KeyOf(c.cfg), health.MostWaiting)
+		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], KeyOf(c.cfg), diagnosis.MostWaiting)
 	}
 	if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
 		f.CursorErr, err = err, nil
@@ -216,7 +216,7 @@ func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *healt
 	return err
 }
 
-func (s slotSource) Reconcile(f *health.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+func (s slotSource) Reconcile(f *diagnosis.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
 	if local != nil && !local.Relays(f.Slot) {
 		local = nil
 	}
@@ -224,18 +224,18 @@ func (s slotSource) Reconcile(f *health.Facts, stored *checkpoint.Checkpoint, lo
 	return local
 }
 
-func (cursorSource) Reconcile(_ *health.Facts, _ *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+func (cursorSource) Reconcile(_ *diagnosis.Facts, _ *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
 	return local
 }
 
-func (s slotSource) Recall(f *health.Facts, local *admin.Status) {
+func (s slotSource) Recall(f *diagnosis.Facts, local *admin.Status) {
 	f.Slot = &slot.Info{Name: s.name()}
 	if local != nil {
 		f.Slot = local.Slot.Info()
 	}
 }
 
-func (cursorSource) Recall(f *health.Facts, local *admin.Status) {
+func (cursorSource) Recall(f *diagnosis.Facts, local *admin.Status) {
 	if local == nil || local.Cursor == nil {
 		return
 	}

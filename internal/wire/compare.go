@@ -14,11 +14,11 @@ import (
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -50,7 +50,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, err
 	}
-	opt.NewerTopics = health.NotCompared(listed)
+	opt.NewerTopics = diagnosis.NotCompared(listed)
 	for _, e := range listed {
 		if e.Events > 0 && !slices.Contains(opt.Written, e.Topic) { // the topic is newer than a restored checkpoint
 			opt.Written = append(opt.Written, e.Topic)

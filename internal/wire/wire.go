@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/observe/tracing"
 	"github.com/walpost/walpost/internal/pg"
@@ -122,7 +123,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	}
 	w.translator = translator
 	host, _ := os.Hostname() // it is only shown
-	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, health.WithHost(name, host))
+	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, diagnosis.WithHost(name, host))
 	w.selector = outbox.Selector(cfg.Sink == config.SinkStdout, log)
 	w.useOutbox()
 	w.buildServices()

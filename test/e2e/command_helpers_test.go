@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -92,16 +93,16 @@ const checkPassword = "s3cr3t-of-the-relay"
 type checker struct {
 	*outbox
 	args []string
-	base map[string]health.CheckLine
+	base map[string]diagnosis.CheckLine
 }
 
 func lineKey(code, subject string) string { return strings.TrimSpace(code + " " + subject) }
 
 // lines runs the check; a later flag wins. It also verifies the exit code, and that no secret is shown.
-func (c *checker) lines(flags ...string) (lines map[string]health.CheckLine, skipped map[string]bool) {
+func (c *checker) lines(flags ...string) (lines map[string]diagnosis.CheckLine, skipped map[string]bool) {
 	c.t.Helper()
 	stdout, stderr, code := c.runPlain(slices.Concat([]string{"check", "-o", "json"}, c.args, flags)...)
-	var report health.CheckReport
+	var report diagnosis.CheckReport
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
 		c.t.Fatalf("check %q: exit %d\n%s%s", flags, code, stdout, stderr)
 	}
@@ -111,7 +112,7 @@ func (c *checker) lines(flags ...string) (lines map[string]health.CheckLine, ski
 	if strings.Contains(stdout+stderr, checkPassword) || strings.Contains(stdout+stderr, kafkaserver.Password) {
 		c.t.Errorf("check %q shows a secret:\n%s%s", flags, stdout, stderr)
 	}
-	lines, skipped = map[string]health.CheckLine{}, map[string]bool{}
+	lines, skipped = map[string]diagnosis.CheckLine{}, map[string]bool{}
 	for _, l := range report.Lines {
 		lines[lineKey(l.Code, l.Subject)] = l
 		if (l.Next == nil) != (l.Severity == health.Pass) {
@@ -138,7 +139,7 @@ func (c *checker) sound(args ...string) {
 }
 
 // only requires that exactly one line does not pass, and that the named ones are reported as not checked.
-func (c *checker) only(key string, severity health.Severity, notChecked []string, flags ...string) health.CheckLine {
+func (c *checker) only(key string, severity health.Severity, notChecked []string, flags ...string) diagnosis.CheckLine {
 	c.t.Helper()
 	lines, skipped := c.lines(flags...)
 	if lines[key].Severity != severity {
@@ -343,11 +344,11 @@ func (o *outbox) shows(r *relay, want situation, flags ...string) (output string
 	command := append([]string{"status", "--admin-listen", r.Admin()}, flags...)
 	stdout, stderr, exit := o.run(command...)
 	t.Logf("%s%s", stdout, stderr)
-	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == health.OK) {
+	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == diagnosis.OK) {
 		t.Errorf("status exits with %d, and its first line must have %q", exit, want.words)
 	}
 	var report struct {
-		Verdict  health.Verdict
+		Verdict  diagnosis.Verdict
 		Findings []health.Finding
 	}
 	data, _, _ := o.run(append(command, "-o", "json")...)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
@@ -70,7 +71,7 @@ func TestPartitioners(t *testing.T) {
 				testkit.CreateTopic(t, o.brokers, name, 6)
 				c.fill(o, name)
 			}
-			check := func(partitioner string) health.CheckLine {
+			check := func(partitioner string) diagnosis.CheckLine {
 				lines, _ := (&checker{outbox: o, args: o.flags()}).lines("--kafka-partitioner", partitioner)
 				return lines[lineKey("partitioner", o.topic("order"))]
 			}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -52,7 +53,7 @@ func TestRoutingRefusal(t *testing.T) {
 			next.awaitPublished(10)
 			next.stop()
 			next = o.start(changed...)
-			o.shows(next, situation{health.OK, "Publishing", health.Code{}})
+			o.shows(next, situation{diagnosis.OK, "Publishing", health.Code{}})
 			next.stop()
 
 			o.insertMany("order", 21, 10, 1)

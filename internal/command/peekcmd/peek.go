@@ -14,9 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -135,7 +135,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 				e.WaitsFor = fmt.Sprintf("event %d of its key in quarantine", first.Number)
 			}
 		} else {
-			e.WaitsFor = health.Remedy(checkpoint.QuarantineReason{
+			e.WaitsFor = diagnosis.Remedy(checkpoint.QuarantineReason{
 				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
 			}).String()
 		}
@@ -197,7 +197,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 	case !p.info.Active:
 		return fmt.Sprintf("a relay: none is streaming from the slot; start %q", walpost.Run), nil
 	case p.live == nil:
-		return "the relay, " + health.Holder(p.info), nil
+		return "the relay, " + diagnosis.Holder(p.info), nil
 	}
 	for _, h := range p.live.Holds {
 		if h.Topic != nil && *h.Topic == c.Record.Topic {

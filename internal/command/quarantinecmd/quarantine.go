@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -185,7 +185,7 @@ func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e 
 	}
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic).String()
+		e.NextTry = diagnosis.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic).String()
 		var tried bool
 		if tried, err = checkpoint.IsBeingTried(ctx, r.Conn, r.slot, q); tried {
 			e.NextTry = "in progress"
@@ -385,7 +385,7 @@ func HintFor(ctx context.Context, db checkpoint.Executor, share string, q *check
 		}
 		for _, reason := range all.Reasons {
 			if reason.Reason == q.Reason && reason.Topic == q.Topic {
-				_, hint := health.ExplainReason(reason)
+				_, hint := diagnosis.ExplainReason(reason)
 				return hint, nil
 			}
 		}

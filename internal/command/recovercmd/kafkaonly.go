@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
@@ -47,7 +47,7 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 			sum.Uncertain += e.Events
 		}
 	}
-	uncompared := health.NotCompared(list)
+	uncompared := diagnosis.NotCompared(list)
 	if uncompared != "" {
 		s.Warn(uncompared, problem.Do("run this again once the relay has started, and reconcile the named topics yourself if they belong to this outbox"))
 	}

@@ -22,12 +22,12 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/diagnose/status"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/guard"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -616,14 +616,14 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if r.older == nil || r.older.PID != p.PID || r.older.Prepared != p.Prepared {
 			r.older = p // said once, and not again with each second
 		}
-		return health.OlderText(r.older), false, nil
+		return diagnosis.OlderText(r.older), false, nil
 	}
 	if p := info.Unaged; p == nil || p.PID != r.unaged {
 		if r.unaged, r.unagedSince = 0, time.Now(); p != nil {
 			r.unaged = p.PID
 		}
 	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
-		return "the backfill has not started yet. " + health.UnagedText(p), false, nil
+		return "the backfill has not started yet. " + diagnosis.UnagedText(p), false, nil
 	}
 	if r.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay is backfilling the missing events", false, nil

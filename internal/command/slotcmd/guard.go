@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -48,7 +48,7 @@ func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &slot.Error{Text: health.WALText(r.info, &v), Fix: v.Hint(r.info)}
+				err = &slot.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &problem.Error{Code: cli.Findings, Err: err}
@@ -74,7 +74,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), Fix: v.Hint(r.info)}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(diagnosis.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), Fix: v.Hint(r.info)}
 		}
 		return err
 	}
@@ -113,9 +113,9 @@ func (r *slotRun) stillHeld(ctx context.Context) error {
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {
 		return nil
 	}
-	text, hint := "the slot is advanced, but "+health.WALText(now, &v), "run this again in a minute"
+	text, hint := "the slot is advanced, but "+diagnosis.WALText(now, &v), "run this again in a minute"
 	if p := now.RestartPinner; p != nil {
-		text, hint = text+"; "+health.Pinner(p), p.End()+"; then "+hint
+		text, hint = text+"; "+diagnosis.Pinner(p), p.End()+"; then "+hint
 	}
 	return &problem.Error{Code: cli.Findings, Err: errors.New(text), HintText: hint}
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -98,7 +98,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	if len(users) == 0 && !r.info.Active {
 		return nil
 	}
-	who := health.Holder(r.info)
+	who := diagnosis.Holder(r.info)
 	if len(users) > 0 {
 		list := make([]string, len(users))
 		for i, u := range users {

@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 )
 
 // Options of Run.
@@ -31,25 +31,25 @@ type Options struct {
 }
 
 // Run checks PostgreSQL, Kafka and the schema registry concurrently. It returns an error only for an invalid configuration.
-func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
+func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
 	cfg := opt.Config
 	db, err := newDatabase(opt)
 	if err != nil {
-		return health.CheckReport{}, err
+		return diagnosis.CheckReport{}, err
 	}
 	var kafka *client.Client
 	brokerCreates := db.outbox.AskTopics && !cfg.Topics.Create
 	if cfg.Sink == config.SinkKafka {
 		if kafka, err = connection.KafkaClient(cfg, opt.ReadFile, "check"); err != nil {
-			return health.CheckReport{}, err
+			return diagnosis.CheckReport{}, err
 		}
 	}
 
 	var postgres, others sync.WaitGroup
-	var kafkaReport, registryReport health.CheckReport
+	var kafkaReport, registryReport diagnosis.CheckReport
 	postgres.Go(func() { db.gather(ctx) })
 	if opt.Connector != nil {
-		others.Go(func() { registryReport = health.CheckRegistries(probeRegistries(ctx, opt.Connector)) })
+		others.Go(func() { registryReport = diagnosis.CheckRegistries(probeRegistries(ctx, opt.Connector)) })
 	}
 	if kafka != nil {
 		cluster := kafka.Inspect(ctx, func() kafkafacts.Wanted {
@@ -58,7 +58,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 		}, brokerCreates)
 		postgres.Wait()
 		wanted := db.wanted()
-		kafkaReport = health.CheckKafka(health.CheckKafkaFacts{
+		kafkaReport = diagnosis.CheckKafka(diagnosis.CheckKafkaFacts{
 			Cluster: cluster, Now: time.Now(), Mechanism: cfg.Kafka.SASL.Mechanism, Username: cfg.Kafka.SASL.Username,
 			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
 			Create: cfg.Topics.Create, BrokerCreates: brokerCreates, Placement: samplePlacement(ctx, kafka, cfg, &cluster),
@@ -68,19 +68,19 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 	}
 	postgres.Wait()
 	others.Wait()
-	return health.JoinChecks(health.CheckPostgres(db.facts), kafkaReport, registryReport), nil
+	return diagnosis.JoinChecks(diagnosis.CheckPostgres(db.facts), kafkaReport, registryReport), nil
 }
 
-func probeRegistries(ctx context.Context, connector *debezium.Options) []health.CheckRegistryFacts {
+func probeRegistries(ctx context.Context, connector *debezium.Options) []diagnosis.CheckRegistryFacts {
 	options := kafkaconnect.Options{JavaVersion: connector.JavaVersion, Caller: &kafkaconnect.Caller{Context: ctx}}
-	var key, value []health.CheckRegistryFacts
-	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []health.CheckRegistryFacts) {
+	var key, value []diagnosis.CheckRegistryFacts
+	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []diagnosis.CheckRegistryFacts) {
 		converter, err := registry.New(spec.Class, role, spec.Options, options)
 		if err != nil {
-			return []health.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
+			return []diagnosis.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
 		}
 		for _, p := range registry.Probe(converter) {
-			list = append(list, health.CheckRegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
+			list = append(list, diagnosis.CheckRegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
 		}
 		return list
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -15,10 +15,10 @@ import (
 // mappingChecks are the checks that differ between walpost's own configuration and a connector's file.
 type mappingChecks interface {
 	// checkColumns compares the tables with the mapping.
-	checkColumns(context.Context) health.CheckOutcome
+	checkColumns(context.Context) diagnosis.CheckOutcome
 	// planPublication fills in o, and returns true, if init or the relay's start still has to create or extend the
 	// publication. firstStart means that there is no slot.
-	planPublication(ctx context.Context, o *health.CheckObject, exists, firstStart bool) bool
+	planPublication(ctx context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool
 	// routeSample finds the topics of a sample of the rows.
 	routeSample(context.Context)
 }
@@ -33,7 +33,7 @@ type connectorChecks struct {
 	unpublished error // why the connector cannot get its publication
 }
 
-func (c ownChecks) checkColumns(ctx context.Context) (result health.CheckOutcome) {
+func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutcome) {
 	err := setup.CheckTables(ctx, c.conn, setup.Desired{Tables: c.tables, CheckIDs: tablecheck.CheckIDs(c.cfg), CheckTable: c.outbox.CheckTable})
 	if err == nil {
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
@@ -46,15 +46,15 @@ func (c ownChecks) checkColumns(ctx context.Context) (result health.CheckOutcome
 	return result
 }
 
-func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome {
+func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutcome {
 	if !c.facts.Server.OK() { // the connector's start would fail for the same reason
-		return health.CheckOutcome{}
+		return diagnosis.CheckOutcome{}
 	}
 	c.options.Config = c.hosts.Config()
 	started, err := debezium.Start(ctx, c.options)
 	if errors.Is(err, slot.ErrPublication) {
 		c.unpublished = err
-		return health.CheckOutcome{}
+		return diagnosis.CheckOutcome{}
 	}
 	if err != nil {
 		return outcome(err)
@@ -67,12 +67,12 @@ func (c *connectorChecks) checkColumns(ctx context.Context) health.CheckOutcome 
 	return result
 }
 
-func (ownChecks) planPublication(_ context.Context, o *health.CheckObject, exists, firstStart bool) bool {
+func (ownChecks) planPublication(_ context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool {
 	o.NeverCreated = !exists && firstStart
 	return o.NeverCreated
 }
 
-func (c *connectorChecks) planPublication(ctx context.Context, o *health.CheckObject, exists, firstStart bool) bool {
+func (c *connectorChecks) planPublication(ctx context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool {
 	if c.unpublished != nil {
 		o.CheckOutcome = outcome(c.unpublished)
 		return true

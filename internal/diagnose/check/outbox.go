@@ -7,9 +7,9 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -91,7 +91,7 @@ func (d *database) checkPrivileges(ctx context.Context) {
 	role := pg.QuoteIfNeeded(f.Role)
 	for _, l := range lacking {
 		what := l.Name + " on " + l.Object
-		f.Lacking = append(f.Lacking, health.CheckPrivilege{What: what, Grant: "grant " + what + " to " + role, Required: l.Required})
+		f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{What: what, Grant: "grant " + what + " to " + role, Required: l.Required})
 	}
 	for _, t := range d.tables {
 		var owns, filtered bool
@@ -100,18 +100,18 @@ func (d *database) checkPrivileges(ctx context.Context) {
 		}
 		f.MayInit = f.MayInit && owns
 		if filtered {
-			f.Lacking = append(f.Lacking, health.CheckPrivilege{
+			f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{
 				What: fmt.Sprintf("bypassrls (%s has row-level security)", t), Grant: "alter role " + role + " bypassrls",
 				Required: opt.ReadsRows(),
 			})
 		}
 		if d.cfg.Retention.PartitionsAhead > 0 && !owns {
-			f.Lacking = append(f.Lacking, health.CheckPrivilege{
+			f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{
 				What: fmt.Sprintf("ownership of %s (for retention.partitions_ahead)", t), Grant: fmt.Sprintf("alter table %s owner to %s", t, role), Required: true,
 			})
 		}
 	}
 	// The line shows only the first few, so the required ones come first.
-	optional := slices.DeleteFunc(slices.Clone(f.Lacking), func(p health.CheckPrivilege) bool { return p.Required })
-	f.Lacking = append(slices.DeleteFunc(f.Lacking, func(p health.CheckPrivilege) bool { return !p.Required }), optional...)
+	optional := slices.DeleteFunc(slices.Clone(f.Lacking), func(p diagnosis.CheckPrivilege) bool { return p.Required })
+	f.Lacking = append(slices.DeleteFunc(f.Lacking, func(p diagnosis.CheckPrivilege) bool { return !p.Required }), optional...)
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
@@ -42,10 +42,10 @@ type database struct {
 	mapping mappingChecks
 	hosts   *pg.Hosts
 	conn    *pgx.Conn
-	facts   health.CheckPostgresFacts
+	facts   diagnosis.CheckPostgresFacts
 
 	beforeUpgrade bool
-	upgrade       health.CheckUpgradeFacts
+	upgrade       diagnosis.CheckUpgradeFacts
 
 	tables     []slot.Table
 	unselected error // a selected table is not published
@@ -123,7 +123,7 @@ func (d *database) describeSession(ctx context.Context) error {
 	return d.conn.QueryRow(ctx, sessionSQL).Scan(&f.Role, &f.Database, &f.Version, &f.WALLevel, &f.Standby)
 }
 
-func outcome(err error) health.CheckOutcome { return health.CheckOutcome{Ran: true, Err: err} }
+func outcome(err error) diagnosis.CheckOutcome { return diagnosis.CheckOutcome{Ran: true, Err: err} }
 
 func (d *database) checkServer(ctx context.Context) {
 	d.systemID, d.info = d.source.CheckServer(ctx, d.conn, d.hosts.Config(), application, &d.facts)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -107,12 +107,12 @@ func (all guardTriggers) outboxesOf(guard guardTrigger, configured []slot.Table)
 	})
 }
 
-func (all guardTriggers) describe(guard guardTrigger, outboxes []slot.Table) health.CheckGuard {
+func (all guardTriggers) describe(guard guardTrigger, outboxes []slot.Table) diagnosis.CheckGuard {
 	insert := all.find(guard.table, "walpost_require_event")
 	updates := slices.DeleteFunc(slices.Clone(all), func(t guardTrigger) bool {
 		return t.table != guard.table || !strings.HasPrefix(t.name, "walpost_require_event_update")
 	})
-	g := health.CheckGuard{
+	g := diagnosis.CheckGuard{
 		Table:    guard.table.String(),
 		Warn:     guard.args[1] == "warn",
 		Enabled:  insert.enabled && len(updates) > 0,

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -19,9 +20,9 @@ import (
 )
 
 // unlessDenied is outcome, but leaves a check open if it failed for a privilege that is reported already.
-func (d *database) unlessDenied(err error) health.CheckOutcome {
+func (d *database) unlessDenied(err error) diagnosis.CheckOutcome {
 	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege && len(d.facts.Lacking) > 0 {
-		return health.CheckOutcome{}
+		return diagnosis.CheckOutcome{}
 	}
 	return outcome(err)
 }
@@ -52,11 +53,11 @@ func (d *database) checkOwnTables(ctx context.Context) {
 func (d *database) checkSource(ctx context.Context) {
 	for i := range d.facts.Objects {
 		switch o := &d.facts.Objects[i]; o.Kind {
-		case health.PublicationObject:
+		case diagnosis.PublicationObject:
 			d.checkPublication(ctx, o)
-		case health.SlotObject:
+		case diagnosis.SlotObject:
 			d.checkSlot(ctx, o)
-		case health.CursorObject:
+		case diagnosis.CursorObject:
 			d.checkCursor(ctx, o)
 		}
 	}
@@ -71,11 +72,11 @@ func (d *database) checkOlderRows(ctx context.Context) {
 	if err != nil {
 		d.facts.OwnTables.CheckOutcome = d.unlessDenied(err)
 	} else if undecided {
-		d.facts.OlderRows = health.UndecidedRows(d.facts.Source, d.stored.Epoch == 0)
+		d.facts.OlderRows = diagnosis.UndecidedRows(d.facts.Source, d.stored.Epoch == 0)
 	}
 }
 
-func (d *database) checkCursor(ctx context.Context, o *health.CheckObject) {
+func (d *database) checkCursor(ctx context.Context, o *diagnosis.CheckObject) {
 	switch {
 	case d.facts.OwnTables.NeverCreated:
 		o.NeverCreated = true
@@ -85,7 +86,7 @@ func (d *database) checkCursor(ctx context.Context, o *health.CheckObject) {
 	}
 }
 
-func (d *database) checkPublication(ctx context.Context, o *health.CheckObject) {
+func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObject) {
 	publication, err := slot.FindPublication(ctx, d.conn, o.Name)
 	if err != nil {
 		o.CheckOutcome = outcome(err)
@@ -112,7 +113,7 @@ func (d *database) checkPublication(ctx context.Context, o *health.CheckObject) 
 	}
 }
 
-func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
+func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 	info := d.info
 	if info == nil {
 		return
@@ -155,7 +156,7 @@ func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
 	}
 	if followers, _ := source.Followers(ctx, d.conn, info); len(followers) > 0 { // only advice
 		standbys := slot.LookAtStandbys(ctx, d.hosts.All(), application, info)
-		if unseen := health.UnseenStandbys(info.Name, followers, len(standbys)); unseen != nil {
+		if unseen := diagnosis.UnseenStandbys(info.Name, followers, len(standbys)); unseen != nil {
 			o.Warnings = append(o.Warnings, problem.New(unseen.Text, unseen.Hint))
 		}
 		for _, s := range standbys {

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -162,7 +163,7 @@ func (v *view) instances() g.Node {
 	if len(v.Instances) == 0 {
 		return h.Table(h.Tr(h.Td(h.Class("dim"), g.Text("No relay is connected to PostgreSQL."))))
 	}
-	return h.Table(g.Map(v.Instances, func(i health.Replica) g.Node {
+	return h.Table(g.Map(v.Instances, func(i diagnosis.Replica) g.Node {
 		return h.Tr(
 			h.Td(h.Code(scrubbed(i.ID)), g.If(i.Host != "", h.Div(scrubbed(i.Host)))),
 			h.Td(g.Text(i.Role), g.If(i.Local, aside(g.Text("(this one)")))),

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -44,7 +45,7 @@ type Page struct {
 	flags    problem.Flags
 	history  history
 	latest   atomic.Pointer[[]admin.Status]
-	facts    singleflight.Query[*health.Facts]
+	facts    singleflight.Query[*diagnosis.Facts]
 }
 
 // New takes the gatherer of the relay's configuration. flags may be nil.
@@ -92,7 +93,7 @@ func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
 }
 
 // gather gives the facts of the relay or, with shares, of the share that is worst off.
-func (p *Page) gather() (worst *health.Facts) {
+func (p *Page) gather() (worst *diagnosis.Facts) {
 	ctx, cancel := context.WithTimeout(context.Background(), gatherTime)
 	defer cancel()
 	severity := health.Pass
@@ -102,7 +103,7 @@ func (p *Page) gather() (worst *health.Facts) {
 		if err != nil {
 			f = g.Without(err, &s)
 		}
-		found := health.Diagnose(f).Verdict.Severity
+		found := diagnosis.Diagnose(f).Verdict.Severity
 		if worst == nil || found.Worse(severity) || found == severity && worst.Relay.IsStandby() {
 			worst, severity = f, found
 		}
@@ -113,6 +114,6 @@ func (p *Page) gather() (worst *health.Facts) {
 	return worst
 }
 
-func (p *Page) render(w *bytes.Buffer, f *health.Facts) error {
+func (p *Page) render(w *bytes.Buffer, f *diagnosis.Facts) error {
 	return p.newView(f).document().Render(w)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -22,13 +23,13 @@ import (
 func TestForeignTextStaysText(t *testing.T) {
 	t.Parallel()
 	const nasty = `</title><img src=x>" postgres://u:hunter2@db`
-	f := &health.Facts{
-		Source: health.SlotSource{},
-		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: problem.Plain(nasty)},
+	f := &diagnosis.Facts{
+		Source: diagnosis.SlotSource{},
+		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &diagnosis.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: problem.Plain(nasty)},
 		Quarantine:  &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Topic: nasty, Reason: nasty, Events: 1}}},
 		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
 		Maintenance: &checkpoint.Maintenance{Reason: nasty},
-		Operations:  []health.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
+		Operations:  []diagnosis.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
 		Instances:   []slot.User{{Application: "walpost/s/<img>", Host: "<img>"}},
 	}
 	var b bytes.Buffer
@@ -47,8 +48,8 @@ func TestLabels(t *testing.T) {
 		s := admin.Status{State: string(health.Holding), Reason: new(code.String()), Hint: new("a hint")}
 		p := New(&status.Gatherer{}, "v1", nil)
 		p.Record(s)
-		f := &health.Facts{
-			Source: health.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: s.Live(),
+		f := &diagnosis.Facts{
+			Source: diagnosis.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: s.Live(),
 			Gaps: []checkpoint.Gap{{Reason: checkpoint.KafkaLost}},
 		}
 		var b bytes.Buffer

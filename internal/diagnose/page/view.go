@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -18,7 +19,7 @@ const mostRows = 20
 
 // view is what the page shows.
 type view struct {
-	health.Report
+	diagnosis.Report
 	Name, Version string
 	At            time.Time
 	Unreachable   bool
@@ -29,7 +30,7 @@ type view struct {
 	Retained            retained
 	Quarantine          *checkpoint.QuarantineSummary
 	Gaps                []gap
-	Instances           []health.Replica
+	Instances           []diagnosis.Replica
 	Timeline            []entry
 
 	flags problem.Flags
@@ -46,9 +47,9 @@ type gap struct {
 	Reason, Extent string
 }
 
-func (p *Page) newView(f *health.Facts) *view {
+func (p *Page) newView(f *diagnosis.Facts) *view {
 	v := &view{
-		Report: health.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
+		Report: diagnosis.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
 		Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
@@ -66,7 +67,7 @@ func (p *Page) newView(f *health.Facts) *view {
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		v.Quarantine = new(*q)
 		v.Quarantine.Reasons = nil
-		groups := health.GroupQuarantine(q)
+		groups := diagnosis.GroupQuarantine(q)
 		for _, group := range groups[:min(len(groups), mostRows)] {
 			if group.Topics != nil {
 				group.Topic += fmt.Sprintf(" and %d more topics", group.TopicCount-1)
@@ -100,7 +101,7 @@ func lagText(seconds float64) string {
 	return words.Age(time.Duration(seconds) * time.Second)
 }
 
-func retainedOf(f *health.Facts) retained {
+func retainedOf(f *diagnosis.Facts) retained {
 	if f.Slot == nil || f.Slot.RetainedBytes == nil {
 		return retained{Size: "none"}
 	}

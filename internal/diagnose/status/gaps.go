@@ -11,9 +11,9 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -53,8 +53,8 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 const countTime = 2 * time.Second
 
 // expose counts the rows that each gap can concern. A gap whose rows cannot be counted in time gets no entry.
-func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, gaps []checkpoint.Gap) {
-	f.Exposed = make(map[int64]health.Exposure)
+func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts, gaps []checkpoint.Gap) {
+	f.Exposed = make(map[int64]diagnosis.Exposure)
 	deadline := time.Now().Add(countTime)
 	for _, gap := range gaps {
 		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
@@ -63,7 +63,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, 
 		if stored.ParseGapProblem(gap.Problem).Backfilled {
 			continue // newer rows are not part of it
 		}
-		var sum health.Exposure
+		var sum diagnosis.Exposure
 		var err error
 		counted := false
 		for _, t := range f.Tables {
@@ -80,7 +80,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, 
 var errNotCounted = errors.New("the rows cannot be counted")
 
 // count adds the rows that the transaction xid and later ones wrote; with an empty xid, all rows.
-func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, within time.Duration, sum *health.Exposure) error {
+func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, within time.Duration, sum *diagnosis.Exposure) error {
 	def, err := slot.FindTable(ctx, conn, t)
 	if err != nil || def == nil || within < time.Millisecond {
 		return errNotCounted

@@ -16,11 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -40,12 +40,12 @@ type Gatherer struct {
 }
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
-func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
+func (g *Gatherer) Gather(ctx context.Context) (*diagnosis.Facts, error) {
 	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return nil, err
 	}
-	var probe health.Probe
+	var probe diagnosis.Probe
 	var probing sync.WaitGroup
 	probing.Go(func() { probe = g.probe(ctx) })
 	f := g.newFacts()
@@ -84,7 +84,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 }
 
 // Without gives the facts while PostgreSQL does not answer: what the instance, which may be nil, last knew.
-func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
+func (g *Gatherer) Without(cause error, last *admin.Status) *diagnosis.Facts {
 	f := g.newFacts()
 	if f.Unreachable, f.Relay = cause, last.Live(); last != nil {
 		g.fromInstance(f, last)
@@ -95,7 +95,7 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 
 func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
 
-func (g *Gatherer) newFacts() *health.Facts {
+func (g *Gatherer) newFacts() *diagnosis.Facts {
 	f := g.source().NewFacts()
 	f.At, f.Listen = time.Now(), g.Config.Admin.Listen
 	return f
@@ -130,7 +130,7 @@ func (g *Gatherer) instance(ctx context.Context) *admin.Status {
 }
 
 // query asks PostgreSQL. It returns the checkpoint, if there is one that this role may read.
-func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, f *health.Facts) (left *checkpoint.Checkpoint, err error) {
+func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, f *diagnosis.Facts) (left *checkpoint.Checkpoint, err error) {
 	var inRecovery bool
 	if err := conn.QueryRow(ctx, "select now(), pg_is_in_recovery()").Scan(&f.At, &inRecovery); err != nil {
 		return nil, pg.Describe(err)
@@ -169,14 +169,14 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	}
 	if errors.Is(f.SlotErr, slot.ErrNotFound) && left != nil && left.Publication == "" { // "walpost slot drop" clears it
 		rows, _ := conn.Query(ctx, droppedSQL, f.Name, left.SavedAt, stored.OperationFailed)
-		f.Dropped, _ = pgx.CollectOneRow(rows, pgx.RowToAddrOfStructByPos[health.Operation]) // the role may not read the log
+		f.Dropped, _ = pgx.CollectOneRow(rows, pgx.RowToAddrOfStructByPos[diagnosis.Operation]) // the role may not read the log
 	}
 	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
 	f.FullLimit = pg.FullLimit(ctx, conn.PgConn(), cmp.Or(left, &checkpoint.Checkpoint{}).Role)
 	f.Found = append(f.Found, FindRecovery(ctx, conn, f.Name)...)
 	if g.Operations {
 		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
-		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[health.Operation]) // the role may not read the log
+		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[diagnosis.Operation]) // the role may not read the log
 	}
 	gaps := f.Gaps
 	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
@@ -228,7 +228,7 @@ func (g *Gatherer) queryStore(ctx context.Context, each *source.Queries) {
 		claimant, _ := pg.Holder(ctx, conn, pg.ClaimLock+f.Name) // a server may refuse to list locks
 		return conn.QueryRow(ctx, hadTablesSQL, claimant != "").Scan(&f.HadTables)
 	})
-	each.Run(health.OfGaps, func() (err error) {
+	each.Run(diagnosis.OfGaps, func() (err error) {
 		f.Gaps, f.GapsDenied, err = OpenGaps(ctx, conn, f.Name)
 		if i := f.Slot; i != nil && (!i.Exists || len(f.Gaps) > 0 && !i.Active) {
 			f.Locked = slot.SnapshotLocked(ctx, conn, f.Name)

@@ -10,13 +10,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/source"
-
-	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -53,7 +52,7 @@ func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
 }
 
 // FetchLive is AskInstance as facts. It is also nil for an instance that relays a slot of that name on another server.
-func FetchLive(ctx context.Context, listen string, info *slot.Info) *health.Instance {
+func FetchLive(ctx context.Context, listen string, info *slot.Info) *diagnosis.Instance {
 	return askRelayOf(ctx, listen, info).Live()
 }
 
@@ -74,7 +73,7 @@ func GuardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *s
 }
 
 // fromInstance fills in what the instance last knew, for when PostgreSQL does not answer.
-func (g *Gatherer) fromInstance(f *health.Facts, last *admin.Status) {
+func (g *Gatherer) fromInstance(f *diagnosis.Facts, last *admin.Status) {
 	f.At, f.KafkaOnly.Events = last.At, last.KafkaOnly
 	if m := last.Maintenance; m != nil {
 		f.Maintenance = &checkpoint.Maintenance{Since: m.Since, Until: m.Until, Reason: m.Reason, By: m.By}

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/source/topology"
 )
 
@@ -22,11 +22,11 @@ const (
 )
 
 // probe asks Kafka for its metadata, if the configuration names brokers.
-func (g *Gatherer) probe(ctx context.Context) health.Probe {
+func (g *Gatherer) probe(ctx context.Context) diagnosis.Probe {
 	if len(g.Config.Kafka.Brokers) == 0 || g.Config.Sink != config.SinkKafka {
-		return health.Probe{}
+		return diagnosis.Probe{}
 	}
-	p := health.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
+	p := diagnosis.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
 	kafka, err := connection.KafkaClient(g.Config, g.ReadFile, "status")
 	if p.Err = err; err != nil {
 		return p

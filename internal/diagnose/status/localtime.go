@@ -7,13 +7,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
 
 // queryLocalTime adds a finding for the first table that needs retention.time_zone.
-func (g *Gatherer) queryLocalTime(ctx context.Context, conn *pgx.Conn, f *health.Facts) error {
+func (g *Gatherer) queryLocalTime(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error {
 	if g.Config.Retention.TimeZone != "" {
 		return nil
 	}

@@ -42,6 +42,6 @@ func FindRecovery(ctx context.Context, conn *pgx.Conn, slot string) []health.Fin
 	if len(recent) == 0 || recent[0].Acknowledged {
 		return nil
 	}
-	return []health.Finding{health.Advice(health.SlotRecovered, "a relay began to recover from a lost slot at "+recent[0].At.UTC().Format(time.RFC3339),
+	return []health.Finding{health.NewFinding(health.SlotRecovered, "a relay began to recover from a lost slot at "+recent[0].At.UTC().Format(time.RFC3339),
 		problem.Do("run %q, because a restore looks like a failover; then run %q", walpost.Verify, walpost.Acknowledge)).WithCommand(walpost.Verify)}
 }

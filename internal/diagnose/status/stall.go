@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -76,14 +77,14 @@ func (g *Gatherer) announceJob(name string, flags problem.Flags, open []pg.Lende
 // findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.
 func findingsToAnnounce(s *health.Snapshot) []health.Finding {
 	publishing := s.SlotStreaming || s.InitialRows != nil
-	found := slices.DeleteFunc(health.InstanceOf(s).Findings(), func(f health.Finding) bool {
+	found := slices.DeleteFunc(diagnosis.InstanceOf(s).Findings(), func(f health.Finding) bool {
 		if f.Origin == health.RelayOnly || f.Code == health.RoutingDiffers {
 			return false
 		}
 		return !publishing && !f.Code.Recurs() || slices.Contains(unannounced, f.Code)
 	})
-	for _, f := range health.OfRelay(s) {
-		if publishing && f.Code.IsRecalled() {
+	for _, f := range diagnosis.OfRelay(s) {
+		if publishing && diagnosis.IsRecalled(f.Code) {
 			found = append(found, f)
 		}
 	}
@@ -144,7 +145,7 @@ select substr(s.application_name, length($1::text) + 1), coalesce(s.query, '') f
 
 // readStall gives what an instance announces, or nil. It looks twice, because an announcement outlives its
 // cause by a moment.
-func readStall(ctx context.Context, conn *pgx.Conn, f *health.Facts, instance string) []health.Finding {
+func readStall(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts, instance string) []health.Finding {
 	var codes, query string
 	read := func() bool {
 		return conn.QueryRow(ctx, stallSQL, stallPrefix+instance+"/", "walpost/"+f.Name+"/"+instance).Scan(&codes, &query) == nil
@@ -156,7 +157,7 @@ func readStall(ctx context.Context, conn *pgx.Conn, f *health.Facts, instance st
 }
 
 // readOthers returns the announcements of the instances that are neither active nor local.
-func readOthers(ctx context.Context, conn *pgx.Conn, f *health.Facts) (found []health.Finding) {
+func readOthers(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (found []health.Finding) {
 	for _, r := range f.Replicas() {
 		if r.Local || r.ID == f.ActiveInstance() {
 			continue
@@ -192,7 +193,7 @@ func parseStall(instance, codes, query string) (found []health.Finding) {
 		if n, err := strconv.ParseInt(get("since"), 10, 64); err == nil {
 			since = time.Unix(n, 0).UTC()
 		}
-		f := health.Stall(instance, code, get("cause"), get("text"), problem.Layout(get("layout")).Restore(get("hint")), impact, since)
+		f := diagnosis.Stall(instance, code, get("cause"), get("text"), problem.Layout(get("layout")).Restore(get("hint")), impact, since)
 		f.Subject = get("subject")
 		found = append(found, *f)
 	}
@@ -201,6 +202,6 @@ func parseStall(instance, codes, query string) (found []health.Finding) {
 
 // RefusesRouting reports whether a relay of a free slot announces that topics.on_change keeps it from publishing.
 func RefusesRouting(ctx context.Context, conn *pgx.Conn, name string, relay slot.User) bool {
-	found := readStall(ctx, conn, &health.Facts{Name: name}, health.InstanceID(relay.Application))
+	found := readStall(ctx, conn, &diagnosis.Facts{Name: name}, diagnosis.InstanceID(relay.Application))
 	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == health.RoutingDiffers })
 }

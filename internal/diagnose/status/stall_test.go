@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func TestStallRoundTrip(t *testing.T) {
 	t.Parallel()
 	since := time.Unix(1_700_000_000, 0).UTC()
-	sent := []health.Finding{*health.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", problem.Do(`create "x"`), health.Delays, since)}
+	sent := []health.Finding{*diagnosis.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", problem.Do(`create "x"`), health.Delays, since)}
 	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.OtherPartitioner, health.JobFailed} {
-		sent = append(sent, *health.Stall("abc", code, "", "text", problem.Do("hint"), health.Attention, time.Time{}))
+		sent = append(sent, *diagnosis.Stall("abc", code, "", "text", problem.Do("hint"), health.Attention, time.Time{}))
 	}
 	sent[4].Subject = "survey"
 	sql := stallQuery(stallPrefix+"abc/", sent)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
@@ -74,5 +75,5 @@ func (g Gatherer) survey(ctx context.Context, current func() admin.Status) ([]he
 	if f.Unreachable != nil {
 		return nil, f.Unreachable
 	}
-	return health.Survey(f, append(before.Codes(health.Surveyed), last.Codes(health.Surveyed)...)), nil
+	return diagnosis.Survey(f, append(before.Codes(health.Surveyed), last.Codes(health.Surveyed)...)), nil
 }

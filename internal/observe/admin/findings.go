@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -27,7 +28,7 @@ const mostOfOneCode = 3
 func (s *Status) addFindings(from *health.Snapshot, flags problem.Flags) {
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
-	for _, f := range health.OfRelay(from) {
+	for _, f := range diagnosis.OfRelay(from) {
 		entry := Finding{Code: f.Code, Alert: f.Alert(), Origin: f.Origin}
 		if count[entry]++; count[entry] > mostOfOneCode {
 			continue
@@ -70,11 +71,11 @@ func (s *Status) Codes(except ...health.Origin) (codes []health.Code) {
 }
 
 // Live converts the status to facts. s may be nil.
-func (s *Status) Live() *health.Instance {
+func (s *Status) Live() *diagnosis.Instance {
 	if s == nil {
 		return nil
 	}
-	live := &health.Instance{
+	live := &diagnosis.Instance{
 		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.HintLayout.Restore(orEmpty(s.Hint)),
 		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
@@ -90,7 +91,7 @@ func (s *Status) Live() *health.Instance {
 		live.KafkaContact = *s.LastKafkaContact
 	}
 	if p := s.Poison; p != nil {
-		live.Poison = &health.PoisonEvent{
+		live.Poison = &diagnosis.PoisonEvent{
 			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: words.OrUnknown(orEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
 		}
 	}
@@ -98,20 +99,20 @@ func (s *Status) Live() *health.Instance {
 		live.AddGap(g.ID, g.Unproven)
 	}
 	for _, h := range s.Holds {
-		live.Holds = append(live.Holds, health.Hold{
+		live.Holds = append(live.Holds, diagnosis.Hold{
 			Topic: orEmpty(h.Topic), Reason: h.Reason, Detail: orEmpty(h.Detail), Hint: h.HintLayout.Restore(orEmpty(h.Hint)), Transient: h.Class == sink.Passing.String(), Since: h.Since,
 		})
 	}
 	for _, f := range s.Findings {
 		if f.Origin != "" {
-			found := health.Received(f.Code, f.Origin, orEmpty(f.Detail), f.HintLayout.Restore(orEmpty(f.Hint)))
+			found := diagnosis.Received(f.Code, f.Origin, orEmpty(f.Detail), f.HintLayout.Restore(orEmpty(f.Hint)))
 			found.Subject = f.Subject
 			live.Reported = append(live.Reported, found)
 		}
 	}
 	for _, old := range s.olderFields() {
 		if t := *old.field; t != nil && s.Findings == nil { // a relay of an earlier release
-			live.Reported = append(live.Reported, health.Received(old.code, health.RelayOnly, orEmpty(t.Detail), problem.Plain(orEmpty(t.Hint))))
+			live.Reported = append(live.Reported, diagnosis.Received(old.code, health.RelayOnly, orEmpty(t.Detail), problem.Plain(orEmpty(t.Hint))))
 		}
 	}
 	return live

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -18,7 +19,7 @@ import (
 func TestEveryCodeReachesEveryReader(t *testing.T) {
 	t.Parallel()
 	for _, code := range health.Codes() {
-		s := setup(t, health.Snapshot{State: health.Streaming, Ready: true, SlotName: "orders", Findings: []health.Finding{health.Received(code, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
+		s := setup(t, health.Snapshot{State: health.Streaming, Ready: true, SlotName: "orders", Findings: []health.Finding{diagnosis.Received(code, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
 		if _, body := ask(s, "/metrics", here); !strings.Contains(body, `walpost_finding{code="`+code.String()+`",severity="`+string(code.Kind().Alert)+`",slot=`) {
 			t.Errorf("/metrics lacks %s", code)
 		}
@@ -47,7 +48,7 @@ func TestFindingsFollowFromTheSnapshot(t *testing.T) {
 		"stalled":  {health.Snapshot{State: health.Holding, Reason: health.KafkaRefuses}, []health.Code{health.KafkaRefuses}},
 		"lagging":  {health.Snapshot{State: health.CatchingUp, SlotStreaming: true, Age: time.Hour, AgeKnown: true}, []health.Code{health.Lagging}},
 		"gap":      {health.Snapshot{State: health.Streaming, Reason: health.Gap, Gaps: []checkpoint.Gap{{ID: 1}}}, []health.Code{health.Gap}},
-		"surveyed": {health.Snapshot{State: health.Streaming, Findings: []health.Finding{health.Received(health.RoutingChanged, health.Surveyed, "", nil)}}, []health.Code{health.RoutingChanged}},
+		"surveyed": {health.Snapshot{State: health.Streaming, Findings: []health.Finding{diagnosis.Received(health.RoutingChanged, health.Surveyed, "", nil)}}, []health.Code{health.RoutingChanged}},
 	} {
 		if got := new(StatusFrom(test.snapshot, nil)).Codes(); !slices.Equal(got, test.want) {
 			t.Errorf("%s: got %v, want %v", name, got, test.want)
@@ -57,7 +58,7 @@ func TestFindingsFollowFromTheSnapshot(t *testing.T) {
 
 func TestOlderFieldsOfFindings(t *testing.T) {
 	t.Parallel()
-	s := StatusFrom(health.Snapshot{Findings: []health.Finding{health.Received(health.ClockWrong, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
+	s := StatusFrom(health.Snapshot{Findings: []health.Finding{diagnosis.Received(health.ClockWrong, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
 	if s.Clock == nil || *s.Clock.Detail != "text" || s.Cleanup != nil {
 		t.Fatalf("clock_wrong is %v, and cleanup_failed %v", s.Clock, s.Cleanup)
 	}

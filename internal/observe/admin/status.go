@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -121,7 +122,7 @@ type Pinner struct {
 
 // Protection against duplicates after this process was killed: null where it
 // is there, else why it is not.
-type Protection = health.Protection
+type Protection = diagnosis.Protection
 
 // Maintenance is planned work that an operator has announced.
 type Maintenance struct {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -23,7 +24,7 @@ func values(s health.Snapshot) metrics.Values {
 		}
 	}
 	v.Findings = map[metrics.Finding]bool{}
-	for _, f := range health.OfRelay(&s) {
+	for _, f := range diagnosis.OfRelay(&s) {
 		v.Findings[metrics.Finding{Code: f.Code.String(), Severity: string(f.Alert())}] = true
 	}
 	if m := s.Maintenance; m != nil {

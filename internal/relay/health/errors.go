@@ -69,3 +69,33 @@ func FromPostgres(err error) bool {
 
 // KafkaOnlyHint is the next step for events that Kafka has and the database has lost.
 var KafkaOnlyHint = problem.Do("%q lists them; once you have reconciled them with the application's data, run %q", walpost.KafkaOnly, walpost.KafkaOnlyClose)
+
+// PostgresFinding names the cause of a failed connection or query. It says "unreachable" only if nothing answered.
+func PostgresFinding(err error) Finding {
+	code, cause := RefusalCode(err), ""
+	switch state := pg.SQLState(err); {
+	case pg.IsLocked(err):
+		code = TableLocked
+	case state == pgerrcode.TooManyConnections:
+		code = TooManyConnections
+	case state == pgerrcode.InvalidPassword:
+		code, cause = NotPermitted, "PostgreSQL refuses the password"
+	case state == pgerrcode.InsufficientPrivilege:
+		code, cause = NotPermitted, "the role lacks a privilege"
+	case pgerrcode.IsInvalidAuthorizationSpecification(state):
+		code = NotPermitted
+	case state == pgerrcode.QueryCanceled:
+		cause = "a query timed out or was cancelled"
+	case state == pgerrcode.CannotConnectNow:
+		code, cause = PostgresUnreachable, "PostgreSQL is starting or shutting down"
+	case pgerrcode.IsOperatorIntervention(state):
+		code, cause = PostgresUnreachable, "PostgreSQL closed the connection"
+	case pg.IsPassing(err) && (state == "" || pgerrcode.IsConnectionException(state)): // the latter is a pooler's answer
+		code = PostgresUnreachable
+	}
+	found := FindingOf(code, err)
+	if cause != "" {
+		found.Cause = cause
+	}
+	return found
+}

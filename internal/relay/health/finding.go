@@ -1,5 +1,5 @@
-// Package health turns facts about PostgreSQL, the relay and Kafka into findings. Its functions are pure.
-// "walpost status", /readyz, the status page and "walpost check" all show these findings, so they agree.
+// Package health defines the codes of findings, the relay's Snapshot, and the judge that decides its readiness.
+// Its functions are pure. Package diagnosis has the rules of "walpost status" and "walpost check".
 package health
 
 import (
@@ -54,7 +54,7 @@ type Finding struct {
 	// Role is who can take that step, such as "table owner".
 	Role string `json:"role,omitempty"`
 
-	// The rest is set by Diagnose.
+	// The rest is set for "walpost status".
 
 	// Cause is Text in a few words, for the verdict.
 	Cause string `json:"cause,omitempty"`

@@ -30,7 +30,7 @@ func stands(h *sink.Hold, now time.Time, recovering bool) bool {
 	case h.Class != sink.Passing:
 		return !h.InQuarantine
 	case h.Topic != "" || recovering:
-		return held > stuck
+		return held > Stuck
 	}
 	return held > Silence && h.Reason != sink.Throttled
 }
@@ -72,8 +72,8 @@ func holdReason(h *sink.Hold, waited bool) Code {
 	}
 }
 
-// kafkaCause puts the sink's reason for a fault of the whole cluster into words; empty: it has none.
-func kafkaCause(reason string) string {
+// KafkaCause puts the sink's reason for a fault of the whole cluster into words; empty: it has none.
+func KafkaCause(reason string) string {
 	switch {
 	case reason == sink.TokenService:
 		return "there is no token for the Kafka login"

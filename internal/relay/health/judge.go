@@ -16,8 +16,8 @@ import (
 const (
 	// Silence is how long PostgreSQL, or Kafka with events pending, may be silent before the relay is not ready.
 	Silence = 30 * time.Second
-	// stuck is how long a transient Kafka fault may last, with events pending, before it is reported.
-	stuck = 5 * time.Second
+	// Stuck is how long a transient Kafka fault may last, with events pending, before it is reported.
+	Stuck = 5 * time.Second
 	// standstill is how long a standby may lag its primary without progress. A query there
 	// delays replay for 30 s by default (max_standby_streaming_delay).
 	standstill = 45 * time.Second
@@ -80,7 +80,7 @@ func (s *Snapshot) isConnected() bool { return s.State == CatchingUp || s.State 
 // refineState tells apart whether a connected relay is stalled, catching up or streaming.
 func (s *Snapshot) refineState() {
 	c, hold := &s.Conditions, worst(s.Sink.Holds, s.At)
-	waited := s.unacknowledgedFor() > stuck
+	waited := s.unacknowledgedFor() > Stuck
 	switch {
 	case c.PumpPoisoned:
 		s.State, s.Since, s.Reason = Holding, s.Poison.Since, Poison
@@ -104,7 +104,7 @@ func (s *Snapshot) firstFault() *fault {
 	c := &s.Conditions
 	switch {
 	case c.OpenTransaction != nil:
-		return newFault(OpenTransaction, eventsWait(c.OpenTransaction.Error()), RemedyOf(c.OpenTransaction))
+		return newFault(OpenTransaction, EventsWait(c.OpenTransaction.Error()), RemedyOf(c.OpenTransaction))
 	case !s.isConnected():
 		return newFault(s.Reason, s.Detail, s.Hint)
 	case s.Sink.LastContact.IsZero():
@@ -237,13 +237,16 @@ func (s *Snapshot) gapFault() *fault {
 		hint = problem.Do("the gap is recorded only in this process's memory, and %q needs the checkpoint, which is off: %s",
 			walpost.Recover, s.CheckpointOff.Append(UnwrittenGapHint))
 	}
-	return newFault(gapCode(gap), gap.String(), hint)
+	return newFault(GapCode(gap), gap.String(), hint)
 }
 
-// gapCode returns the code of an open gap's finding.
-func gapCode(g checkpoint.Gap) Code {
+// GapCode returns the code of an open gap's finding.
+func GapCode(g checkpoint.Gap) Code {
 	if g.Unproven() {
 		return GapUnproven
 	}
 	return Gap
 }
+
+// EventsWait is the text of a finding whose cause delays events.
+func EventsWait(cause string) string { return "events are waiting: " + cause }

@@ -157,3 +157,10 @@ func TestStreamClosedForABackfillIsNotSilence(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicCreationReachesNoBroker(t *testing.T) {
+	t.Parallel()
+	if got := holdReason(&sink.Hold{Topic: "t", Class: sink.Passing, Reason: sink.TopicMissing, Err: &sink.DeliveryError{Class: sink.Passing, Reason: "connection_refused"}}, true); got != KafkaUnreachable {
+		t.Error(got)
+	}
+}

@@ -41,11 +41,11 @@ const (
 
 // Who can take a next step.
 const (
-	byOperator = "walpost operator"
-	byRelay    = "the relay's PostgreSQL role"
-	byOwner    = "table owner"
-	byDBA      = "PostgreSQL administrator"
-	byKafka    = "Kafka administrator"
+	ByOperator = "walpost operator"
+	ByRelay    = "the relay's PostgreSQL role"
+	ByOwner    = "table owner"
+	ByDBA      = "PostgreSQL administrator"
+	ByKafka    = "Kafka administrator"
 )
 
 // Alert is the severity of a finding in the gauge walpost_finding and in the alerts.
@@ -90,7 +90,7 @@ func (c Code) Kind() Kind {
 	if k, ok := kinds[c]; ok {
 		return k
 	}
-	return Kind{Part: Relay, Impact: Stops, Alert: Page, Role: byOperator, Cause: "the relay reports " + c.name}
+	return Kind{Part: Relay, Impact: Stops, Alert: Page, Role: ByOperator, Cause: "the relay reports " + c.name}
 }
 
 // Recurs reports whether a new session starts well despite this fault, and fails when it reaches the same position.
@@ -98,24 +98,24 @@ func (c Code) Recurs() bool {
 	return slices.Contains([]Code{MappingMismatch, Undecodable, ProtocolError, UnsendableRow, RegistryUnreachable, Unexpected, PostgresRefuses, DiskFull, TableLocked}, c)
 }
 
-// finding fills in what the code implies.
-func finding[A problem.Advice](code Code, text string, hint A) Finding {
+// NewFinding returns the finding with a text and a hint, and with what the code implies.
+func NewFinding[A problem.Advice](code Code, text string, hint A) Finding {
 	k := code.Kind()
 	f := Finding{Code: code, Part: k.Part, Text: text, Role: k.Role, Cause: k.Cause, Planned: k.Planned}
-	f.advise(problem.AsRemedy(hint))
+	f.Advise(problem.AsRemedy(hint))
 	if f.Hint == nil || code == MappingMismatch { // its hint ends with a last resort that can lose events
 		f.Next = k.Next.Next()
 	}
 	if code == PostgresRefuses {
 		f.Cause = cmp.Or(refusalCause(text), f.Cause)
 	}
-	f.rate(k.Impact)
+	f.SetImpact(k.Impact)
 	return f
 }
 
 // FindingOf returns the finding with an error's text and hint.
 func FindingOf(code Code, err error) Finding {
-	return finding(code, err.Error(), problem.RemedyOf(err))
+	return NewFinding(code, err.Error(), problem.RemedyOf(err))
 }
 
 // Alert returns the severity of the finding's alert. A fault that stops only a check, and no events, does not page.
@@ -130,20 +130,27 @@ func (f *Finding) Alert() Alert {
 	return k.Alert
 }
 
-func (f *Finding) rate(impact Impact) {
+// SetImpact sets the impact, and the severity that follows from it.
+func (f *Finding) SetImpact(impact Impact) {
 	if f.Impact, f.Severity = impact, Fail; impact == Attention {
 		f.Severity = Warn
 	}
 }
 
-// advise sets the hint, and makes its first step the next step.
-func (f *Finding) advise(hint *problem.Remedy) {
+// Advise sets the hint, and makes its first step the next step.
+func (f *Finding) Advise(hint *problem.Remedy) {
 	f.Hint = hint
 	f.Next = hint.Next()
 }
 
-// run makes a command the next step.
-func (f *Finding) run(c walpost.Command) { f.Next = problem.Run(c) }
+// SetCommand makes a command the next step.
+func (f *Finding) SetCommand(c walpost.Command) { f.Next = problem.Run(c) }
+
+// WithCommand returns the finding with a command as its next step.
+func (f Finding) WithCommand(c walpost.Command) Finding {
+	f.SetCommand(c)
+	return f
+}
 
 // WithFlags returns the finding with the relay's flags in its commands.
 func (f Finding) WithFlags(flags problem.Flags) Finding {
@@ -152,11 +159,14 @@ func (f Finding) WithFlags(flags problem.Flags) Finding {
 	return f
 }
 
-// endTransaction makes ending a transaction the next step. A prepared one has no single command.
-func (f *Finding) endTransaction(p *slot.Pinner) {
-	f.Role = byDBA
+// EndTransaction makes ending a transaction the next step. A prepared one has no single command.
+func (f *Finding) EndTransaction(p *slot.Pinner) {
+	f.Role = ByDBA
 	f.Next = problem.SQL(p.End())
 	if p.Prepared != "" {
 		f.Next = problem.Plain(p.End())
 	}
 }
+
+// NeedOwner assigns the next step to the owner of the tables.
+func (f *Finding) NeedOwner() { f.Role = ByOwner }

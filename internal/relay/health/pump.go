@@ -21,7 +21,7 @@ type PumpWait struct {
 // that work waits, so this rule needs no list of faults.
 func (w PumpWait) Stall(now time.Time) *Finding {
 	if w.Reason != (Code{}) {
-		found := finding(w.Reason, fmt.Sprintf("the relay is waiting for %s: %v", w.What, w.Err), w.Reason.Kind().Next)
+		found := NewFinding(w.Reason, fmt.Sprintf("the relay is waiting for %s: %v", w.What, w.Err), w.Reason.Kind().Next)
 		found.Since = w.Since
 		return &found
 	}
@@ -32,7 +32,7 @@ func (w PumpWait) Stall(now time.Time) *Finding {
 	if w.Err != nil {
 		text += ": " + w.Err.Error()
 	}
-	found := finding(stallCode(w.Err), text, cmp.Or(problem.RemedyOf(w.Err), Stalled.Kind().Next))
+	found := NewFinding(stallCode(w.Err), text, cmp.Or(problem.RemedyOf(w.Err), Stalled.Kind().Next))
 	found.Since = w.Since
 	return &found
 }
@@ -42,7 +42,7 @@ func stallCode(err error) Code {
 	if err == nil {
 		return Stalled
 	}
-	if code := postgresFinding(err).Code; code == TableLocked || code == TooManyConnections || code == NotPermitted {
+	if code := PostgresFinding(err).Code; code == TableLocked || code == TooManyConnections || code == NotPermitted {
 		return code
 	}
 	return Stalled

@@ -43,18 +43,18 @@ func (s *Snapshot) standbyFault() *Finding {
 	case s.reachesKafka():
 		return nil
 	case hold != nil && hold.Err != nil:
-		found := finding(holdReason(hold, true), hold.Err.Error(), RemedyOf(hold.Err))
-		found.Cause, found.Since = cmp.Or(kafkaCause(hold.Reason), found.Cause), hold.Since
+		found := NewFinding(holdReason(hold, true), hold.Err.Error(), RemedyOf(hold.Err))
+		found.Cause, found.Since = cmp.Or(KafkaCause(hold.Reason), found.Cause), hold.Since
 		return &found
 	case s.At.Sub(s.Since) < Silence:
-		return new(finding(KafkaConnecting, KafkaConnecting.Kind().Cause, ""))
+		return new(NewFinding(KafkaConnecting, KafkaConnecting.Kind().Cause, ""))
 	}
-	return new(finding(KafkaUnreachable, fmt.Sprintf("no Kafka broker has responded for %s", Silence), "check kafka.brokers and this instance's network"))
+	return new(NewFinding(KafkaUnreachable, fmt.Sprintf("no Kafka broker has responded for %s", Silence), "check kafka.brokers and this instance's network"))
 }
 
 // CannotTakeOver restates the fault of an instance that has nothing to publish.
 func CannotTakeOver(fault Finding, detail string) Finding {
-	found := finding(StandbyRelay, "this standby instance cannot take over: "+words.OrUnknown(detail), fault.Hint)
+	found := NewFinding(StandbyRelay, "this standby instance cannot take over: "+words.OrUnknown(detail), fault.Hint)
 	found.Cause += " (" + fault.Cause + ")"
 	found.Since = fault.Since
 	found.Role, found.Origin = fault.Role, RelayOnly

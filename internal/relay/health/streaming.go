@@ -8,7 +8,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-const narrowHint = "switch to a publication that names only the outbox tables: see docs/large-transactions.md#narrowing-a-publication"
+// NarrowHint is the hint for a wide publication.
+const NarrowHint = "switch to a publication that names only the outbox tables: see docs/large-transactions.md#narrowing-a-publication"
 
 // IsWide reports whether a publication covers the outbox as one of all tables, or of a whole schema. The relay does not
 // stream large transactions then, because it would have to hold their rows. p may be nil.
@@ -22,19 +23,5 @@ func WidePublication(p *slot.Published) error {
 	if p.AllTables {
 		scope = "all tables"
 	}
-	return problem.New(fmt.Sprintf("publication %q covers %s, so large transactions cannot be streamed: they spill to disk and delay events", p.Name, scope), narrowHint)
-}
-
-// adviseNarrowing extends a finding about lag if a wide publication prevents the configured streaming. A few samples
-// can miss the spill, so none is required.
-func (f *Facts) adviseNarrowing(lag *Finding) {
-	if !f.StreamsLarge || !IsWide(f.Published) {
-		return
-	}
-	lag.Text += "; " + WidePublication(f.Published).Error()
-	if f.Sender.Spills {
-		lag.advise(problem.Do("wait for decoding to catch up, then %s", narrowHint))
-	} else {
-		lag.advise(lag.Hint.Or("If bulk writes cause the lag, %s", narrowHint))
-	}
+	return problem.New(fmt.Sprintf("publication %q covers %s, so large transactions cannot be streamed: they spill to disk and delay events", p.Name, scope), NarrowHint)
 }

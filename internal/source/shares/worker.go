@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -220,7 +221,7 @@ func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
 		is := w.snapshotOf(s)
-		switch found := health.InstanceOf(&is).Findings(); {
+		switch found := diagnosis.InstanceOf(&is).Findings(); {
 		case is.Ready && len(found) > 0:
 			s.fine = now
 			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint.String(), HintLayout: found[0].Hint.Layout()}

@@ -66,7 +66,7 @@ func (w *senderWatch) findings() []health.Finding {
 	if len(tables) == 0 {
 		return nil
 	}
-	note := health.Advice(health.OtherSender,
+	note := health.NewFinding(health.OtherSender,
 		"rows of "+words.FirstNames(tables)+" keep being updated: if the old relay or the application still sends and marks them, events arrive twice",
 		health.OtherSender.Kind().Next)
 	note.Origin = health.Surveyed // commands take a RelayOnly finding for a fault

@@ -1,0 +1,59 @@
+package diagnosis
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
+)
+
+func TestCheckAcceptsLossyTopics(t *testing.T) {
+	t.Parallel()
+	for _, configs := range []map[string]string{
+		{"cleanup.policy": "compact"},
+		{"cleanup.policy": "delete", "retention.ms": "60000"},
+	} {
+		for topic, want := range map[string]int{"orders": 1, "prices.eu": 0, "__debezium-heartbeat.shop": 0} {
+			c := kafkaCheck{CheckKafkaFacts: CheckKafkaFacts{Lossy: []string{"prices.*"}}}
+			c.connected = []kafkafacts.Broker{{Address: "a:9092"}}
+			c.existingTopic(c.item("topic", topic), kafkafacts.Topic{Name: topic, Configs: configs}, health.Fail)
+			if c.Count(health.Warn) != want {
+				t.Errorf("%s with %v: got %d warnings, want %d", topic, configs, c.Count(health.Warn), want)
+			}
+		}
+	}
+}
+
+func TestCheckBeforeUpgradeExcusesTopics(t *testing.T) {
+	t.Parallel()
+	denied := kafkafacts.Topic{Name: "t", Hidden: true, Write: kafkafacts.Access{Denied: []string{"a:9092"}}}
+	faults := map[string]CheckKafkaFacts{
+		sink.TopicDenied:   {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{denied}}},
+		sink.TopicMissing:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Missing: true}}}},
+		sink.Unavailable:   {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Leaderless: 1}}}},
+		health.NotMappable: {NotAllowed: []string{"t"}},
+	}
+	for fault, facts := range faults {
+		for name, want := range map[string]struct {
+			upgrade       CheckUpgradeFacts
+			fails, retire bool
+		}{
+			"plain check":         {CheckUpgradeFacts{}, true, false},
+			"in use":              {CheckUpgradeFacts{InUse: []string{"t"}, SameRouting: true}, true, true},
+			"in use, quarantined": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {fault}}}, false, false},
+			"in use, other fault": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {"other"}}}, true, true},
+			"retired":             {CheckUpgradeFacts{InUse: []string{"u"}, SameRouting: true}, false, false},
+			"new routing":         {CheckUpgradeFacts{InUse: []string{"u"}}, true, false},
+		} {
+			c := kafkaCheck{CheckKafkaFacts: facts, connected: []kafkafacts.Broker{{Address: "a:9092"}}}
+			c.Upgrade = want.upgrade
+			c.topics()
+			retire := slices.ContainsFunc(c.Lines, func(l CheckLine) bool { return l.Code == "topics_in_use" })
+			if c.Count(health.Fail) > 0 != want.fails || retire != want.retire {
+				t.Errorf("%s, %s: %+v", fault, name, c.Lines)
+			}
+		}
+	}
+}

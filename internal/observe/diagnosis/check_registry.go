@@ -1,0 +1,35 @@
+package diagnosis
+
+import "github.com/walpost/walpost/internal/relay/health"
+
+// CheckRegistryFacts is the answer of one address of a schema registry.
+type CheckRegistryFacts struct {
+	Converter string // "key" or "value"
+	Address   string // without credentials
+	Registers bool   // the converter registers its schemas
+	Err       error
+	Unsure    bool // the server answered, but does not list schemas
+}
+
+// CheckRegistries judges the schema registries. A converter uses the first address that answers.
+func CheckRegistries(all []CheckRegistryFacts) CheckReport {
+	w := &checkWriter{part: health.Registry}
+	answers := make(map[string]bool)
+	for _, f := range all {
+		answers[f.Converter] = answers[f.Converter] || f.Err == nil
+	}
+	for _, f := range all {
+		item := w.item("registry", f.Converter+" "+f.Address)
+		switch {
+		case f.Err != nil && (f.Unsure || answers[f.Converter]):
+			item.problem(health.Warn, f.Err)
+		case f.Err != nil:
+			item.problem(health.Fail, f.Err)
+		case f.Registers:
+			item.pass("the registry responds and allows reading; the relay registers schemas itself")
+		default:
+			item.pass("the registry responds and allows reading; schemas must be registered beforehand")
+		}
+	}
+	return w.CheckReport
+}

@@ -1,0 +1,34 @@
+package diagnosis
+
+import (
+	"slices"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/relay/health"
+)
+
+// CheckUpgradeFacts is what the check before an upgrade knows about the running relay. The zero value excuses no fault.
+type CheckUpgradeFacts struct {
+	InUse       []string            // the checkpoint's topics that the new routing can produce
+	Quarantined map[string][]string // the reasons of quarantined events, by topic
+	SameRouting bool                // a topic is in use, and the routing is unchanged
+}
+
+// excuses reports whether a topic's fault only warns. fault is its quarantine reason.
+func (u CheckUpgradeFacts) excuses(topic, fault string) bool {
+	if slices.Contains(u.InUse, topic) {
+		return slices.Contains(u.Quarantined[topic], fault)
+	}
+	return u.SameRouting || len(u.Quarantined[topic]) > 0
+}
+
+// reportInUse explains why failed topics that no row may name block the upgrade, and how to retire them.
+func (u CheckUpgradeFacts) reportInUse(item checkItem, failed []string) {
+	failed = slices.DeleteFunc(failed, func(topic string) bool { return !slices.Contains(u.InUse, topic) })
+	if len(failed) > 0 {
+		item.advise(health.Fail, "the relay has used "+words.FirstNames(failed)+", and the new configuration can still route events there",
+			problem.Do("fix the failures above").Or("To retire a topic, delete it in Kafka and run %q", walpost.ForgetTopic.With(failed[0])))
+	}
+}

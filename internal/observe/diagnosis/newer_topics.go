@@ -1,0 +1,24 @@
+package diagnosis
+
+import (
+	"slices"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
+)
+
+// NotCompared says which topics the list of Kafka-only events does not cover, or returns "". The list is sorted by topic.
+func NotCompared(list []checkpoint.KafkaOnly) string {
+	var topics []string
+	for _, e := range list {
+		if e.Topic == "" {
+			return "the relay has yet to check the topics that are newer than the restored checkpoint for lost events"
+		} else if e.Events == 0 {
+			topics = append(topics, e.Topic)
+		}
+	}
+	if topics == nil {
+		return ""
+	}
+	return "these topics match the routing but were not compared, because they have records of unknown producers or could not be read: " + words.FirstNames(slices.Compact(topics))
+}
