@@ -230,7 +230,7 @@ var advancedHint = problem.Do("no action is needed unless pg_replication_slot_ad
 // rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
 func (r *Relay) rowsAreDeleted(ctx context.Context) bool {
 	now := r.publication.current()
-	if r.opt.Store == nil || now == nil {
+	if now == nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

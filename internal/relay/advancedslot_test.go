@@ -20,9 +20,10 @@ import (
 
 // comparing has the parts of a relay that checkAdvancedSlot uses.
 func comparing(opt Options) *Relay {
+	opt.Store = &left{}
 	e := &env{opt: opt, log: zap.NewNop(), now: time.Now}
 	p := &parts{env: e, gaps: continuity.NewBook(continuity.BookOptions{Log: e.log, Now: e.now}), publication: &publication{env: e}}
-	p.checkpointer = &checkpointer{parts: p}
+	p.checkpointer = &checkpointer{parts: p, off: "no tables"}
 	return &Relay{parts: p}
 }
 

@@ -108,9 +108,6 @@ func (c *checkpointer) turn(ctx context.Context) {
 // load reads the checkpoint before a session. Without one, or without its tables, the relay starts from
 // the slot alone.
 func (c *checkpointer) load(ctx context.Context) (*checkpoint.Checkpoint, error) {
-	if c.opt.Store == nil {
-		return nil, nil
-	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	stored, err := c.opt.Store.Load(call)
@@ -143,7 +140,7 @@ func connectionBroke(err error) bool {
 // unchanged reads the checkpoint again before a gap is noted for a slot that is too far ahead of it.
 // Another instance may have gone on, and stopped, between the two reads.
 func (c *checkpointer) unchanged(ctx context.Context, left *checkpoint.Checkpoint, gap *checkpoint.Gap) error {
-	if gap == nil || gap.Reason != checkpoint.SlotMoved && gap.Reason != checkpoint.SlotMissing || left == nil || c.opt.Store == nil {
+	if gap == nil || gap.Reason != checkpoint.SlotMoved && gap.Reason != checkpoint.SlotMissing || left == nil {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
@@ -210,17 +207,14 @@ func (c *checkpointer) disable(err error) {
 func (c *checkpointer) disabled() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.opt.Store == nil || c.off != ""
+	return c.off != ""
 }
 
 // whyOff says why no checkpoint is written, and what to do. It is nil if one is written.
 func (c *checkpointer) whyOff() *problem.Remedy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case c.opt.Store == nil:
-		return problem.Do("not configured")
-	case c.off == "" && c.withoutReason != "":
+	if c.off == "" && c.withoutReason != "" {
 		return problem.Do("%s; %s", c.withoutReason, notWritten)
 	}
 	return problem.Plain(c.off).Append(c.offHint)
@@ -238,7 +232,7 @@ func (c *checkpointer) regain(ctx context.Context) error {
 		c.askedAt = now
 	}
 	c.mu.Unlock()
-	if !due || c.opt.Store == nil || c.kafka == nil || t.starting() || !c.confirmer.onProvenStream() {
+	if !due || c.kafka == nil || t.starting() || !c.confirmer.onProvenStream() {
 		return nil
 	}
 	err := callStore(ctx, c.opt.Store.Usable)

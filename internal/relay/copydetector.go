@@ -151,7 +151,7 @@ func (c *copyCheck) refuse(ctx context.Context, other OtherRelay) error {
 // findClone returns the error of a clone, or nil, for a relay that was refused before a session could check that. The
 // refusal's advice would be wrong for a clone, and its cause may go away while the original's relay is not streaming.
 func (r *Relay) findClone(ctx context.Context) error {
-	if r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil {
+	if r.opt.CopyDetector == nil || r.kafka == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

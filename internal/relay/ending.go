@@ -102,9 +102,6 @@ func (r *Relay) lookLast(ctx context.Context, t *term) {
 
 // leaveGaps writes the gaps that only this process knows. It is called last, however the relay ends.
 func (r *Relay) leaveGaps(ctx context.Context) {
-	if r.opt.Store == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if c := r.checkpointer; r.kafka != nil {

@@ -429,7 +429,7 @@ func setup(t testing.TB) *bench {
 			b.kafka.acked = acked
 			return b.kafka, nil
 		},
-		Translator: route.NewRows(mapper, router), Metrics: noMetrics{},
+		Translator: route.NewRows(mapper, router), Metrics: noMetrics{}, Store: &left{},
 	})
 	must.OK(t, err)
 	return b

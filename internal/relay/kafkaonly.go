@@ -128,7 +128,7 @@ const (
 
 // compareKafka names what only Kafka has, once everything has come that can.
 func (r *Relay) compareKafka(ctx context.Context) {
-	if r.kafka == nil || r.opt.Store == nil {
+	if r.kafka == nil {
 		return
 	}
 	backoff := retry.Backoff{Min: checkpointInterval, Max: 30 * time.Second}

@@ -51,9 +51,7 @@ func (r *Relay) observeDelivery(s *health.Snapshot, t *term) {
 	}
 	c.Pump, c.PumpBlocked = r.pumpWait(s.At), t.pump.wait.Load() != forServer
 	c.GapsDenied = r.checkpointer.unread()
-	if r.opt.Store != nil {
-		c.CommitWithheld = r.opt.Store.HeldBack()
-	}
+	c.CommitWithheld = r.opt.Store.HeldBack()
 }
 
 // observeSource adds the state of the stream, the slot or cursor, and the publication.

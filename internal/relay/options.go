@@ -112,7 +112,7 @@ type Metrics interface {
 	DecodeError(reason string)
 }
 
-// Options of a Relay. SlotName, Source, NewSink, Translator and Metrics are required.
+// Options of a Relay. SlotName, Source, NewSink, Store, Translator and Metrics are required.
 type Options struct {
 	SlotName string
 	Instance string
@@ -168,7 +168,7 @@ type Options struct {
 	Topics func(name string) bool
 	// CopyDetector finds relays of copies of the database. May be nil.
 	CopyDetector CopyDetector
-	// Store keeps the checkpoint; nil is a relay without one.
+	// Store keeps the checkpoint. If it reports checkpoint.ErrNoStore, the relay runs without one.
 	Store Store
 	// Heartbeat makes a record now and then; nil: none.
 	Heartbeat *route.Heartbeat

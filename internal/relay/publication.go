@@ -128,7 +128,7 @@ func (p *publication) noteUnpublished(ctx context.Context, failed error) {
 	}
 	list, err := json.Marshal(p.unpublished)
 	p.mu.Unlock()
-	if p.opt.Store != nil && err == nil {
+	if err == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 		defer cancel()
 		err = p.opt.Store.NoteUnpublished(ctx, list)
@@ -223,7 +223,7 @@ func published(tables []slot.PublishedTable) (entries []string) {
 // configured. If the table has the columns of an outbox, it notes a gap. With a connector's
 // configuration it does not: that names its tables, and leaves others out on purpose.
 func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relation, table slot.Table, exists bool, at pglogrepl.LSN) {
-	if p.opt.Connector || p.opt.Source.Messages || p.opt.Store == nil {
+	if p.opt.Connector || p.opt.Source.Messages {
 		return
 	}
 	looks := false
@@ -305,13 +305,10 @@ func (p *publication) unpublishedUpTo(ctx context.Context, at pglogrepl.LSN) (en
 		tables = append(tables, t.Table.String())
 	}
 	gaps := p.gaps.Open()
-	if p.opt.Store != nil {
-		ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-		defer cancel()
-		var kept []checkpoint.Gap
-		kept, err = p.opt.Store.Unpublished(ctx, at)
-		gaps = append(gaps, kept...)
-	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	kept, err := p.opt.Store.Unpublished(ctx, at)
+	gaps = append(gaps, kept...)
 	for _, gap := range gaps {
 		if gap.Unpublished(at, tables) && (end == 0 || gap.To < end) {
 			end = gap.To

@@ -46,7 +46,7 @@ func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.
 
 // keepsRows says that the server counts deleted rows, and that it has counted only those of walpost's cleanup.
 func (r *Relay) keepsRows(ctx context.Context) bool {
-	if r.opt.Store == nil || r.gaps.Sync(ctx) != nil {
+	if r.gaps.Sync(ctx) != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

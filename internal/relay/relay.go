@@ -98,11 +98,9 @@ func (r *Relay) Run(intake, hard context.Context) error {
 
 	err := r.supervise(intake, delivery)
 	stop(errStopped)
-	if r.opt.Store != nil {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(hard), time.Second)
-		defer cancel()
-		defer r.opt.Store.Close(closing)
-	}
+	closing, cancel := context.WithTimeout(context.WithoutCancel(hard), time.Second)
+	defer cancel()
+	defer r.opt.Store.Close(closing)
 	if groupErr := group.Wait(); groupErr != nil && !errors.Is(groupErr, context.Canceled) {
 		err = groupErr
 	}

@@ -95,7 +95,7 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 		r.gaps.Note(*answer.Gap)
 		r.backfills.Reconsider()
 	}
-	if before := r.status.history(); r.opt.Store != nil && r.kafka != nil && before.SystemID != "" && before.Timeline != h.Timeline {
+	if before := r.status.history(); r.kafka != nil && before.SystemID != "" && before.Timeline != h.Timeline {
 		r.backfills.Reconsider() // the new server may lack a request made on the old one
 		r.checkpointer.timelineChanged()
 	}

@@ -299,7 +299,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 // noteSlotGone records the gap of a missing or invalidated slot before the relay exits. A new slot would hide it.
 func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 	reason := continuity.SlotGoneReason(cause)
-	if reason == "" || r.opt.Store == nil {
+	if reason == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)

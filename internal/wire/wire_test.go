@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -25,13 +26,19 @@ type noMonitor struct{ relay.Monitor }
 func (noMonitor) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 func (noMonitor) Latest() slot.Observation      { return slot.Observation{} }
 
+type emptyStore struct{ relay.Store }
+
+func (emptyStore) Load(context.Context) (*checkpoint.Checkpoint, error) { return nil, nil }
+func (emptyStore) HeldBack() error                                      { return nil }
+func (emptyStore) Close(context.Context)                                {}
+
 // TestRelayEndsByItself: then all that runs beside it ends, too.
 func TestRelayEndsByItself(t *testing.T) {
 	t.Parallel()
 	translator, err := tables.Own(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}}).NewTranslator()
 	must.OK(t, err)
 	r, err := relay.New(relay.Options{
-		SlotName: "walpost", Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
+		SlotName: "walpost", Store: emptyStore{}, Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
 		Source: relay.Source{
 			NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
 			Open: func(context.Context, slot.Begin, *slot.Published) (relay.Stream, error) {

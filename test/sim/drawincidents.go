@@ -32,7 +32,7 @@ func (s story) add(kind string, at, lasts time.Duration) {
 // drawIncidents makes a plan in which the slot, the database or Kafka loses something, and operators act.
 func drawIncidents(seed uint64) *plan {
 	s := story{draw(seed), rand.New(rand.NewPCG(seed, 0x696e63))}
-	s.NoStore, s.NoTables, s.NoFence, s.NoTail = false, false, false, false
+	s.NoTables, s.NoFence, s.NoTail = false, false, false
 	s.Quarantine, s.Incidents, s.LargeTable = true, true, s.r.IntN(8) == 0
 	s.Continue = seed%4 == 0
 	s.Steps = slices.DeleteFunc(s.Steps, func(step) bool { return s.r.IntN(4) > 0 })

@@ -19,7 +19,7 @@ func drawPolling(seed uint64) *plan {
 	default:
 		p = drawKafkaLosses(seed)
 	}
-	p.Polls, p.NoStore, p.NoTables = true, false, false // the cursor is in walpost's tables
+	p.Polls, p.NoTables = true, false // the cursor is in walpost's tables
 	return p
 }
 

@@ -42,9 +42,6 @@ func (i *instance) options() relay.Options {
 		},
 		Translator: route.NewRows(mapper, router), Topics: router.Reaches, Timed: true, Metrics: noMetrics{}, Log: i.logger(),
 	}
-	if w.plan.NoStore {
-		return opt
-	}
 	s := w.postgres.connect(i)
 	opt.Store, opt.Backfill, opt.KeepRows, opt.InDatabase = s, source{i}, i.keepRows, i.inDatabase
 	opt.WaitOnLoss = !w.plan.Continue

@@ -24,16 +24,16 @@ type plan struct {
 	RoundTrip  time.Duration // of the network to Kafka
 	Expiry     time.Duration // of a producer's state in a partition; 0: never, and the brokers do not show it
 	// What the relay may not have.
-	NoStore, NoTables, NoFence, NoTail bool
-	Polls                              bool          // the relay reads a cursor, not a slot
-	Quarantine                         bool          // events that are refused are set aside
-	Incidents                          bool          // init has created the slot, and there may be gaps
-	LargeTable                         bool          // too large for an automatic backfill
-	Continue                           bool          // a topic that has lost records does not wait for them
-	Snapshot                           time.Duration // when the first relay starts, with a snapshot and no slot; 0: at once, with a slot
-	SlotAt                             time.Duration // when init creates a slot before that snapshot; 0: never
-	Log                                bool          // the history has the relays' logs
-	Avoid                              []openFault   // that the steps steer clear of
+	NoTables, NoFence, NoTail bool
+	Polls                     bool          // the relay reads a cursor, not a slot
+	Quarantine                bool          // events that are refused are set aside
+	Incidents                 bool          // init has created the slot, and there may be gaps
+	LargeTable                bool          // too large for an automatic backfill
+	Continue                  bool          // a topic that has lost records does not wait for them
+	Snapshot                  time.Duration // when the first relay starts, with a snapshot and no slot; 0: at once, with a slot
+	SlotAt                    time.Duration // when init creates a slot before that snapshot; 0: never
+	Log                       bool          // the history has the relays' logs
+	Avoid                     []openFault   // that the steps steer clear of
 
 	Transactions []transaction
 	Steps        []step
@@ -44,7 +44,7 @@ type plan struct {
 func (p *plan) protected() bool {
 	compacted := slices.ContainsFunc(p.Steps, func(s step) bool { return s.Kind == "compact" })
 	overflows := p.Backlog != nil && p.Backlog.Overflows
-	return !overflows && !p.NoStore && !p.NoTables && !p.NoFence && !p.NoTail && !compacted && p.Expiry == 0
+	return !overflows && !p.NoTables && !p.NoFence && !p.NoTail && !compacted && p.Expiry == 0
 }
 
 // A step is a fault at a time, for some time.
@@ -102,9 +102,7 @@ func draw(seed uint64) *plan {
 	}
 	if r.IntN(4) == 0 {
 		switch r.IntN(4) {
-		case 0:
-			p.NoStore = true
-		case 1:
+		case 0, 1:
 			p.NoTables = true
 		case 2:
 			p.NoFence = true

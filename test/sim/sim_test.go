@@ -186,8 +186,8 @@ func report(t *testing.T, name string, p *plan, w *world) {
 			}
 		}
 	}
-	fmt.Fprintf(&b, "plan: %d brokers, %d partitions, topics %v, max batch %d, limit %d, batches of %d, forgetful=%v, no store=%v tables=%v fence=%v tail=%v, large table=%v, snapshot at %v, round trip %v, expiry %v\n",
-		p.Brokers, p.Partitions, p.Topics, p.MaxBatch, p.LimitBytes, p.BatchBytes, p.Forgetful, p.NoStore, p.NoTables, p.NoFence, p.NoTail, p.LargeTable, p.Snapshot, p.RoundTrip, p.Expiry)
+	fmt.Fprintf(&b, "plan: %d brokers, %d partitions, topics %v, max batch %d, limit %d, batches of %d, forgetful=%v, no tables=%v fence=%v tail=%v, large table=%v, snapshot at %v, round trip %v, expiry %v\n",
+		p.Brokers, p.Partitions, p.Topics, p.MaxBatch, p.LimitBytes, p.BatchBytes, p.Forgetful, p.NoTables, p.NoFence, p.NoTail, p.LargeTable, p.Snapshot, p.RoundTrip, p.Expiry)
 	for _, s := range p.Steps {
 		fmt.Fprintf(&b, "  %v\n", s)
 	}

@@ -69,7 +69,7 @@ func large(e *copyOf) bool { return strings.Count(e.value, "0") >= 300 }
 func drawRefusals(seed uint64) *plan {
 	p := draw(seed)
 	r := rand.New(rand.NewPCG(seed, 0x71))
-	p.Quarantine, p.NoStore, p.NoTables = true, false, false
+	p.Quarantine, p.NoTables = true, false
 	span := p.Transactions[len(p.Transactions)-1].At
 	at := func() time.Duration { return time.Duration(r.Int64N(int64(span) + 1)) }
 	for range 1 + r.IntN(3) {

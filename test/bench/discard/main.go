@@ -22,6 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
@@ -138,7 +139,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		},
 		NewSink:    func(acked func([]sink.Ack)) (sink.Sink, error) { return newDiscard(acked, count), nil },
 		Translator: route.NewRows(mapper, router), Metrics: metrics.New(metrics.Options{Slot: opt.slot}),
-		DrainTimeout: 20 * time.Second, Log: log,
+		Store: checkpoint.NewStore(opt.conn, opt.slot, name), DrainTimeout: 20 * time.Second, Log: log,
 	})
 	if err != nil {
 		return err
