@@ -223,9 +223,13 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/relay": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables", "internal/relay/backfill", "internal/relay/continuity",
-		"internal/relay/health", "internal/relay/quarantine", "internal/pg/streaming", "sink", "slot",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
+		"internal/pg/streaming", "internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables",
+		"internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "internal/relay/quarantine", "sink", "slot",
+	},
+	"internal/relay/audit": {
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
+		"internal/record/route", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/backfill": {
 		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
@@ -250,7 +254,8 @@ var mayImport = map[string][]string{
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/zone", "slot"},
 	"internal/relay/snapshot": {
 		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping", "internal/record/route",
-		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/retention", "sink", "slot",
+		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/continuity",
+		"internal/relay/retention", "sink", "slot",
 	},
 
 	"internal/source": {
@@ -290,9 +295,10 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
 		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/record/route", "internal/record/rows", "internal/record/tablecheck",
-		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/poll",
-		"internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source", "internal/source/cleanup",
-		"internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot",
+		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/job",
+		"internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source",
+		"internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology",
+		"internal/source/watch", "sink", "slot",
 	},
 }
 
@@ -304,7 +310,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/config", // only for the type of connection settings

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -122,7 +123,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 
 // settleForBackfill waits until nothing is in flight, or returns errFull.
 func (t *term) settleForBackfill(intake, delivery context.Context) error {
-	if t.backfillEndsWait() {
+	if t.checkpointer.backfillEndsWait() {
 		return t.settleAll(intake, delivery)
 	}
 	settling, cancel := context.WithCancelCause(delivery)
@@ -243,7 +244,7 @@ func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Ro
 
 // noteProgress stores how many rows were read, at least one, which shows that the backfill has begun.
 func (t *term) noteProgress(ctx context.Context) error {
-	return callStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, max(1, int64(t.pump.turns.Load()))) })
+	return continuity.CallStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, max(1, int64(t.pump.turns.Load()))) })
 }
 
 // reportProgress does that every second, for the operator who waits.
@@ -340,43 +341,44 @@ func (p *parts) checkGaps(ctx context.Context) error {
 	return p.backfills.Check(ctx)
 }
 
-// scheduling implements backfill.Relay.
-type scheduling struct{ *parts }
+// scheduling implements backfill.Relay for the current term.
+type scheduling struct{ *env }
 
 func (s scheduling) QuarantineFull() bool {
-	return s.current().quarantine.Full() && !s.backfillEndsWait()
+	t := s.current()
+	return t.quarantine.Full() && !t.checkpointer.backfillEndsWait()
 }
 
 func (s scheduling) Passed(g checkpoint.Gap) bool {
-	stream, _ := s.confirmer.current()
 	t := s.current()
+	stream, _ := t.confirmer.current()
 	postponed, _ := t.isPostponed(g)
 	waits := postponed || s.opt.WaitOnLoss && g.HoldsTopics()
-	return stream != nil && !t.starting() && !waits && !s.awaitsVerdict(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g) || s.othersOvertake(g))
+	return stream != nil && !t.starting() && !waits && !t.verdicts.isPending(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g) || s.othersOvertake(g))
 }
 
 // othersOvertake reports whether the stream is inside a gap of several tables whose backfill waits for the last events
 // of a replaced one. Newer events of the other tables are published meanwhile.
 func (s scheduling) othersOvertake(g checkpoint.Gap) bool {
 	t := s.current()
-	now := s.publication.current()
+	now := t.publication.current()
 	inside := !backfill.Limited(g) && pglogrepl.LSN(t.taken.Load()) > g.From
-	return inside && followsReplaced(g, s.tables.entries(), now, t.nextTable.Load()) && len(now.Tables) > 1
+	return inside && followsReplaced(g, t.tables.entries(), now, t.nextTable.Load()) && len(now.Tables) > 1
 }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 	t := s.current()
-	if _, waits := t.isPostponed(g); waits || s.awaitsVerdict(g) {
+	if _, waits := t.isPostponed(g); waits || t.verdicts.isPending(g) {
 		return true
 	}
 	reached := t.streamedTo()
-	if g.To > reached && followsReplaced(g, s.tables.entries(), s.publication.current(), t.nextTable.Load()) {
+	if g.To > reached && followsReplaced(g, t.tables.entries(), t.publication.current(), t.nextTable.Load()) {
 		return true // only the stream has the events of the replaced table, which are older
 	}
-	if good := s.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
+	if good := t.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
 		return false // the gap came with a dump, and this server's WAL may never reach it
 	}
-	return g.Reason == checkpoint.PublicationChanged && (g.From > reached || s.publication.passesOver())
+	return g.Reason == checkpoint.PublicationChanged && (g.From > reached || t.publication.passesOver())
 }
 
 // followsReplaced reports whether one of a gap's own tables took the name of an older one, whose events the stream may

@@ -15,8 +15,10 @@ import (
 	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
 )
 
 const (
@@ -46,7 +48,18 @@ const (
 // checkpointer reads and writes the checkpoint, and knows what the stored one says. Whether it may write
 // is the current term's claim. If the checkpoint cannot be used, delivery goes on without it (I10).
 type checkpointer struct {
-	*parts
+	*env
+	sink        sink.Sink
+	kafka       Kafka // nil: the sink only prints
+	monitor     Monitor
+	status      *status
+	backlog     *backlog
+	confirmer   *confirmer
+	publication *publication
+	tables      *outboxes
+	gaps        *continuity.Book
+	recent      *recent
+	topicIDs    *audit.TopicIDs
 
 	saved         atomic.Uint64                    // the position that this process wrote last
 	confirmLimit  atomic.Uint64                    // no position beyond it may be confirmed; or noLimit, or confirmNone
@@ -235,7 +248,7 @@ func (c *checkpointer) regain(ctx context.Context) error {
 	if !due || c.kafka == nil || t.starting() || !c.confirmer.onProvenStream() {
 		return nil
 	}
-	err := callStore(ctx, c.opt.Store.Usable)
+	err := continuity.CallStore(ctx, c.opt.Store.Usable)
 	switch {
 	case err == nil && t.withoutCheckpoint.Load():
 		c.restartSession(errRegained)

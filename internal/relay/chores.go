@@ -10,7 +10,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/pg/streaming"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/sink"
 )
 
 // idleInterval is how often the relay reads those of walpost's tables in which it expects no change.
@@ -19,12 +23,41 @@ const idleInterval = 30 * time.Second
 // chores is the relay's background work. One goroutine runs the chores in turn, because they share the
 // store's connection. Each keeps its own state and interval, and returns at once when it is not due.
 type chores struct {
-	*parts
-	deletions deletions
-	recheck   backfill.Recheck
+	*env
+	sink         sink.Sink
+	kafka        Kafka // nil: the sink only prints
+	monitor      Monitor
+	status       *status
+	confirmer    *confirmer
+	checkpointer *checkpointer
+	publication  *publication
+	copies       *copyCheck
+	gaps         *continuity.Book
+	backfills    *backfill.Scheduler
+	verdicts     *verdicts
+	streaming    *streaming.Policy
+
+	topicIDs    *audit.TopicIDs
+	forgotten   audit.ForgottenTopics
+	maintenance audit.Maintenance
+	deletions   audit.Deletions
+	recheck     backfill.Recheck
+	inVain      *inVain
 
 	turnLock ctxlock.Mutex // held during a turn
 	finished atomic.Bool
+}
+
+func newChores(p *parts) *chores {
+	store := p.opt.Store
+	return &chores{
+		env: p.env, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, confirmer: p.confirmer, checkpointer: p.checkpointer,
+		publication: p.publication, copies: p.copies, gaps: p.gaps, backfills: p.backfills, verdicts: p.verdicts, streaming: &p.streaming,
+		topicIDs: p.topicIDs, inVain: &p.inVain, turnLock: ctxlock.New(),
+		forgotten:   audit.ForgottenTopics{Store: store, Log: p.log},
+		maintenance: audit.Maintenance{Store: store, IdleInterval: p.opt.Source.IdleInterval, Log: p.log},
+		deletions:   audit.Deletions{Store: store, Rows: &p.recent.rows, Tables: p.opt.Translator.Tables, Source: p.opt.Backfill, Log: p.log},
+	}
 }
 
 // run takes a turn every second until ctx ends. Its error says that another relay has taken over.
@@ -66,10 +99,10 @@ func (c *chores) turn(ctx context.Context) {
 	}
 	c.noteInVain(ctx)
 	c.forgetSnapshot(ctx)
-	c.findForgottenTopics(ctx)
+	c.forgotten.Refresh(ctx, c.now(), c.sink.Status().Deleted)
 	c.askKafka(ctx, c.keepTopicIDs)
 	c.askKafka(ctx, c.watchTopicIDs)
-	c.maintenance.look(ctx, c.env)
+	c.maintenance.Refresh(ctx, c.now())
 	c.countDeleted(ctx)
 	c.syncGaps(ctx)
 	c.recheckProofs(ctx)
@@ -113,7 +146,7 @@ func (c *chores) syncGaps(ctx context.Context) {
 		c.checkpointer.disable(err) // the checkpoint stays before the gap, which only this process knows
 	case errors.Is(err, checkpoint.ErrNoStore):
 		// An idle relay writes nothing, so only this read shows that its tables are gone.
-		if err := callStore(ctx, c.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
+		if err := continuity.CallStore(ctx, c.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
 			c.checkpointer.disable(err)
 		}
 	default:

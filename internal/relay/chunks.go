@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -217,6 +218,6 @@ func (t *term) saveSnapshotProgress(ctx context.Context, document string) error 
 		if !t.claim.held {
 			return errNotOurs
 		}
-		return callStore(ctx, func(ctx context.Context) error { return t.opt.Store.NoteSnapshotProgress(ctx, document) })
+		return continuity.CallStore(ctx, func(ctx context.Context) error { return t.opt.Store.NoteSnapshotProgress(ctx, document) })
 	})
 }

@@ -12,7 +12,7 @@ import (
 // acked is called by several goroutines of the sink, also while Submit runs.
 func (t *term) acked(acks []sink.Ack) {
 	failpoint.Hit("relay.before-acked")
-	now := t.status.serverNow(t.now())
+	now := t.now().Add(t.status.serverAhead())
 	moved := false
 	var newest time.Time
 	for _, a := range acks {
@@ -35,7 +35,7 @@ func (t *term) acked(acks []sink.Ack) {
 		if a.AlreadyInKafka {
 			lsn, _ := t.tracker.CommitLSN(a.Tx)
 			commit, m := t.tracker.Done(a.Tx, a.N)
-			t.compare.came(lsn, commit)
+			t.compare.NoteRepeated(lsn, commit)
 			moved = moved || m
 			t.status.ignoreN("already_in_kafka", a.N)
 			failpoint.Hit("relay.already-there")

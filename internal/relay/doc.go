@@ -21,9 +21,9 @@
 //  3. The stream's status sender (package slot) tells the server what it may forget, also while the pump is blocked.
 //  4. The sink's senders, which call term.acked.
 //  5. The monitor (package slot) watches the slot and the publication.
-//  6. The chores (chores.go) write the checkpoint and the gaps, and schedule backfills.
+//  6. The chores (chores.go) write the checkpoint and the gaps, schedule backfills, and run most checks of package audit.
 //  7. The releaser (quarantine.go) publishes events from quarantine; package quarantine does the work.
-//  8. Two comparisons after a start: which events only Kafka has (kafkaonly.go), and whether an operator
+//  8. Two comparisons of package audit after a start: which events only Kafka has (kafkaonly.go), and whether an operator
 //     has advanced the slot (advancedslot.go).
 //
 // A topic that has lost records waits for their backfill (lostwait.go).

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 // inVain is what was waited for in vain, as the checkpoint has it.
@@ -34,7 +35,7 @@ func (c *chores) noteInVain(ctx context.Context) {
 	if c.inVain.is(what) {
 		return
 	}
-	if err := callStore(ctx, func(call context.Context) error { return c.opt.Store.WaitedInVain(call, what) }); err != nil {
+	if err := continuity.CallStore(ctx, func(call context.Context) error { return c.opt.Store.WaitedInVain(call, what) }); err != nil {
 		c.log.Debug("cannot record which protections are unavailable", zap.Error(err))
 		return
 	}

@@ -40,12 +40,12 @@ func (r *Relay) observeDelivery(s *health.Snapshot, t *term) {
 	c := &s.Conditions
 	c.Scanning, c.FollowsSnapshot = t.starting(), t.followsSnapshot.Load() // before the gaps, which the scan can find
 	s.Sink = r.sink.Status()
-	s.Sink.Deleted = r.forgotten.exclude(s.Sink.Deleted)
+	s.Sink.Deleted = r.chores.forgotten.Exclude(s.Sink.Deleted)
 	s.Pending, s.PendingEvents, s.OldestPending = t.tracker.Pending()
 	s.LowWater = t.tracker.Mark()
 	s.EventsReceived, s.EventsPublished = r.status.received.Load(), r.status.published.Load()
 	s.Gaps = r.gaps.Open()
-	s.Maintenance, s.MaintenanceKnown = r.maintenance.at(s.At), r.maintenance.known()
+	s.Maintenance, s.MaintenanceKnown = r.chores.maintenance.At(s.At)
 	if size := r.status.snapshotting.Load(); size != nil {
 		s.InitialRows, s.InitialTotal = new(size.resumedAt+t.pump.turns.Load()), size.total
 	}
@@ -98,7 +98,7 @@ func (r *Relay) observeFindings(s *health.Snapshot) {
 
 // observeAsHolder adds what only the relay that has the slot keeps up to date.
 func (r *Relay) observeAsHolder(s *health.Snapshot, t *term) {
-	s.Quarantine, s.KafkaOnly = r.census.Snapshot(), r.kafkaOnly.known()
+	s.Quarantine, s.KafkaOnly = r.census.Snapshot(), r.kafkaOnly.Summary()
 	s.CheckpointOff = r.checkpointer.whyOff()
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = t.cleanupWaits(&s.Sink)

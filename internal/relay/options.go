@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -23,6 +24,9 @@ import (
 type Store interface {
 	continuity.Store
 	backfill.Store
+	audit.TopicIDStore
+	audit.DeletionStore
+	audit.KafkaOnlyStore
 
 	Load(context.Context) (*checkpoint.Checkpoint, error)
 	Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error)
@@ -37,7 +41,6 @@ type Store interface {
 	Refilling(ctx context.Context, rows int64) error
 	Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error
 	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error
-	KeepDeleted(context.Context, checkpoint.Deletions) error
 	NoteSnapshotProgress(ctx context.Context, document string) error
 	NoteAdvanced(context.Context, *checkpoint.Gap) error
 
@@ -45,13 +48,7 @@ type Store interface {
 	NoteUnpublished(ctx context.Context, list []byte) error
 	LeftOut(ctx context.Context, xid, table uint32, columns int) (bool, error)
 
-	TopicsWithoutID(ctx context.Context, cluster string) ([]string, error)
-	TopicIDs(ctx context.Context, cluster string) (map[string]string, error)
-	KeepTopicIDs(ctx context.Context, cluster string, ids map[string]string) error
 	WaitedInVain(ctx context.Context, what []string) error
-	CompareTo(context.Context, pglogrepl.LSN) error
-	NoteKafkaOnly(context.Context, []checkpoint.KafkaOnly) error
-	KafkaOnly(context.Context) (checkpoint.KafkaOnlySummary, error)
 	Maintenance(context.Context) (*checkpoint.Maintenance, error)
 }
 
@@ -59,6 +56,8 @@ type Store interface {
 type Kafka interface {
 	backfill.Kafka
 	quarantine.Sink
+	audit.TopicIDSink
+	audit.KafkaOnlySink
 
 	ClusterID(context.Context) (string, error)
 	LookAhead(topics []string)
@@ -68,9 +67,6 @@ type Kafka interface {
 	ScanSettled(settled uint64) bool
 	Foreign() []sink.Partition
 
-	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)
-	Compared()
-
 	Blocking(on bool)
 	Settling(on bool)
 
@@ -78,8 +74,6 @@ type Kafka interface {
 	LookAtEnds(context.Context)
 	FindLost(context.Context) bool
 	Lost() map[sink.Partition]int64
-	TopicIDs(ctx context.Context, names []string) (map[string]string, error)
-	MadeAnew(topic string)
 	Wait(sink.Waiting)
 }
 
@@ -144,15 +138,15 @@ type Options struct {
 	WaitOnLoss bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the
 	// id before or by a later one; empty: since about that time. It waits until everything is confirmed that is committed
-	// now, and gives ErrNotConfirmed where that takes long. May be nil.
+	// now, and gives audit.ErrNotConfirmed where that takes long. May be nil.
 	CountMissing func(ctx context.Context, since time.Time, before string) (missing int64, err error)
 	// KeepRows keeps every cleanup from deleting rows until release is called. May be nil.
 	KeepRows func(context.Context) (release func(), err error)
 	// InDatabase says which events the database has; certain is false where that cannot be told
 	// of the others, because the outbox tables may not be read. May be nil.
 	InDatabase func(context.Context, []sink.Unmatched) (there []bool, certain bool, err error)
-	// NewerTopics extends the search for lost events to Topics. May be nil.
-	NewerTopics *NewerTopics
+	// NewerTopics extends the search for lost events to topics that the checkpoint lacks. May be nil.
+	NewerTopics *audit.NewerTopics
 	// Timed says that no record's time is before its commit.
 	Timed bool
 	// NewSink makes the sink, which reports settled records to acked.

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/ctxlock"
-	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/pg/streaming"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
@@ -47,13 +46,6 @@ func (e *env) restartSession(why error) {
 	}
 }
 
-// callStore ends a call of the store if the server is silent. The call may wait for a long read of the quarantine.
-func callStore(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := silence.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	return call(ctx)
-}
-
 // parts live as long as the instance. Everything that belongs to one claim of the slot is in term.
 type parts struct {
 	*env
@@ -72,14 +64,12 @@ type parts struct {
 	backfills    *backfill.Scheduler
 	scanWhole    atomic.Bool // see restoredtable.go
 	postponed    sync.Map    // table names by gap id; see successors.go
-	judging      sync.Map    // the ids of backfilled gaps that await their verdict
+	verdicts     *verdicts
 	census       quarantine.Census
 	recent       recent
-	topicIDs     topicIDs
-	forgotten    forgottenTopics
+	topicIDs     *audit.TopicIDs
 	inVain       inVain
-	maintenance  maintenance
-	kafkaOnly    kafkaOnlyCount
+	kafkaOnly    *audit.KafkaOnly
 	streaming    streaming.Policy
 }
 
@@ -89,27 +79,37 @@ func assemble(opt Options) (*Relay, error) {
 	p := &parts{env: e, status: newStatus(e), tables: newOutboxes(), copies: &copyCheck{env: e}}
 	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
 
-	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Describe: opt.Source.describeGap, IdleInterval: opt.Source.IdleInterval, Log: e.log, Now: e.now})
-	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{
-		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now, LogRecovery: opt.LogRecovery,
-	})
-	p.checkpointer = &checkpointer{parts: p, writeLock: ctxlock.New()}
-	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}
-	p.publication = &publication{
-		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, checkpointer: p.checkpointer,
-		tables: p.tables, mended: make(chan struct{}, 1),
-	}
-	p.monitor = opt.Source.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
-	p.publication.monitor = p.monitor
-	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
-
 	var err error
 	// A term ends only when nothing is in flight, so every acknowledgement is the current term's.
 	if p.sink, err = opt.NewSink(func(acks []sink.Ack) { e.current().acked(acks) }); err != nil {
 		return nil, err
 	}
 	p.kafka, _ = p.sink.(Kafka)
-	r.chores = &chores{parts: p, turnLock: ctxlock.New()}
+	p.topicIDs = &audit.TopicIDs{Store: opt.Store, Kafka: p.kafka, Log: e.log}
+	p.kafkaOnly = &audit.KafkaOnly{
+		Store: opt.Store, Kafka: p.kafka, Translator: opt.Translator, ClockSkew: p.status.serverAhead, Log: e.log, InDatabase: opt.InDatabase, Timed: opt.Timed,
+	}
+	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Describe: opt.Source.describeGap, IdleInterval: opt.Source.IdleInterval, Log: e.log, Now: e.now})
+	p.verdicts = &verdicts{env: e, status: p.status, gaps: p.gaps}
+	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{
+		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{e}, Log: e.log, Now: e.now, LogRecovery: opt.LogRecovery,
+	})
+
+	// These parts refer to each other.
+	p.confirmer = &confirmer{env: e, progress: make(chan struct{}, 1)}
+	p.publication = &publication{
+		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, tables: p.tables, mended: make(chan struct{}, 1),
+	}
+	p.monitor = opt.Source.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
+	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
+	p.checkpointer = &checkpointer{
+		env: e, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, backlog: p.backlog, confirmer: p.confirmer,
+		publication: p.publication, tables: p.tables, gaps: p.gaps, recent: &p.recent, topicIDs: p.topicIDs, writeLock: ctxlock.New(),
+	}
+	p.confirmer.limit = p.checkpointer.limit
+	p.publication.monitor, p.publication.checkpointer = p.monitor, p.checkpointer
+
+	r.chores = newChores(p)
 	e.term.Store(newTerm(p, outcome{}))
 	return r, nil
 }

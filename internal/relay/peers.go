@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -33,7 +34,7 @@ func (t *term) includePeers(ctx context.Context, plan *sink.Recovery, peers []*c
 		// The application may choose the timestamps, so the scan also goes back by records. Each event takes at least one position.
 		since := &sink.Since{Topics: func(name string) bool { return topics[name] }, All: from.tables || from.stored == nil || from.stored.Unpublished == nil}
 		if !since.All {
-			since.Time = t.now().Add(-*from.stored.Unpublished - clockDifference)
+			since.Time = t.now().Add(-*from.stored.Unpublished - continuity.ClockDifference)
 			since.Records = max(int64(from.walEnd-from.history.LSN), leastPeerRecords)
 		}
 		if err := t.widen(ctx, plan, widening{since: since}); err != nil {

@@ -49,14 +49,16 @@ func (t *term) endReleases() {
 type quarantineTerm struct{ *term }
 
 func (t quarantineTerm) CheckpointOff() bool       { return t.checkpointer.disabled() }
-func (t quarantineTerm) WentBackAt() pglogrepl.LSN { return t.compare.end() }
+func (t quarantineTerm) WentBackAt() pglogrepl.LSN { return t.compare.End() }
 func (t quarantineTerm) HoldsLostTopics() bool     { return t.holdsLostTopics() }
-func (t quarantineTerm) PassesWaitingTopics() bool { return t.kind == fromLoss && t.waitsOnLoss() }
-func (t quarantineTerm) Proven() bool              { return t.confirmer.onProvenStream() }
-func (t quarantineTerm) Replayed() bool            { return t.replayed.Load() }
-func (t quarantineTerm) Replaying() bool           { return t.replaying() }
-func (t quarantineTerm) Ended() bool               { return t.ended() }
-func (t quarantineTerm) Ignore(reason string)      { t.status.ignore(reason) }
+func (t quarantineTerm) PassesWaitingTopics() bool {
+	return t.kind == fromLoss && t.checkpointer.waitsOnLoss()
+}
+func (t quarantineTerm) Proven() bool         { return t.confirmer.onProvenStream() }
+func (t quarantineTerm) Replayed() bool       { return t.replayed.Load() }
+func (t quarantineTerm) Replaying() bool      { return t.replaying() }
+func (t quarantineTerm) Ended() bool          { return t.ended() }
+func (t quarantineTerm) Ignore(reason string) { t.status.ignore(reason) }
 
 func (t quarantineTerm) PumpProgress() (turns uint64, blocked bool) {
 	return t.pump.turns.Load(), t.pump.wait.isBlocked()

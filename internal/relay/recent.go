@@ -1,16 +1,12 @@
 package relay
 
 import (
-	"slices"
-	"strconv"
-	"sync"
 	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/internal/relay/audit"
 )
 
 // recent names, for each outbox table, a transaction whose events were published last. An
@@ -21,7 +17,7 @@ type recent struct {
 	xid    atomic.Uint64 // with the number of its table in the upper half
 	next   writtenBy     // waits until it is published; guarded by checkpointer.writeLock
 	list   []string      // "xid schema.table"; guarded by checkpointer.writeLock
-	rows   newestRows
+	rows   audit.NewestRows
 }
 
 type writtenBy struct{ commit, xid uint64 }
@@ -53,76 +49,4 @@ func (r *recent) add(xid, table uint32, tables []string) {
 	}
 	// A new list, because a checkpoint may be written with the old one.
 	r.list = stored.WithLastTransaction(r.list, tables[table], xid)
-}
-
-// newestRows are what the newest event of each table says. Once everything is published that was
-// committed before it, a checkpoint keeps it, as a slot.Numbered: a table that is rewritten, or
-// comes from a dump, has other transaction ids, and the same rows.
-type newestRows struct {
-	mu   sync.Mutex
-	list []newestRow // by the number of the table
-}
-
-type newestRow struct {
-	relation *decoder.Relation // nil: none
-	ends     []int             // of the values
-	values   []byte            // the beginning of each
-}
-
-// saw is called for each event.
-func (n *newestRows) saw(c *decoder.Change, table uint32) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for int(table) >= len(n.list) {
-		n.list = append(n.list, newestRow{})
-	}
-	row := &n.list[table]
-	row.relation, row.ends, row.values = c.Relation, row.ends[:0], row.values[:0]
-	for i := range c.New {
-		if v := &c.New[i]; v.Kind == decoder.Text {
-			row.values = append(row.values, v.Data[:min(len(v.Data), slot.ValueDigestBytes)]...)
-			row.ends = append(row.ends, len(row.values))
-		} else {
-			row.ends = append(row.ends, -1)
-		}
-	}
-}
-
-func (n *newestRows) copies() []newestRow {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	list := slices.Clone(n.list)
-	for i := range list {
-		list[i].ends, list[i].values = slices.Clone(list[i].ends), slices.Clone(list[i].values)
-	}
-	return list
-}
-
-// numbered gives them; column names the one that has the numbers of a table, empty: there is none.
-func (n *newestRows) numbered(tables []string, column func(table string) string) (list []string) {
-	for i, row := range n.copies() { // column may query the server, and the pump takes the mutex for each event
-		if row.relation == nil || i >= len(tables) {
-			continue
-		}
-		last := stored.LastRow{Table: tables[i], Column: column(tables[i]), Says: make(map[string]string)}
-		found, begin := false, 0
-		for at, end := range row.ends {
-			name := row.relation.Columns[at].Name
-			if end < 0 {
-				last.Says[name] = slot.ValueDigest(nil)
-				continue
-			}
-			value := row.values[begin:end:end]
-			begin = end
-			last.Says[name] = slot.ValueDigest(value)
-			if name == last.Column {
-				number, err := strconv.ParseInt(string(value), 10, 64)
-				last.Number, found = number, err == nil
-			}
-		}
-		if found {
-			list = append(list, last.String())
-		}
-	}
-	return list
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -140,14 +141,14 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: new(int64(ahead)), Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
 		InFlightBytes: c.inFlightAfter(mark),
 	}
-	if err := callStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
+	if err := continuity.CallStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
 		return c.notSaved(fmt.Errorf("checkpoint: %w", err))
 	}
 
 	c.noteWritten()
 	claim.inFlight = next.InFlightBytes
 	if progress {
-		c.topicIDs.due.Store(true)
+		c.topicIDs.NoteProgress()
 	}
 	maps.DeleteFunc(claim.unsaved, func(p checkpoint.Partition, offset int64) bool {
 		saved, ok := saving[p]

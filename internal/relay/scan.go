@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -205,9 +206,6 @@ func leftOut(since, narrowed *sink.Since, ours map[sink.Partition]int64, now tim
 	return &left
 }
 
-// clockDifference is how far the clocks of PostgreSQL and of the records' timestamps may be apart.
-const clockDifference = 5 * time.Minute
-
 // forgottenTopics covers the topics of a checkpoint that was restored or is of another Kafka cluster.
 func (t *term) forgottenTopics(facts scanFacts) *sink.Since {
 	if !t.inherited.suspicion.restored && !facts.kafkaMoved {
@@ -218,7 +216,7 @@ func (t *term) forgottenTopics(facts scanFacts) *sink.Since {
 	t.checkpointer.mu.Unlock()
 	since := &sink.Since{Topics: func(name string) bool { return topics[name] }}
 	if c := facts.stored; c != nil && !c.SavedAt.IsZero() {
-		since.Time = c.SavedAt.Add(-clockDifference)
+		since.Time = c.SavedAt.Add(-continuity.ClockDifference)
 	}
 	return since
 }

@@ -104,19 +104,19 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if !facts.kafkaMoved && stored != nil {
 		keptIDs = stored.TopicIDs
 	}
-	aside, err := t.fenceAndScan(ctx, *plan, from, func() { ids = t.currentTopicIDs(ctx, keptIDs) })
+	aside, err := t.fenceAndScan(ctx, *plan, from, func() { ids = t.topicIDs.Current(ctx, keptIDs) })
 	if err != nil {
 		return err
 	}
 	t.noteRestorePoint(ctx, from, stored, cluster, plan.Producers)
-	t.topicIDs.due.Store(true)
-	t.reportRecreated(keptIDs, ids)
+	t.topicIDs.NoteProgress()
+	t.topicIDs.ReportRecreated(keptIDs, ids)
 	t.checkpointer.findLost(ctx, h.LSN)
 	if err := t.beginWaiting(ctx, stored); err != nil {
 		return err
 	}
 	t.exemptWaiting()
-	t.quarantine.ExpectOlder(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
+	t.quarantine.ExpectOlder(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.IsWanted()))
 	if from.tables {
 		t.quarantine.ExpectTableRows()
 	}

@@ -225,12 +225,12 @@ func (s *status) clockSkew() (time.Duration, bool) {
 	}
 }
 
-// serverNow is the server's clock now.
-func (s *status) serverNow(now time.Time) time.Time {
+// serverAhead returns the server's clock minus the local one.
+func (s *status) serverAhead() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	skew, _ := s.clockSkew()
-	return now.Add(skew)
+	return skew
 }
 
 // caughtUp notes that nothing was unpublished at this instant.

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 )
@@ -28,7 +29,7 @@ type term struct {
 	pump       *pump
 	quarantine *quarantine.Keeper
 	claim      claim // guarded by checkpointer.writeLock
-	compare    comparison
+	compare    audit.Comparison
 
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable

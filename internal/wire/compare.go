@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -141,7 +141,7 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 	}
 	opt.Confirmed = func(ctx context.Context) (point string, err error) {
 		if point, err = slot.ConfirmedSeen(ctx, conn, opt.Slot, untilConfirmed); err == nil && point == "" {
-			err = relay.ErrNotConfirmed
+			err = audit.ErrNotConfirmed
 		}
 		return point, err
 	}
@@ -168,7 +168,7 @@ func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there
 	return w.outbox.InDatabase(ctx, conn, events)
 }
 
-// backgroundReader implements relay.NewerTopics.Reader.
+// backgroundReader implements audit.NewerTopics.Reader.
 func (w *wiring) backgroundReader(ctx context.Context) (*dedup.Reader, error) {
 	reader, err := KafkaToCompare(ctx, w.opt.Config, w.opt.ReadFile)
 	if err == nil {

@@ -30,6 +30,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/snapshot"
@@ -148,7 +149,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,
 		InDatabase:     w.inDatabase,
-		NewerTopics:    &relay.NewerTopics{Store: w.store, Reader: w.backgroundReader},
+		NewerTopics:    &audit.NewerTopics{Store: w.store, Topics: outbox.Topics, Reader: w.backgroundReader},
 		Timed:          outbox.Timed,
 		Quarantine:     w.quarantine(),
 		Predecessor:    w.snapshots.Predecessor,

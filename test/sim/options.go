@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
@@ -113,7 +114,7 @@ func (i *instance) countMissing(ctx context.Context, _ time.Time, before string)
 	c, end := pg.connect(i), pg.position()
 	for began, confirmed := time.Now(), false; !confirmed; {
 		if time.Since(began) > 10*time.Minute {
-			return 0, relay.ErrNotConfirmed
+			return 0, audit.ErrNotConfirmed
 		}
 		if confirmed, err = query(ctx, c, "wait for the slot", func() bool { return pg.confirmed >= end }); err != nil {
 			return 0, err

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -29,6 +30,17 @@ const readInterval = 2 * time.Second
 
 // StoreTimeout bounds a call of the store by any part of the relay, and one synchronization of the Book.
 const StoreTimeout = 10 * time.Second
+
+// ClockDifference is how far apart PostgreSQL's clock and the records' timestamps may be.
+const ClockDifference = 5 * time.Minute
+
+// CallStore runs a call of the store, and ends it if the server is silent for StoreTimeout. The call may wait for a long
+// read of the quarantine.
+func CallStore(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := silence.WithTimeout(ctx, StoreTimeout)
+	defer cancel()
+	return call(ctx)
+}
 
 // BookOptions configure a Book.
 type BookOptions struct {

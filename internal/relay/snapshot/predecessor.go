@@ -2,11 +2,11 @@ package snapshot
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -33,9 +33,6 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 	r.delivered = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || other(name) }}
 }
 
-// clockDifference is the allowed skew between PostgreSQL's clock and the records' timestamps.
-const clockDifference = 5 * time.Minute
-
 // inherit finds the time from which another tool may have delivered events of the slot without confirming them.
 func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
 	if r.Outbox.Predecessor == nil || !info.Exists {
@@ -52,7 +49,7 @@ func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) e
 		first = info.ServerTime
 	}
 	since := *r.Outbox.Predecessor.Delivered()
-	since.Time = first.Add(-clockDifference)
+	since.Time = first.Add(-continuity.ClockDifference)
 	r.delivered = &since
 	return nil
 }

@@ -1,4 +1,4 @@
-package relay
+package audit
 
 import (
 	"strings"
@@ -10,9 +10,9 @@ import (
 // TestPumpDoesNotWaitForTheColumnLookup checks that the mutex of each event is free while the server is queried.
 func TestPumpDoesNotWaitForTheColumnLookup(t *testing.T) {
 	t.Parallel()
-	var rows newestRows
+	var rows NewestRows
 	saw := func(seq string) {
-		rows.saw(&decoder.Change{
+		rows.Saw(&decoder.Change{
 			Relation: &decoder.Relation{Columns: []decoder.Column{{Name: "seq"}}}, New: []decoder.Value{{Kind: decoder.Text, Data: []byte(seq)}},
 		}, 0)
 	}

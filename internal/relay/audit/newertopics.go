@@ -1,23 +1,28 @@
-package relay
+package audit
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
-// NewerTopics is what the relay needs to find lost events in the topics and partitions that a restored checkpoint does
+// NewerTopics finds lost events in the topics and partitions that a restored checkpoint does
 // not know, and that the deduplication scan therefore does not read.
 type NewerTopics struct {
-	Store  *checkpoint.Store
+	Store interface {
+		RestorePoints(context.Context) ([]checkpoint.KafkaOnly, error)
+		DeleteRestorePoint(ctx context.Context, offset int64) error
+	}
+	Topics func(name string) bool                       // reports whether the routing can produce a name
 	Reader func(context.Context) (*dedup.Reader, error) // returns a client of its own, so that delivery does not wait
 }
 
@@ -29,44 +34,34 @@ type restorePoint struct {
 	First     sink.Producer     `json:"first"` // the first producer after the restore
 }
 
-// noteRestorePoint requests the comparison of the newer topics after a sign of a restore, or a missing slot. It is
-// called after the fence, before anything is published.
-func (t *term) noteRestorePoint(ctx context.Context, from origin, c *checkpoint.Checkpoint, cluster string, producers []sink.Producer) {
-	if t.opt.NewerTopics == nil || !t.canCompare(from.history, c, cluster) {
-		return
-	}
-	slotMissing := slices.ContainsFunc(t.gaps.Open(), func(g checkpoint.Gap) bool {
-		return g.Reason == checkpoint.SlotMissing && (g.From >= c.LSN || g.NotedAt.After(c.SavedAt)) // no relay has run since
-	})
-	if !slotMissing && !t.wentBack(from.history, c) && t.compare.end() == c.CompareTo {
-		return
-	}
-	point := restorePoint{Producers: producers, First: t.sink.Status().Producer}
+// NoteRestorePoint requests the comparison of the topics that are newer than a restored checkpoint. walEnd identifies
+// the request, and first is the first producer after the restore.
+func (k *KafkaOnly) NoteRestorePoint(ctx context.Context, c *checkpoint.Checkpoint, walEnd pglogrepl.LSN, producers []sink.Producer, first sink.Producer) {
+	point := restorePoint{Producers: producers, First: first}
 	for p := range c.Offsets {
 		point.Known = append(point.Known, dedup.Partition(p))
 	}
 	document, _ := json.Marshal(point) // it has only strings and numbers
-	entry := checkpoint.KafkaOnly{Partition: -1, Offset: int64(from.walEnd), Key: string(document), Time: c.SavedAt, Uncertain: true}
-	if err := t.noteKafkaOnly(ctx, []checkpoint.KafkaOnly{entry}); err != nil {
-		t.log.Warn("topics that are newer than the checkpoint will not be checked for events that the database has lost", zap.Error(err))
+	entry := checkpoint.KafkaOnly{Partition: -1, Offset: int64(walEnd), Key: string(document), Time: c.SavedAt, Uncertain: true}
+	if err := k.store(ctx, []checkpoint.KafkaOnly{entry}); err != nil {
+		k.Log.Warn("topics that are newer than the checkpoint will not be checked for events that the database has lost", zap.Error(err))
 	}
 }
 
-// compareNewerTopics carries out the stored requests.
-func (t *term) compareNewerTopics(ctx context.Context) error {
+// Compare carries out the stored requests.
+func (n *NewerTopics) Compare(ctx context.Context, k *KafkaOnly, c *Comparison) error {
 	var entries []checkpoint.KafkaOnly
-	store := t.opt.NewerTopics.Store
-	if err := callStore(ctx, func(call context.Context) (err error) {
-		entries, err = store.RestorePoints(call)
+	if err := continuity.CallStore(ctx, func(call context.Context) (err error) {
+		entries, err = n.Store.RestorePoints(call)
 		return err
 	}); err != nil {
 		return err
 	}
 	for _, entry := range entries {
-		if err := t.compareAfter(ctx, entry); err != nil {
+		if err := n.compareAfter(ctx, k, c, entry); err != nil {
 			return err
 		}
-		if err := callStore(ctx, func(call context.Context) error { return store.DeleteRestorePoint(call, entry.Offset) }); err != nil {
+		if err := continuity.CallStore(ctx, func(call context.Context) error { return n.Store.DeleteRestorePoint(call, entry.Offset) }); err != nil {
 			return err
 		}
 	}
@@ -75,12 +70,12 @@ func (t *term) compareNewerTopics(ctx context.Context) error {
 
 // compareAfter lists the lost events of this installation's producers. Other services may use the same topic names, and
 // consumers skip what is listed, so topics with other records are only named.
-func (t *term) compareAfter(ctx context.Context, entry checkpoint.KafkaOnly) error {
+func (n *NewerTopics) compareAfter(ctx context.Context, k *KafkaOnly, c *Comparison, entry checkpoint.KafkaOnly) error {
 	var point restorePoint
 	if err := json.Unmarshal([]byte(entry.Key), &point); err != nil {
 		return fmt.Errorf("read the restore point in walpost.kafka_only: %w", err)
 	}
-	reader, err := t.opt.NewerTopics.Reader(ctx)
+	reader, err := n.Reader(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,8 +84,8 @@ func (t *term) compareAfter(ctx context.Context, entry checkpoint.KafkaOnly) err
 	for _, p := range append(point.Producers, point.First) {
 		own[p.ID] = p.ID >= 0 // all producers without idempotence have the id -1
 	}
-	named := kafkaOnly{more: make(map[sink.Partition]*checkpoint.KafkaOnly)}
-	since := dedup.Since{Topics: t.opt.Topics, Time: entry.Time.Add(-clockDifference)}
+	lost := newLostEvents()
+	since := dedup.Since{Topics: n.Topics, Time: entry.Time.Add(-continuity.ClockDifference)}
 	others, err := reader.OwnEventsSince(ctx, since, point.Known, own, func(events []dedup.OwnEvent) error {
 		var found []sink.Unmatched
 		for _, e := range events {
@@ -100,19 +95,19 @@ func (t *term) compareAfter(ctx context.Context, entry checkpoint.KafkaOnly) err
 				})
 			}
 		}
-		return t.addLost(ctx, &named, found)
+		return k.addLost(ctx, c, lost, found)
 	})
 	if err != nil {
 		return err
 	}
-	list := named.all()
+	list := lost.all()
 	for _, topic := range others {
 		list = append(list, checkpoint.KafkaOnly{Topic: topic, Partition: -1, Offset: entry.Offset, Time: entry.Time, Uncertain: true})
 	}
-	if err := t.noteKafkaOnly(ctx, list); err != nil {
+	if err := k.store(ctx, list); err != nil {
 		return err
 	}
-	t.log.Info("finished checking the topics that are newer than the checkpoint", zap.Int64("kafka_only", named.total), zap.Strings("not_compared", others))
-	named.warn(t.log)
+	k.Log.Info("finished checking the topics that are newer than the checkpoint", zap.Int64("kafka_only", lost.total), zap.Strings("not_compared", others))
+	lost.warn(k.Log)
 	return nil
 }
