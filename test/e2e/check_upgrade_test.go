@@ -71,8 +71,12 @@ func TestCheckBeforeUpgradeJudgesTopicsInUse(t *testing.T) {
 	expect("topics", health.Warn, "--topics-allow", order+","+cart)
 	expect("topics_in_use", health.Fail, "--topics-allow", order)
 
+	o.createTopic("coupon")
+	r = o.start()
+	o.awaitConfirmed()
 	o.deleteTopic("cart")
 	expect("topic "+cart, health.Fail)
-	o.must("cleanup", "--forget-topic", cart, "--reason", "retired")
+	o.must("cleanup", "--forget-topic", cart, "--reason", "retired", "--admin-listen", r.Admin()) // before the relay has noticed
+	r.stop()
 	o.must("check", "--before-upgrade")
 }

@@ -144,7 +144,7 @@ func noteRowTimes(s *command.Session, tables []retention.Table) {
 // forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
 func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 	slot := s.Config.Postgres.Slot
-	had, err := retention.HadRecords(ctx, s.Conn, slot, f.Forget, askingRelayOrKafka(ctx, s)())
+	had, err := isDeleted(ctx, s, f.Forget)
 	if err != nil {
 		return pg.Describe(err)
 	}

@@ -40,6 +40,21 @@ func askingRelayOrKafka(ctx context.Context, s *command.Session) func() retentio
 	}
 }
 
+// isDeleted reports whether a topic of the checkpoint is missing in Kafka. A running relay notices that only after a
+// while, so Kafka is asked too.
+func isDeleted(ctx context.Context, s *command.Session, topic string) (bool, error) {
+	slot := s.Config.Postgres.Slot
+	deleted, err := retention.HadRecords(ctx, s.Conn, slot, topic, cleanup.LiveOf(status.AskInstance(ctx, s.Config.Admin.Listen, slot)))
+	if deleted || err != nil {
+		return deleted, err
+	}
+	ofKafka, err := lossesInKafka(ctx, s)
+	if err != nil {
+		s.Note("cannot check the topics in Kafka: " + err.Error())
+	}
+	return retention.HadRecords(ctx, s.Conn, slot, topic, ofKafka)
+}
+
 // lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.
 func lossesInKafka(ctx context.Context, s *command.Session) (found retention.Live, err error) {
 	left, err := checkpoint.Read(ctx, s.Conn, s.Config.Postgres.Slot)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
@@ -48,8 +49,11 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 		}
 	}
 	uncompared := diagnosis.NotCompared(list)
-	if uncompared != "" {
-		s.Warn(uncompared, problem.Do("run this again once the relay has started, and reconcile the named topics yourself if they belong to this outbox"))
+	switch {
+	case len(list) > 0 && list[0].Topic == "":
+		s.Warn(uncompared, problem.Do("run this again once the relay is running and has logged the end of that check"))
+	case uncompared != "" && reason == "":
+		s.Warn(uncompared, problem.Do("reconcile these topics yourself if they belong to this outbox, and run %q", walpost.KafkaOnlyClose))
 	}
 	list = slices.DeleteFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Events == 0 })
 	switch {

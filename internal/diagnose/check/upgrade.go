@@ -70,7 +70,7 @@ func (d *database) readTopicsInUse(ctx context.Context, shares []string) error {
 	}
 	d.upgrade.Quarantined = make(map[string][]string)
 	var topic, reason string
-	rows, _ := d.conn.Query(ctx, quarantinedTopicsSQL, shares, []string{sink.TopicMissing, sink.TopicDenied, sink.Unavailable, health.NotMappable})
+	rows, _ := d.conn.Query(ctx, quarantinedTopicsSQL, shares, []string{sink.TopicMissing, sink.TopicDenied, sink.Unavailable})
 	_, err := pgx.ForEachRow(rows, []any{&topic, &reason}, func() error {
 		d.upgrade.Quarantined[topic] = append(d.upgrade.Quarantined[topic], reason)
 		return nil

@@ -175,7 +175,7 @@ func (c *kafkaCheck) failure(topic, fault string) health.Severity {
 }
 
 func (c *kafkaCheck) topics() {
-	failed := slices.DeleteFunc(slices.Clone(c.NotAllowed), func(topic string) bool { return c.Upgrade.excuses(topic, health.NotMappable) })
+	failed := slices.DeleteFunc(slices.Clone(c.NotAllowed), func(topic string) bool { return c.Upgrade.excusesUnused(topic) })
 	origin := "the outbox has rows for"
 	if len(c.Upgrade.InUse) > 0 {
 		origin = "the routing leads to"

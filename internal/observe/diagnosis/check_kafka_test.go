@@ -30,10 +30,10 @@ func TestCheckBeforeUpgradeExcusesTopics(t *testing.T) {
 	t.Parallel()
 	denied := kafkafacts.Topic{Name: "t", Hidden: true, Write: kafkafacts.Access{Denied: []string{"a:9092"}}}
 	faults := map[string]CheckKafkaFacts{
-		sink.TopicDenied:   {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{denied}}},
-		sink.TopicMissing:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Missing: true}}}},
-		sink.Unavailable:   {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Leaderless: 1}}}},
-		health.NotMappable: {NotAllowed: []string{"t"}},
+		sink.TopicDenied:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{denied}}},
+		sink.TopicMissing: {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Missing: true}}}},
+		sink.Unavailable:  {Cluster: kafkafacts.Cluster{Topics: []kafkafacts.Topic{{Name: "t", Leaderless: 1}}}},
+		"excluded":        {NotAllowed: []string{"t"}},
 	}
 	for fault, facts := range faults {
 		for name, want := range map[string]struct {
@@ -42,7 +42,7 @@ func TestCheckBeforeUpgradeExcusesTopics(t *testing.T) {
 		}{
 			"plain check":         {CheckUpgradeFacts{}, true, false},
 			"in use":              {CheckUpgradeFacts{InUse: []string{"t"}, SameRouting: true}, true, true},
-			"in use, quarantined": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {fault}}}, false, false},
+			"in use, quarantined": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {fault}}}, fault == "excluded", fault == "excluded"},
 			"in use, other fault": {CheckUpgradeFacts{InUse: []string{"t"}, Quarantined: map[string][]string{"t": {"other"}}}, true, true},
 			"retired":             {CheckUpgradeFacts{InUse: []string{"u"}, SameRouting: true}, false, false},
 			"new routing":         {CheckUpgradeFacts{InUse: []string{"u"}}, true, false},

@@ -18,10 +18,13 @@ type CheckUpgradeFacts struct {
 
 // excuses reports whether a topic's fault only warns. fault is its quarantine reason.
 func (u CheckUpgradeFacts) excuses(topic, fault string) bool {
-	if slices.Contains(u.InUse, topic) {
-		return slices.Contains(u.Quarantined[topic], fault)
-	}
-	return u.SameRouting || len(u.Quarantined[topic]) > 0
+	return u.excusesUnused(topic) || slices.Contains(u.Quarantined[topic], fault)
+}
+
+// excusesUnused reports whether a topic is not in use, and all its faults only warn. Nothing else excuses a topic that
+// topics.allow excludes: quarantined events do not show that the running relay excludes it too.
+func (u CheckUpgradeFacts) excusesUnused(topic string) bool {
+	return !slices.Contains(u.InUse, topic) && (u.SameRouting || len(u.Quarantined[topic]) > 0)
 }
 
 // reportInUse explains why failed topics that no row may name block the upgrade, and how to retire them.

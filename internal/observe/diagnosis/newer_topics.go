@@ -12,7 +12,7 @@ func NotCompared(list []checkpoint.KafkaOnly) string {
 	var topics []string
 	for _, e := range list {
 		if e.Topic == "" {
-			return "the relay has yet to check the topics that are newer than the restored checkpoint for lost events"
+			return "the database may have been restored, and the relay has yet to check the topics that its checkpoint lacks for lost events"
 		} else if e.Events == 0 {
 			topics = append(topics, e.Topic)
 		}
