@@ -64,9 +64,10 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start",
 		"internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
 		"internal/observe/diagnosis", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/record/tables", "internal/record/zone",
-		"internal/relay", "internal/relay/continuity", "internal/relay/health", "internal/source", "internal/source/readers", "internal/source/setup",
-		"internal/wire", "sink", "slot",
+		"internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "internal/source", "internal/source/readers",
+		"internal/source/setup", "internal/wire", "sink", "slot",
 	},
+	"internal/command/checkcmd": {"internal/command", "internal/config", "internal/diagnose/check", "internal/observe/diagnosis", "internal/relay/health"},
 	"internal/command/cleanupcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/retention",
 		"internal/source/cleanup",
@@ -79,30 +80,40 @@ var mayImport = map[string][]string{
 		"internal/record/rows", "sink", "slot",
 		"internal/command/initcmd", "internal/config/template", "internal/record/mapping", "internal/source/setup",
 	},
+	"internal/command/configcmd": {"internal/command", "internal/command/initcmd", "internal/config"},
+	"internal/command/debeziumcmd": {
+		"internal/command", "internal/command/comparecmd", "internal/command/takeovercmd", "internal/config", "internal/debezium/connectorconfig",
+	},
+	"internal/command/drillcmd": {
+		"internal/command", "internal/command/drill", "internal/command/replaycmd", "internal/config", "internal/config/connection", "internal/pg",
+		"internal/record/tables", "internal/wire",
+	},
 	"internal/command/initcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/pg", "internal/record/event",
-		"internal/record/tablecheck", "internal/record/tables", "internal/source", "internal/source/readers", "internal/source/setup", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/observe/admin", "internal/pg",
+		"internal/record/event", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/source", "internal/source/readers",
+		"internal/source/setup", "slot",
 	},
 	"internal/command/locatecmd": {
-		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/debezium", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tables",
-		"internal/record/zone", "internal/source", "outbox", "sink", "slot",
+		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/config/connection", "internal/debezium",
+		"internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows",
+		"internal/record/tables", "internal/record/zone", "internal/source", "outbox", "sink", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis",
 		"internal/record/event", "internal/record/rows", "sink", "slot",
 	},
+	"internal/command/probecmd": {"internal/command", "internal/config"},
 	"internal/command/quarantinecmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/diagnosis", "internal/pg",
 		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/source/setup", "outbox", "sink", "slot",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
-		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg", "internal/pg/stored",
-		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill",
-		"internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup",
-		"internal/source/topology", "sink", "slot",
+		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg",
+		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay",
+		"internal/relay/backfill", "internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot",
+		"internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
@@ -114,13 +125,18 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/diagnosis", "internal/pg", "internal/pg/stored",
 		"internal/relay/continuity", "internal/relay/guard", "internal/source", "internal/source/readers", "slot",
 	},
+	"internal/command/statuscmd": {
+		"internal/command", "internal/config", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/relay/health",
+		"internal/source/startup", "slot",
+	},
 	"internal/command/takeovercmd": {
-		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium",
-		"internal/debezium/takeover", "internal/pg", "internal/record/tables", "internal/source/setup", "slot",
+		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/command/slotcmd", "internal/config", "internal/config/connection",
+		"internal/debezium", "internal/debezium/takeover", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/record/tables",
+		"internal/source/setup", "slot",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/verify", "internal/pg", "internal/record/mapping", "internal/source",
-		"internal/wire", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/mapping",
+		"internal/source", "internal/wire", "sink", "slot",
 	},
 
 	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},
@@ -310,21 +326,21 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/...", "cmd/walpost"}},
+		[]string{"internal/diagnose/status", "slot", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/config", // only for the type of connection settings
-			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll/...", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
+			"internal/diagnose/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll/...", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...",
 			"internal/debezium", "internal/debezium/catalog", "internal/source/watch", "internal/relay/job", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables", "internal/record/zone",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
-	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},
+	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/command/...", "internal/config", "internal/base/cli"}},
 	{"go.yaml.in/yaml", "walpost's own file is read in one place, a connector's in another", []string{"internal/config", "internal/debezium/connectorconfig"}},
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry, a token service or a collector", []string{"internal/observe/tracing", "internal/diagnose/page", "internal/diagnose/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command"}},
+	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry, a token service or a collector", []string{"internal/observe/tracing", "internal/diagnose/page", "internal/diagnose/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command", "internal/command/probecmd"}},
 }
 
 // pure packages do no I/O themselves. internal/record/route takes only the type of a record from sink.
@@ -495,23 +511,23 @@ var sqlCalls = []string{
 	"Inquire", "InquireRow", "InTransaction",
 }
 
-// TestCommandsAndWireRunNoSQL: cmd/walpost is for flags, help and printing, and internal/wire for construction.
-func TestCommandsAndWireRunNoSQL(t *testing.T) {
+// TestFlagsAndWireRunNoSQL: a file that imports cobra is for flags and reports, and internal/wire for construction.
+func TestFlagsAndWireRunNoSQL(t *testing.T) {
 	t.Parallel()
 	files := token.NewFileSet()
-	for _, dir := range []string{"cmd/walpost", "internal/wire"} {
+	importsCobra := func(spec *ast.ImportSpec) bool { return spec.Path.Value == `"github.com/spf13/cobra"` }
+	for dir, whole := range map[string]bool{"cmd/walpost": true, "internal/wire": true, "internal/command": false, "internal/command/*": false} {
 		names, err := filepath.Glob(filepath.Join("..", dir, "*.go"))
 		if err != nil || len(names) == 0 {
 			t.Fatalf("no files in %s: %v", dir, err)
 		}
 		for _, name := range names {
-			base := filepath.Base(name)
-			if strings.HasSuffix(base, "_test.go") {
-				continue
-			}
 			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
 			if err != nil {
 				t.Fatal(err)
+			}
+			if strings.HasSuffix(name, "_test.go") || !whole && !slices.ContainsFunc(file.Imports, importsCobra) {
+				continue
 			}
 			for node := range ast.Preorder(file) {
 				call, ok := node.(*ast.CallExpr)
@@ -519,7 +535,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 					continue
 				}
 				if f, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(sqlCalls, f.Sel.Name) {
-					t.Errorf("%s: %s runs SQL: move it below internal/command, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
+					t.Errorf("%s: %s runs SQL: move it to a file of the command's work, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
 				}
 			}
 		}

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"io"
-
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
@@ -20,7 +18,6 @@ import (
 // app adds the command line to what the commands share.
 type app struct {
 	command.App
-	stdin io.Reader
 
 	warned bool // load has said the warnings
 	waits  *waits
@@ -29,7 +26,7 @@ type app struct {
 
 // bind names the command that runs.
 func (a *app) bind(cmd *cobra.Command, _ []string) {
-	a.Command, a.RunRelay = cmd.CommandPath(), a.relay
+	a.Command, a.RunRelay, a.NewLogger = cmd.CommandPath(), a.relay, a.logger
 	a.Load = func(need config.Need) (*config.Config, error) { return a.load(cmd, need) }
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -51,8 +52,8 @@ func registerCompletions(root *cobra.Command) {
 
 // chooseCompletion returns the completion of a flag's value, or nil for free text. values are those known by the flag's name.
 func chooseCompletion(f *pflag.Flag, values []string) cobra.CompletionFunc {
-	if fixed, ok := f.Value.(*choice); ok {
-		values = fixed.values
+	if fixed, ok := f.Value.(*command.Choice); ok {
+		values = fixed.Values
 	} else if f.Value.Type() == "bool" {
 		values = []string{"true", "false"}
 	}

@@ -50,7 +50,10 @@ func TestExplainNamesTheVersion(t *testing.T) {
 	for given, want := range map[string]string{"": "3.6", "2.7": "2.7"} {
 		got := execute(t, []string{"DB_PASSWORD=p", "WALPOST_DEBEZIUM_VERSION=" + given},
 			"debezium", "explain", connectorFile(t), "--worker", workerFile(t, stringConverters), "-o", "json")
-		var e explanation
+		var e struct {
+			Assumed bool `json:"version_assumed"`
+			Verdict string
+		}
 		must.OK(t, json.Unmarshal([]byte(got.stdout), &e))
 		if assumed := given == ""; e.Assumed != assumed || !strings.Contains(e.Verdict, want) || strings.Contains(e.Verdict, "assumed") != assumed {
 			t.Errorf("version %q: assumed %t, verdict %q", given, e.Assumed, e.Verdict)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/walpost/walpost/internal/command/locatecmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -73,7 +74,7 @@ func consumerDatabaseOf(t *testing.T, environ []string, flags ...string) *pgx.Co
 	must.OK(t, cmd.ParseFlags(flags))
 	cfg, err := a.load(cmd, 0)
 	must.OK(t, err)
-	database, err := a.consumerDatabase(cfg, cmd.Flag("consumer-dsn").Value.String())
+	database, err := locatecmd.ConsumerDatabase(&a.App, cfg, cmd.Flag("consumer-dsn").Value.String())
 	must.OK(t, err)
 	return database
 }

@@ -13,7 +13,7 @@ import (
 // A command that parses the DSN itself works with a password and fails with a database token.
 func TestCommandsConnectThroughWire(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("*.go")
+	files, err := filepath.Glob("../../internal/command/*/*.go")
 	must.OK(t, err)
 	for _, name := range files {
 		source, err := os.ReadFile(name)

@@ -1,8 +1,7 @@
 // Command walpost posts a PostgreSQL outbox to Kafka, straight from the WAL.
 //
-// A command has a file of its name, such as replay.go. A large one has more files that begin with its name, such as
-// status_text.go. These files hold flags, help and printing; the packages in internal/command do the work. root.go lists the commands, and app.go
-// loads their configuration. Package daemon runs the relay.
+// This package assembles the commands (root.go), loads their configuration (app.go) and lays out the help. Each package
+// below internal/command has the flags, the work and the report of its commands. Package daemon runs the relay.
 package main
 
 // "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
@@ -32,7 +31,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, nil)
 		return cli.Usage
 	}
-	a := &app{App: command.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
+	a := &app{App: command.App{Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	a.owners.Passed = new(sync.Map)

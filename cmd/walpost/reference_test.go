@@ -144,7 +144,7 @@ func writeFlags(b *strings.Builder, c *cobra.Command, described map[familyFlag]*
 	for _, link := range slices.Sorted(maps.Keys(shared)) {
 		fmt.Fprintf(b, "Flags shared with %s: %s.\n\n", link, strings.Join(shared[link], ", "))
 	}
-	if c.Flag("sink") != nil { // run, and the commands that call addRelayFlags
+	if c.Flag("sink") != nil { // run, and the commands that call command.AddRelayFlags
 		settings = []string{"all"}
 	}
 	if len(settings) > 0 {

@@ -9,26 +9,55 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/checkcmd"
+	"github.com/walpost/walpost/internal/command/cleanupcmd"
+	"github.com/walpost/walpost/internal/command/comparecmd"
+	"github.com/walpost/walpost/internal/command/configcmd"
+	"github.com/walpost/walpost/internal/command/debeziumcmd"
+	"github.com/walpost/walpost/internal/command/drillcmd"
+	"github.com/walpost/walpost/internal/command/initcmd"
+	"github.com/walpost/walpost/internal/command/locatecmd"
+	"github.com/walpost/walpost/internal/command/maintenancecmd"
+	"github.com/walpost/walpost/internal/command/peekcmd"
+	"github.com/walpost/walpost/internal/command/probecmd"
+	"github.com/walpost/walpost/internal/command/quarantinecmd"
+	"github.com/walpost/walpost/internal/command/recovercmd"
+	"github.com/walpost/walpost/internal/command/replaycmd"
+	"github.com/walpost/walpost/internal/command/requirecmd"
+	"github.com/walpost/walpost/internal/command/slotcmd"
+	"github.com/walpost/walpost/internal/command/statuscmd"
+	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 )
 
 // commands are the subcommands. commandGroups orders them for the help.
 func commands(a *app) []*cobra.Command {
+	shared := &a.App
 	return []*cobra.Command{
 		newRunCommand(a),
-		newInitCommand(a),
-		newCheckCommand(a),
-		newRequireEventCommand(a),
-		newStatusCommand(a),
-		newProbeCommand(a),
-		newLocateCommand(a),
-		newRecoverCommand(a), newQuarantineCommand(a), newKafkaOnlyCommand(a), newSlotCommand(a), newDrainCommand(a), newMaintenanceCommand(a),
-		newOwnCompareCommand(a), newPeekCommand(a), newReplayCommand(a), newVerifyCommand(a), newCleanupCommand(a), newHoldCommand(a), newGuardCommand(a),
-		newConfigCommand(a),
-		newDebeziumCommand(a),
-		newDrillCommand(a),
+		checkcmd.New(shared),
+		cleanupcmd.New(shared),
+		cleanupcmd.NewHold(shared),
+		comparecmd.New(shared),
+		configcmd.New(shared),
+		debeziumcmd.New(shared),
+		drillcmd.New(shared),
+		initcmd.New(shared),
+		locatecmd.New(shared),
+		maintenancecmd.New(shared),
+		peekcmd.New(shared),
+		probecmd.New(shared, func() *cobra.Command { return newRootCommand(&app{}) }),
+		quarantinecmd.New(shared),
+		recovercmd.New(shared),
+		recovercmd.NewKafkaOnly(shared),
+		replaycmd.New(shared),
+		requirecmd.New(shared),
+		slotcmd.New(shared),
+		slotcmd.NewDrain(shared),
+		slotcmd.NewGuard(shared),
+		statuscmd.New(shared),
+		verifycmd.New(shared),
 		newVersionCommand(a),
 	}
 }
@@ -47,7 +76,7 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   walpost status --dsn postgres://walpost@db/shop`,
-		Args:              noCommand,
+		Args:              command.NoCommand,
 		PersistentPreRun:  a.bind,
 		SilenceErrors:     true, // run prints them, in two lines
 		SilenceUsage:      true,
@@ -58,9 +87,9 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 		if *versionWanted {
 			return a.printVersion()
 		}
-		return showHelp(cmd, args)
+		return command.ShowHelp(cmd, args)
 	}
-	root.SetIn(a.stdin)
+	root.SetIn(a.Stdin)
 	root.SetOut(cli.Verbatim(a.Stdout))
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(flagError)
@@ -72,7 +101,7 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	config.AddFileFlag(flags)
 	config.AddFlags(flags, config.IsGlobal)
 	a.Format = command.FormatTable
-	flags.VarP(&choice{&a.Format, []string{command.FormatTable, command.FormatJSON}}, "output", "o", "output format")
+	flags.VarP(&command.Choice{At: &a.Format, Values: []string{command.FormatTable, command.FormatJSON}}, "output", "o", "output format")
 
 	for _, c := range commands(a) {
 		root.AddCommand(c)
@@ -93,39 +122,6 @@ func finishFlags(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		finishFlags(c)
 	}
-}
-
-// addRelayFlags lets a command accept the flags of run. Its short help leaves them out.
-func addRelayFlags(cmd *cobra.Command) {
-	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(relay, config.IsLocal)
-	relay.VisitAll(func(f *pflag.Flag) { f.Hidden = true })
-	cmd.Flags().AddFlagSet(relay)
-}
-
-func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-
-// noCommand is the Args of a command that only has subcommands.
-func noCommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	hint := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		hint = fmt.Sprintf("did you mean %q?", cmd.CommandPath()+" "+near[0])
-	}
-	return cli.UsageError(fmt.Sprintf("unknown command %q", cmd.CommandPath()+" "+logging.Scrub(args[0])), hint)
-}
-
-// noArgs is the Args of a command that takes flags only.
-func noArgs(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	return cli.UsageError(
-		fmt.Sprintf("%s takes no argument, got %q", cmd.CommandPath(), logging.Scrub(args[0])),
-		fmt.Sprintf("options begin with --; see %q", cmd.CommandPath()+" --help"))
 }
 
 // flagError makes a usage error of what pflag reports.
@@ -175,32 +171,4 @@ func addCompletionCommand(root *cobra.Command) {
 	for _, shell := range cmd.Commands() {
 		shell.Short, shell.Long, shell.Example = "Print the completion script for "+shell.Name(), "", examples[shell.Name()]
 	}
-}
-
-// choice is a flag with a fixed set of values.
-type choice struct {
-	at     *string
-	values []string
-}
-
-func (c *choice) Set(s string) error {
-	for _, v := range c.values {
-		if strings.EqualFold(strings.TrimSpace(s), v) {
-			*c.at = v
-			return nil
-		}
-	}
-	return fmt.Errorf("want %s", strings.Join(c.values, " or "))
-}
-
-func (c *choice) String() string { return *c.at }
-
-// Type is the placeholder in help texts.
-func (c *choice) Type() string { return strings.Join(c.values, "|") }
-
-// addOfflineFlags lets a command do its work without a running relay. It
-// takes the options of run then, which its help leaves out.
-func addOfflineFlags(cmd *cobra.Command, offline *bool) {
-	cmd.Flags().BoolVar(offline, "offline", false, "do the work in this process if no relay is running")
-	addRelayFlags(cmd)
 }

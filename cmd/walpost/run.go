@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/daemon"
 	"github.com/walpost/walpost/internal/pg"
@@ -27,7 +28,7 @@ second signal stops it at once; the rest is published at the next start.`,
 		Example: `  walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   WALPOST_DSN=postgres://walpost@db/shop walpost run --sink stdout
   walpost run --config /etc/walpost.yaml --log-level debug`,
-		Args: noArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
 	}
 	config.AddFlags(cmd.Flags(), config.IsLocal)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/surface"
 )
@@ -32,8 +33,8 @@ func TestCommandsAreKept(t *testing.T) {
 			if f.Shorthand != "" {
 				entries = append(entries, prefix+" -"+f.Shorthand)
 			}
-			if fixed, ok := f.Value.(*choice); ok {
-				for _, value := range fixed.values {
+			if fixed, ok := f.Value.(*command.Choice); ok {
+				for _, value := range fixed.Values {
 					entries = append(entries, prefix+" --"+f.Name+"="+value)
 				}
 			}

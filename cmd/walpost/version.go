@@ -8,6 +8,7 @@ import (
 	"golang.org/x/mod/module"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command"
 )
 
 // version and revision are set by the linker (-X main.version=…) where the
@@ -27,7 +28,7 @@ func newVersionCommand(a *app) *cobra.Command {
 		Use:     "version",
 		Short:   "Print the version, revision and Go version",
 		Example: `  walpost version -o json`,
-		Args:    noArgs,
+		Args:    command.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return a.printVersion() },
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
@@ -21,9 +23,10 @@ const (
 )
 
 // App is one run of the program: its output streams, the way to load its configuration, and the Debezium connector
-// that the configuration names. It has no connections; Run opens them in a Session. Flags stay in cmd/walpost, which
-// supplies Load and RunRelay.
+// that the configuration names. It has no connections; Run opens them in a Session. cmd/walpost supplies Load, NewLogger
+// and RunRelay.
 type App struct {
+	Stdin  io.Reader
 	Stdout io.Writer // results
 	Stderr io.Writer // everything else
 	Format string    // FormatTable or FormatJSON
@@ -38,6 +41,8 @@ type App struct {
 
 	// Load reads the configuration, of the current share if there is one.
 	Load func(config.Need) (*config.Config, error)
+	// NewLogger returns a log on stderr. The caller defers logging.Flush.
+	NewLogger func(*config.Config) (*zap.Logger, error)
 	// RunRelay relays in this process until a signal comes or beside, which may be nil, returns.
 	RunRelay func(ctx context.Context, cfg *config.Config, beside func(context.Context)) error
 	Running  *wire.Instance // the relay that a command runs itself; nil: none
@@ -80,4 +85,12 @@ func (a *App) Say(text string) error {
 	}
 	_, err := fmt.Fprintln(a.Stdout, text)
 	return err
+}
+
+// NullIfEmpty returns the value of a JSON field that is null instead of an empty string.
+func NullIfEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
 }

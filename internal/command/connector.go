@@ -145,3 +145,11 @@ func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	opt.Tables, opt.CheckTable, opt.WiderPublication, opt.Failover = started.Adopted(), started.CheckTable, true, started.Failover
 	return nil
 }
+
+// LocalForeign is Foreign without requests to Kafka Connect, whose connectors cannot set admin.listen.
+func (a *App) LocalForeign(d config.Debezium) ([]config.Value, []config.Warning, error) {
+	if isAddress(d.Config) {
+		return nil, nil, nil
+	}
+	return a.Foreign(d)
+}

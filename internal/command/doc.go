@@ -1,5 +1,5 @@
-// Package command has what the operator commands share. Flags, help and reports are in cmd/walpost, and the work of each
-// family of commands is in a package below this one, such as recovercmd.
+// Package command has what the operator commands share. Each family of commands has its flags, work and report
+// in a package below this one, such as recovercmd, whose function New returns the command.
 //
 // A command takes the App, loads its configuration, and calls App.Run, or App.RunShares if it works on each share of
 // a cursor. Run hands it a Session with open connections and the source, and afterwards closes the connections and
@@ -10,4 +10,5 @@
 //	operation.go  the operator log   checks.go    a configuration that does not fit the database
 //	kafka.go      Kafka clients      relay.go     the running relay, or one in this process
 //	tables.go     the outbox tables  connector.go a Debezium connector's configuration
+//	flags.go      shared flags       repeat_flags.go  flags in printed commands
 package command

@@ -7,7 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -41,4 +43,33 @@ func ReplacedBy(ctx context.Context, conn *pgx.Conn, info *slot.Info) (string, e
 		return "", nil
 	}
 	return next.Slot, nil
+}
+
+// WALAllowed describes a slot's limit of retained WAL, which is nil if there is none.
+func WALAllowed(n *int64) string {
+	if n == nil {
+		return "unlimited"
+	}
+	return words.Size(n) + " allowed"
+}
+
+// GuardReport is the JSON of the WAL guard's verdict.
+type GuardReport struct {
+	Stage       string   `json:"stage"`
+	Limit       *string  `json:"limit"`      // the nearer one: slot or budget; null: there is none
+	Used        *float64 `json:"used_ratio"` // used share of the limit
+	SecondsLeft *float64 `json:"seconds_left"`
+	HeldBy      *string  `json:"held_by"` // slot, transaction, other_slot, archiver, wal_keep_size; null: nothing does
+}
+
+// NewGuardReport converts a verdict.
+func NewGuardReport(v *guard.Verdict) GuardReport {
+	r := GuardReport{Stage: v.Stage.String(), Limit: NullIfEmpty(v.Limit), HeldBy: NullIfEmpty(string(v.Fault))}
+	if v.Limit != "" {
+		r.Used = &v.Share
+	}
+	if v.Left >= 0 {
+		r.SecondsLeft = new(v.Left.Seconds())
+	}
+	return r
 }

@@ -35,7 +35,7 @@ type Options struct {
 var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
 
 // Run deletes the rows that are old enough, or shows the plan.
-func Run(ctx context.Context, a *command.App, f Options, show func(steps []string, planned []*retention.Result) error) error {
+func Run(ctx context.Context, a *command.App, f Options) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -59,10 +59,10 @@ func Run(ctx context.Context, a *command.App, f Options, show func(steps []strin
 	if cfg.Retention.Published == 0 {
 		return cli.UsageError("no retention period is configured for published rows", "set retention.published, or --retention-published 72h")
 	}
-	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f, show) })
+	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f) })
 }
 
-func deleteRows(ctx context.Context, s *command.Session, f Options, show func(steps []string, planned []*retention.Result) error) error {
+func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, show func(st
 	steps := cleanupSteps(planned, s.Config.Retention.Published)
 	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)
 	if look {
-		if err := show(steps, planned); err != nil {
+		if err := printCleanup(s.App, steps, planned); err != nil {
 			return err
 		}
 		if !f.Plan {

@@ -35,10 +35,15 @@ const (
 
 var withoutReplication = problem.Do("without logical replication, set up polling on a copy of the database, and compare the output of %q by hand: see docs/polling.md", walpost.RunStdout)
 
-// prepareOwn prepares the comparison with a hand-written relay, which reads a new slot.
-func (c *comparison) prepareOwn(ctx context.Context) error {
-	defs, err := c.checkOutbox(ctx)
-	if err != nil {
+// ownRelay is a hand-written relay. It confirms no position, so the comparison reads a new slot.
+type ownRelay struct {
+	*comparison
+	matcher *ownMatcher
+	defs    []*slot.Definition
+}
+
+func (c *ownRelay) prepare(ctx context.Context) (err error) {
+	if c.defs, err = c.checkOutbox(ctx); err != nil {
 		return err
 	}
 	if _, err := c.Load(config.NeedPostgres | config.NeedSink); err != nil { // a proposed mapping needs no brokers
@@ -49,30 +54,78 @@ func (c *comparison) prepareOwn(ctx context.Context) error {
 		return err
 	}
 	c.builder = &builder{Session: c.Session, translator: translator, tables: map[*decoder.Relation]*table{}, payloads: c.opt.Payloads}
-	own := newOwnMatcher(c.window, c.Config)
-	c.own = own
-	if c.topics, err = openTopics(ctx, c); err != nil {
+	newPass := func() offerFunc {
+		c.matcher.index()
+		return c.matcher.offer
+	}
+	if c.topics, err = openTopics(ctx, c.comparison, pairing{newPass: newPass}); err != nil {
 		return err
 	}
-	ends := dedup.Since{Topics: c.Outbox.Topics, Time: time.Now().AddDate(100, 0, 0)}
-	starts, err := c.topics.reader.OffsetsSince(ctx, ends)
+	starts, err := c.topicEnds(ctx)
 	if err != nil {
 		return command.KafkaStep(c.topics.reader.Client, "read the topics", err)
 	}
 	maps.Copy(c.window.offsets, starts)
-	c.onNewSlot = func() (err error) { // until it returns, the rounds have no event and use no connection
-		own.backlog, err = c.readBacklog(ctx, defs)
-		if err != nil {
-			c.Note("records are not paired by their order, because the waiting rows could not be read: " + err.Error())
-		}
-		own.afterBacklog, err = c.topics.reader.OffsetsSince(ctx, ends)
-		return err
-	}
 	return nil
 }
 
+func (c *ownRelay) topicEnds(ctx context.Context) (map[dedup.Partition]int64, error) {
+	return c.topics.reader.OffsetsSince(ctx, dedup.Since{Topics: c.Outbox.Topics, Time: time.Now().AddDate(100, 0, 0)})
+}
+
+// openStream creates the slot, and reads the old relay's backlog as soon as it exists.
+func (c *ownRelay) openStream(ctx context.Context, opt slot.PreviewOptions) *stream {
+	opt.NewSlot = true
+	onNewSlot := func() (err error) { // until it returns, the rounds have no event and use no connection
+		if c.matcher.backlog, err = c.readBacklog(ctx, c.defs); err != nil {
+			c.Note("records are not paired by their order, because the waiting rows could not be read: " + err.Error())
+		}
+		c.matcher.afterBacklog, err = c.topicEnds(ctx)
+		return err
+	}
+	return openStream(ctx, opt, withoutReplication, onNewSlot, decoder.KindInsert)
+}
+
+// fillWindow never pauses the stream, because the records of events that are not compared must be recognized too.
+func (c *ownRelay) fillWindow(ctx, round context.Context, changes *stream) error {
+	c.matcher.readUntil = c.window.now // unless a row arrives
+	for !changes.ended {
+		e, err := c.nextEvent(ctx, round, changes)
+		if e == nil {
+			return err
+		}
+		c.add(e)
+	}
+	<-round.Done()
+	return nil
+}
+
+// add adds an event to the window if there is room.
+func (c *ownRelay) add(e *expected) {
+	c.matcher.remember(e)
+	if c.events == c.opt.Events || c.window.bytes >= windowBytes {
+		return
+	}
+	c.events++
+	if e.isRejected() {
+		c.window.count(e, nowhere(e), newDifference("rejected", "not compared", e.withheld.Example.Walpost))
+	} else {
+		c.window.add(e)
+	}
+}
+
+func (c *ownRelay) judgeWindow(ctx context.Context, _ *slot.Info) error {
+	if err := c.topics.read(ctx); err != nil {
+		return command.KafkaStep(c.topics.reader.Client, "read the topics", err)
+	}
+	c.matcher.settle()
+	return nil
+}
+
+func (c *ownRelay) finish() *Result { return c.matcher.finish() }
+
 // checkOutbox returns the outbox tables if they fit the mapping and a new slot would deliver their inserts.
-func (c *comparison) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ error) {
+func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ error) {
 	if c.Config.Messages() {
 		return nil, cli.UsageError("compare reads an outbox table, and source message has none", problem.Do("%q prints the records", walpost.RunStdout))
 	}
@@ -106,7 +159,7 @@ func (c *comparison) checkOutbox(ctx context.Context) (defs []*slot.Definition, 
 }
 
 // readBacklog returns the keys of the rows that the old relay may still have to publish.
-func (c *comparison) readBacklog(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+func (c *ownRelay) readBacklog(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
 	backlog := map[string]bool{"": true} // records without a key have no order
 	for _, def := range defs {
 		var keys []string
@@ -132,7 +185,7 @@ func (c *comparison) readBacklog(ctx context.Context, defs []*slot.Definition) (
 
 // waitingKeys selects a table's rows by the condition that init would propose, or else by its snapshot_condition.
 // Without either, every row counts as waiting, as it does for a relay that deletes.
-func (c *comparison) waitingKeys(ctx context.Context, def *slot.Definition) ([]string, error) {
+func (c *ownRelay) waitingKeys(ctx context.Context, def *slot.Definition) ([]string, error) {
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	var key string
 	if plan := rows.PlanOf(c.Config, def); plan != nil {

@@ -21,15 +21,10 @@ type stream struct {
 	otherWay *problem.Remedy // what to do if the slot cannot be read
 }
 
-// openStream starts to read. With opt.NewSlot, it calls onNewSlot before the first row.
-func openStream(ctx context.Context, opt slot.PreviewOptions, onNewSlot func() error) *stream {
+// openStream starts to read the wanted kinds of changes. With opt.NewSlot, it calls onNewSlot before the first row.
+func openStream(ctx context.Context, opt slot.PreviewOptions, otherWay *problem.Remedy, onNewSlot func() error, wanted ...decoder.Kind) *stream {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &stream{rows: make(chan *decoder.Change), cancel: cancel, otherWay: problem.Plain(shadowHint)}
-	wanted := []decoder.Kind{decoder.KindInsert, decoder.KindUpdate, decoder.KindRelation}
-	if opt.NewSlot {
-		wanted = []decoder.Kind{decoder.KindInsert}
-		s.otherWay = withoutReplication
-	}
+	s := &stream{rows: make(chan *decoder.Change), cancel: cancel, otherWay: otherWay}
 	messages := decoder.New()
 	go func() {
 		defer close(s.rows)

@@ -28,9 +28,20 @@ const (
 // errNoEvents ends the search of a topic whose records have no event ids.
 var errNoEvents = errors.New("the topic has no events")
 
+// offerFunc pairs a record, which has that event id or none, with one of the window's events.
+type offerFunc func(id string, r *dedup.Record)
+
+// pairing is how the other relay's records are found.
+type pairing struct {
+	newPass  func() offerFunc // begins a pass over the topics
+	buffered int64            // how many of a partition's newest records are read, whatever their timestamps
+	needsIDs bool             // a topic whose records have no event ids is not the relay's
+}
+
 // topics offers the records at the topics' ends to the window.
 type topics struct {
 	*comparison
+	pairing
 	reader     *dedup.Reader
 	known      map[string]bool           // the topics that have starts
 	starts     map[dedup.Partition]int64 // a partition that was created later has none, and is read whole
@@ -38,7 +49,7 @@ type topics struct {
 	nextSearch time.Time
 }
 
-func openTopics(ctx context.Context, c *comparison) (*topics, error) {
+func openTopics(ctx context.Context, c *comparison, p pairing) (*topics, error) {
 	reader, err := c.TopicReader("compare")
 	if err != nil {
 		return nil, err
@@ -49,7 +60,7 @@ func openTopics(ctx context.Context, c *comparison) (*topics, error) {
 		reader.CloseIdle()
 		return nil, command.KafkaStep(reader.Client, "read the topics", err)
 	}
-	return &topics{comparison: c, reader: reader, known: map[string]bool{}, starts: map[dedup.Partition]int64{}, began: time.Now()}, nil
+	return &topics{comparison: c, pairing: p, reader: reader, known: map[string]bool{}, starts: map[dedup.Partition]int64{}, began: time.Now()}, nil
 }
 
 // read reads the topics to which walpost would publish the window's events.
@@ -101,11 +112,7 @@ func (t *topics) findStart(ctx context.Context, e *expected) error {
 
 // since returns the part of the topics that can hold e and later events.
 func (t *topics) since(e *expected, selected func(string) bool) dedup.Since {
-	since := dedup.Since{Topics: selected, Time: e.committed.Add(-clockSkew)}
-	if t.own == nil {
-		since.Records = t.Outbox.Predecessor.Delivered().Records
-	}
-	return since
+	return dedup.Since{Topics: selected, Time: e.committed.Add(-clockSkew), Records: t.buffered}
 }
 
 // searchElsewhere looks for overdue events in all topics, at growing intervals and before they count as absent.
@@ -130,22 +137,13 @@ func (t *topics) searchElsewhere(ctx context.Context) {
 	for p, end := range ends {
 		if end.At > starts[p] && !searched[p.Topic] && ctx.Err() == nil {
 			searched[p.Topic] = true
-			_ = t.scan(ctx, offer, dedup.ScanOptions{Topics: func(name string) bool { return name == p.Topic }, Offsets: starts}, t.own == nil)
+			_ = t.scan(ctx, offer, dedup.ScanOptions{Topics: func(name string) bool { return name == p.Topic }, Offsets: starts}, t.needsIDs)
 		}
 	}
 }
 
-// newPass returns the function that pairs records with the window's events.
-func (t *topics) newPass() func(id string, r *dedup.Record) {
-	if t.own == nil {
-		return newMatcher(t.window).offer
-	}
-	t.own.index()
-	return t.own.offer
-}
-
 // scan passes records to offer. With needIDs, it ends at the first record that has no event id.
-func (t *topics) scan(ctx context.Context, offer func(string, *dedup.Record), opt dedup.ScanOptions, needIDs bool) error {
+func (t *topics) scan(ctx context.Context, offer offerFunc, opt dedup.ScanOptions, needIDs bool) error {
 	var mu sync.Mutex
 	opt.Partitioner = codec.Partitioner(t.Config.Kafka.Partitioner)
 	_, err := t.reader.Scan(ctx, opt, func(records []dedup.Record) error {

@@ -3,6 +3,9 @@ package initcmd
 import (
 	"context"
 
+	"github.com/spf13/cobra"
+
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/slot"
@@ -18,4 +21,20 @@ func NeedsTakeover(ctx context.Context, a *command.App, cfg *config.Config) bool
 		return err
 	})
 	return held || err != nil
+}
+
+// takeoverAfterInit returns the takeover that has init's settings, except its login, which is the owner's.
+func takeoverAfterInit(a *command.App, cmd *cobra.Command, cfg *config.Config) string {
+	next := "walpost debezium takeover " + shell.Quote(config.Mask(cfg.Debezium.Config, false))
+	next += command.RepeatFlags(cmd, cmd.Root().PersistentFlags(), "dsn-file") + a.SelectionFlags(cmd, cfg, cfg.Postgres.Slot)
+	if cmd.Flags().Changed("snapshot") {
+		next += " --snapshot " + cfg.Postgres.Snapshot
+	}
+	if len(cfg.Kafka.Brokers) == 0 {
+		next += " --brokers HOST:9092"
+	}
+	if a.Connector.SlotDropOnStop && cfg.Postgres.Slot == a.Connector.SlotName { // other steps must come first
+		next += " --plan"
+	}
+	return next
 }

@@ -64,18 +64,18 @@ type peeking struct {
 }
 
 // Run shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
-func Run(ctx context.Context, a *command.App, f Options, show func(*Result) error) error {
+func Run(ctx context.Context, a *command.App, f Options) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
 	return a.Run(ctx, cfg, command.Spec{Purpose: "peek", Server: command.Newest}, func(s *command.Session) error {
 		p := &peeking{Session: s, flags: f, out: Result{Events: []peekedEvent{}}}
-		return p.run(ctx, show)
+		return p.run(ctx)
 	})
 }
 
-func (p *peeking) run(ctx context.Context, show func(*Result) error) (err error) {
+func (p *peeking) run(ctx context.Context) (err error) {
 	cfg := p.Config
 	if p.info, err = slot.Inspect(ctx, p.Conn, cfg.Postgres.Slot); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (p *peeking) run(ctx context.Context, show func(*Result) error) (err error)
 	if failed != nil {
 		p.out.Slot.Problem = new(failed.Error())
 	}
-	if err := show(&p.out); err != nil || failed == nil {
+	if err := printPeeked(p.App, &p.out, p.flags); err != nil || failed == nil {
 		return err
 	}
 	return failed

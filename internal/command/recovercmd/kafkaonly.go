@@ -19,7 +19,7 @@ import (
 // "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
 
 // KafkaOnly shows the events, or closes them if there is a reason.
-func KafkaOnly(ctx context.Context, a *command.App, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+func KafkaOnly(ctx context.Context, a *command.App, reason string, plan bool) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -32,11 +32,11 @@ func KafkaOnly(ctx context.Context, a *command.App, reason string, plan bool, sh
 		return err
 	}
 	return a.RunShares(ctx, cfg, shares, command.Spec{Purpose: "kafka-only", NeedsStore: true}, func(s *command.Session) error {
-		return kafkaOnlyInShare(ctx, s, reason, plan, show)
+		return kafkaOnlyInShare(ctx, s, reason, plan)
 	})
 }
 
-func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, plan bool) error {
 	list, err := compareKafkaOnly(ctx, s)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 			return fmt.Sprintf("%d events marked as resolved: %s", sum.Events, reason), nil
 		})
 	}
-	return show(sum, list)
+	return printKafkaOnly(s.App, sum, list)
 }
 
 // compareKafkaOnly takes out what the database has after all, if this role may look.

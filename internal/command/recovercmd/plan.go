@@ -184,7 +184,7 @@ func (r *recovering) print(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return r.show(Plan{r.gaps, lacking, steps, cost, unknown})
+	return printRecoveryPlan(r.App, Plan{r.gaps, lacking, steps, cost, unknown})
 }
 
 // cost estimates what recover would send, or says why that is not known.

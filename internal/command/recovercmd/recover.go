@@ -53,7 +53,7 @@ type Plan struct {
 }
 
 // Run fills or gives up gaps, or shows the plan.
-func Run(ctx context.Context, a *command.App, f Options, show func(Plan) error) error {
+func Run(ctx context.Context, a *command.App, f Options) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func Run(ctx context.Context, a *command.App, f Options, show func(Plan) error) 
 		}
 	}
 	return a.RunShares(ctx, cfg, shares, command.Spec{Purpose: "recover", Server: command.SlotAndPrimary}, func(s *command.Session) error {
-		r := &recovering{Session: s, show: show, flags: f, wanted: f.Wanted, info: s.SlotInfo}
+		r := &recovering{Session: s, flags: f, wanted: f.Wanted, info: s.SlotInfo}
 		r.flags.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != s.Share })
 		return r.run(ctx)
 	})
@@ -210,7 +210,6 @@ func (r *recovering) warnOfDeleting(ctx context.Context) {
 // recovering is one run of recover.
 type recovering struct {
 	*command.Session
-	show    func(Plan) error
 	given   *pgx.ConnConfig // all hosts of the DSN
 	flags   Options
 	wanted  checkpoint.Wanted

@@ -23,11 +23,11 @@ import (
 // "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
 
 // Guard looks again and again, and shows what has changed.
-func Guard(ctx context.Context, a *command.App, once bool, show func(*guard.Verdict, *slot.Info) error) error {
-	return onSlot(ctx, a, &Options{}, func(r *slotRun, ctx context.Context) error { return r.watch(ctx, once, show) })
+func Guard(ctx context.Context, a *command.App, once bool) error {
+	return onSlot(ctx, a, &Options{}, func(r *slotRun, ctx context.Context) error { return r.watch(ctx, once) })
 }
 
-func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+func (r *slotRun) watch(ctx context.Context, once bool) error {
 	tick := time.NewTicker(r.Config.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
@@ -37,7 +37,7 @@ func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict
 	for {
 		v := guard.Judge(status.GuardInput(ctx, r.Conn, r.Config, r.info))
 		if v.Stage != said {
-			if err := show(&v, r.info); err != nil {
+			if err := printVerdict(r.App, &v, r.info); err != nil {
 				return err
 			}
 			said = v.Stage

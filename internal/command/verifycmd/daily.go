@@ -38,8 +38,8 @@ type dayLine struct {
 }
 
 // CompareDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
-// --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
-func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Options, opt verify.Options, show func(*Result) (string, error)) error {
+// --from, the first day is the oldest one of the file, or else the last whole day.
+func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Options, opt verify.Options) error {
 	const hint = "use a writable file that only --daily writes to"
 	ours, err := whoseDays(ctx, a, cfg)
 	if err != nil {
@@ -95,7 +95,7 @@ func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Opt
 				line.Proven, mend = false, problem.Do("resolve the events in quarantine (%q shows them), fix the findings if there are any", walpost.QuarantineList)
 			}
 			line.Events, line.Fingerprint = report.Events, Fingerprint(report.Report)
-			line.Text, failed = show(report)
+			line.Text, failed = sentence(report.Report, len(report.Gaps) > 0), printVerified(a, report)
 		}
 		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
 		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {

@@ -1,0 +1,123 @@
+package checkcmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose/check"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/relay/health"
+)
+
+// New returns the command "walpost check".
+func New(a *command.App) *cobra.Command {
+	var beforeUpgrade bool
+	cmd := &cobra.Command{
+		Use:   "check [flags]",
+		Short: "Check PostgreSQL, Kafka and the schema registry",
+		Long: `Check everything that the relay needs: server settings, privileges, the outbox and its
+mapping, publication and slot; each broker, ACLs, topics and certificates; the schema
+registry. Each line is pass, warn or fail, with the value seen and a fix.
+
+It takes the options of "walpost run", changes nothing, and is safe beside a running
+relay. It exits with 3 if a line fails.`,
+		Example: `  walpost check --dsn postgres://walpost@db/shop --brokers kafka:9092
+  walpost check --config /etc/walpost.yaml -o json
+  walpost check --debezium connector.json --worker connect-distributed.properties`,
+		Args: command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			err := runCheck(a, cmd, beforeUpgrade)
+			if err != nil && beforeUpgrade {
+				a.Note("to upgrade without this check, set the Helm chart's value defaults.check.enabled=false")
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&beforeUpgrade, "before-upgrade", slices.Contains(a.Environ, config.BeforeUpgradeEnv+"=true"),
+		"check the topics in use, and only warn of stray rows and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
+	command.AddRelayFlags(cmd)
+	return cmd
+}
+
+func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade bool) error {
+	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
+	if err != nil {
+		return err
+	}
+	opt := check.Options{Config: cfg, ReadFile: a.ReadFile, BeforeUpgrade: beforeUpgrade}
+	if a.Connector != nil {
+		opt.Connector = new(a.StartOptions(cfg, nil, zap.NewNop()))
+	}
+	report, err := check.Run(cmd.Context(), opt)
+	if err != nil {
+		return &problem.Error{Code: cli.Usage, Err: err}
+	}
+	for i := range report.Lines {
+		l := &report.Lines[i]
+		l.Finding = l.WithFlags(a.RelayFlags)
+	}
+	failed := report.Count(health.Fail) > 0
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, struct {
+			OK bool `json:"ok"`
+			diagnosis.CheckReport
+		}{!failed, report})
+	} else {
+		_, err = io.WriteString(a.Stdout, checkText(report))
+	}
+	if err == nil && failed {
+		return cli.SilentExit(cli.Findings)
+	}
+	return err
+}
+
+// checkText groups the lines by part. A fix has a line of its own and is never wrapped, so that it can be pasted.
+func checkText(report diagnosis.CheckReport) string {
+	var b strings.Builder
+	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
+	for _, part := range []struct {
+		health.Part
+		title string
+	}{{health.Postgres, "PostgreSQL"}, {health.Kafka, "Kafka"}, {health.Registry, "Schema registry"}} {
+		title := part.title + "\n"
+		for _, l := range report.Lines {
+			if l.Part != part.Part {
+				continue
+			}
+			text := l.Text
+			if l.Subject != "" {
+				text = l.Subject + ": " + text
+			}
+			line("%s  %s  %-20s  %s", title, l.Severity, l.Code, cli.OneLine(text))
+			title = ""
+			if l.Role != "" {
+				line("        fix (as %s): %s", l.Role, cli.OneLine(l.Next.String()))
+			} else if l.Next != nil {
+				line("        fix: %s", cli.OneLine(l.Next.String()))
+			}
+		}
+		var skipped []string
+		for _, s := range report.NotChecked {
+			if s.Part == part.Part {
+				skipped = append(skipped, cli.OneLine(strings.TrimSpace(s.Code+" "+s.Subject)))
+			}
+		}
+		if len(skipped) > 0 {
+			line("  not checked: %s", strings.Join(skipped, ", "))
+		}
+		if title == "" {
+			line("")
+		}
+	}
+	line("%d pass, %d warn, %d fail, %d not checked", report.Count(health.Pass), report.Count(health.Warn), report.Count(health.Fail), len(report.NotChecked))
+	return b.String()
+}

@@ -1,0 +1,2 @@
+// Package checkcmd implements "walpost check". Package diagnose/check gathers its facts.
+package checkcmd

@@ -1,0 +1,2 @@
+// Package configcmd implements "walpost config".
+package configcmd

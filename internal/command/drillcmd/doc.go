@@ -1,0 +1,2 @@
+// Package drillcmd implements "walpost drill". Package drill has the drills.
+package drillcmd

@@ -1,0 +1,2 @@
+// Package probecmd implements "walpost probe".
+package probecmd

@@ -1,0 +1,58 @@
+package statuscmd
+
+import (
+	"time"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
+)
+
+// cursorReport is the JSON of status with polling. Fields are added and never renamed; null is what is not known.
+type cursorReport struct {
+	reportHealth
+	Relay       *diagnosis.Instance `json:"relay"`
+	Cursor      *reportCursor       `json:"cursor"` // null: there is none
+	Gaps        []admin.Gap         `json:"gaps"`
+	Quarantine  *reportQuarantine   `json:"quarantine"`
+	Maintenance *admin.Maintenance  `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64               `json:"kafka_only_events"`    // published, and lost by the database
+	Older       bool                `json:"older_rows_undecided"` // init has found rows from before the cursor
+}
+
+type reportCursor struct {
+	Name       string     `json:"name"`
+	Table      string     `json:"table"`
+	Held       bool       `json:"lease_held"`
+	Owner      string     `json:"owner"`
+	LeaseUntil *time.Time `json:"lease_until"`
+	Windows    int        `json:"windows"`
+	Waiting    *int       `json:"waiting_events"` // 10000: or more
+	Since      *time.Time `json:"waiting_since"`
+}
+
+func printCursorStatus(a *command.App, f *diagnosis.Facts, found *diagnosis.Report) error {
+	r := cursorReport{
+		reportHealth: newReportHealth(a, f, found), Relay: f.Relay, Gaps: admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Older: f.Older,
+		Maintenance: admin.MaintenanceFrom(f.Maintenance), Quarantine: newReportQuarantine(f),
+	}
+	if c := f.Cursor; c != nil {
+		r.Cursor = &reportCursor{Name: f.Name, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: moment(c.LeaseUntil), Windows: c.Windows, Since: moment(f.WaitingSince)}
+		if knowsWaiting(f) {
+			r.Cursor.Waiting = &f.Waiting
+		}
+	}
+	return cli.WriteJSON(a.Stdout, r)
+}
+
+func knowsWaiting(f *diagnosis.Facts) bool {
+	return !f.Unknown(diagnosis.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
+}
+
+func moment(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UTC())
+}

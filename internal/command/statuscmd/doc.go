@@ -1,0 +1,2 @@
+// Package statuscmd implements "walpost status". Package diagnose/status gathers its facts.
+package statuscmd
