@@ -25,6 +25,13 @@ func TestPollingMigration(t *testing.T) {
 	s.finish(outcome{})
 }
 
+// awaitRelayLockSQL returns once a query of the relay waits for a lock.
+const awaitRelayLockSQL = `do $$ begin
+  while not exists (select from pg_locks join pg_stat_activity using (pid) where not granted and usename = 'walpost_relay') loop
+    perform pg_sleep(0.01), pg_stat_clear_snapshot();
+  end loop;
+end $$;`
+
 // TestPartitionedPollingMigration also reattaches a partition that was detached with an unpublished row.
 func TestPartitionedPollingMigration(t *testing.T) {
 	tier.Long(t, tier.Recipes)
@@ -51,7 +58,7 @@ func TestPartitionedPollingMigration(t *testing.T) {
 	s.startRelay()
 	s.awaitRecordOf(s.topic, s.app.write("1", `{}`))
 	repair := manual.Read(t, pollingPage, "A partition that was detached too early").Block("attach partition")
-	s.psql(ownerRole, manual.Fill(t, repair, "PARTITION", "outbox_early", "BOUNDS", "in ('early')", "TIME", "yesterday"))
+	s.psql(ownerRole, manual.Fill(t, repair, "PARTITION", "outbox_early", "BOUNDS", "in ('early')", "TIME", "yesterday", "commit;", awaitRelayLockSQL+"commit;"))
 	s.awaitRecordOf(s.topic, detached)
 	s.finish(outcome{})
 }
