@@ -1,4 +1,4 @@
-// Package check gathers the facts for "walpost check", and lets package health judge them.
+// Package check gathers the facts for "walpost check", and lets package diagnosis judge them.
 //
 // It only reads: it takes no slot, lease or lock, registers no schema, and has no producer ID or group membership.
 // It is therefore safe beside a running relay.

@@ -1,4 +1,4 @@
-// Package status gathers the facts that package health judges. It asks PostgreSQL, the relay on this
+// Package status gathers the facts that package diagnosis judges. It asks PostgreSQL, the relay on this
 // machine and Kafka, each by itself, and changes nothing.
 package status
 
