@@ -11,4 +11,5 @@
 //	kafka.go      Kafka clients      relay.go     the running relay, or one in this process
 //	tables.go     the outbox tables  connector.go a Debezium connector's configuration
 //	flags.go      shared flags       repeat_flags.go  flags in printed commands
+//	connector_file.go  a connector's file as a command's argument
 package command

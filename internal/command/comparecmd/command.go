@@ -101,11 +101,10 @@ func compareRecords(a *command.App, cmd *cobra.Command, args []string, opt Optio
 	if err := printComparison(a, result); err != nil {
 		return err
 	}
-	if a.Connector == nil && result.Pending > 0 {
-		a.Warn(words.Plural(result.Pending, "event")+" had no record, and could not be compared",
-			problem.Plain("unless these rows are new or waiting for a retry, check whether the old relay skips them or sends them elsewhere"))
+	if result.Pending > 0 && result.wording.skipsHint != "" {
+		a.Warn(words.Plural(result.Pending, "event")+" had no record, and could not be compared", problem.Plain(result.wording.skipsHint))
 	}
-	return comparisonError(a, result)
+	return comparisonError(result)
 }
 
 // RunBriefly compares the unconfirmed events for the takeover's plan, whose result and exit code it leaves alone. whole
@@ -113,12 +112,12 @@ func compareRecords(a *command.App, cmd *cobra.Command, args []string, opt Optio
 func RunBriefly(ctx context.Context, a *command.App, cfg *config.Config, whole walpost.Command) {
 	r, err := Run(ctx, a, cfg, Options{Events: 1000, Wait: 5 * time.Second, Brief: true})
 	if err == nil {
-		err = comparisonError(a, r)
+		err = comparisonError(r)
 	}
 	next := problem.Do("before the takeover, run %q", whole)
 	switch {
 	case err == nil:
-		a.Note(equalRecords(a, r))
+		a.Note(equalRecords(r))
 	case r == nil:
 		a.Note(fmt.Sprintf("the records were not compared with Debezium's: %v; %s", err, next))
 	case r.Compared == 0:

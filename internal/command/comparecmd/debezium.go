@@ -99,4 +99,13 @@ func (c debeziumRelay) judgeWindow(ctx context.Context, info *slot.Info) error {
 	return nil
 }
 
-func (c debeziumRelay) finish() *Result { return c.window.finish() }
+func (c debeziumRelay) finish() *Result {
+	r := c.window.finish()
+	r.wording = wording{
+		relay: "Debezium", records: "Debezium's", equalIn: " in topic, partition, key, value and headers", setting: "check",
+		pending:       "no record was found, and Debezium has not confirmed them",
+		differentHint: "check the named settings against the running connector and its worker",
+		lagsHint:      "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait",
+	}
+	return r
+}

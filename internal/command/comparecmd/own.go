@@ -122,7 +122,16 @@ func (c *ownRelay) judgeWindow(ctx context.Context, _ *slot.Info) error {
 	return nil
 }
 
-func (c *ownRelay) finish() *Result { return c.matcher.finish() }
+func (c *ownRelay) finish() *Result {
+	r := c.matcher.finish()
+	r.wording = wording{
+		relay: "old relay", records: "those in the topics", setting: "setting",
+		pending:       "no record was found before the comparison ended",
+		differentHint: "merge the proposed settings into your configuration, and compare again",
+		skipsHint:     "unless these rows are new or waiting for a retry, check whether the old relay skips them or sends them elsewhere",
+	}
+	return r
+}
 
 // checkOutbox returns the outbox tables if they fit the mapping and a new slot would deliver their inserts.
 func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ error) {

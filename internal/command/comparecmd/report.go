@@ -13,21 +13,29 @@ import (
 	"github.com/walpost/walpost/internal/command"
 )
 
+// wording has the texts of a report that depend on the other relay.
+type wording struct {
+	relay, records string // its name, and that of its records
+	equalIn        string // what equal records have in common
+	setting        string // the label of a difference's setting
+	pending        string // why events are pending
+	differentHint  string
+	lagsHint       string // if set, a result with only pending events blames the relay
+	skipsHint      string // if set, pending events get a warning
+}
+
 // comparisonError returns why a result does not prove that the records are equal, or nil.
-func comparisonError(a *command.App, r *Result) error {
+func comparisonError(r *Result) error {
 	err := &problem.Error{Code: cli.Findings}
 	switch {
-	case r.Different() > 0 && a.Connector == nil:
-		err.Text = fmt.Sprintf("%s of %s records differ from those in the topics", words.Thousands(r.Different()), words.Thousands(r.Compared))
-		err.HintText = "merge the proposed settings into your configuration, and compare again; --show-payloads shows how values differ"
 	case r.Different() > 0:
-		err.Text = fmt.Sprintf("%s of %s records differ from Debezium's", words.Thousands(r.Different()), words.Thousands(r.Compared))
-		err.HintText = "check the named settings against the running connector and its worker; --show-payloads shows how values differ"
+		err.Text = fmt.Sprintf("%s of %s records differ from %s", words.Thousands(r.Different()), words.Thousands(r.Compared), r.wording.records)
+		err.HintText = r.wording.differentHint + "; --show-payloads shows how values differ"
 	case r.Compared > 0:
 		return nil
-	case r.Pending > 0 && a.Connector != nil:
-		err.Text = "nothing was compared: no record of Debezium's was found for " + words.Plural(r.Pending, "event")
-		err.HintText = "check that the connector is running, and that the brokers, topics and table.field.event.id are its own; if it lags, increase --wait"
+	case r.Pending > 0 && r.wording.lagsHint != "":
+		err.Text = "nothing was compared: no record of " + r.wording.records + " was found for " + words.Plural(r.Pending, "event")
+		err.HintText = r.wording.lagsHint
 	default:
 		err.Text = "nothing was compared: the slot had no event to publish"
 		err.HintText = "compare while the application writes events and no long transaction is open, or increase --wait"
@@ -39,19 +47,15 @@ func printComparison(a *command.App, r *Result) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, r)
 	}
-	other, pending, setting := "Debezium", "no record was found, and Debezium has not confirmed them", "check"
-	if a.Connector == nil {
-		other, pending, setting = "old relay", "no record was found before the comparison ended", "setting"
-	}
 	t := cli.NewTable(cli.Verbatim(a.Stdout))
 	if r.Compared > 0 {
-		t.Row(equalRecords(a, r))
+		t.Row(equalRecords(r))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(r.Topics)) {
 		t.Row("  "+topic, fmt.Sprintf("%*s", len(words.Thousands(r.Equal)), words.Thousands(r.Topics[topic])))
 	}
 	if r.Pending > 0 {
-		t.Row(words.Thousands(r.Pending) + " pending: " + pending)
+		t.Row(words.Thousands(r.Pending) + " pending: " + r.wording.pending)
 	}
 	if r.Unpublished > 0 {
 		t.Row(words.Thousands(r.Unpublished) + " published by neither")
@@ -73,10 +77,10 @@ func printComparison(a *command.App, r *Result) error {
 			t.Row("  note", d.Explanation)
 		}
 		t.Row("  example", "event "+cmp.Or(cli.Printable([]byte(e.EventID)), "without id")+" in "+place)
-		t.Row("  "+other, e.Debezium)
+		t.Row("  "+r.wording.relay, e.Debezium)
 		t.Row("  walpost", e.Walpost)
 		if d.Setting != "" {
-			t.Row("  "+setting, d.Setting)
+			t.Row("  "+r.wording.setting, d.Setting)
 		}
 	}
 	if added != nil {
@@ -86,11 +90,8 @@ func printComparison(a *command.App, r *Result) error {
 	return t.Flush()
 }
 
-func equalRecords(a *command.App, r *Result) string {
-	if a.Connector == nil {
-		return fmt.Sprintf("%s of %s records equal those in the topics", words.Thousands(r.Equal), words.Thousands(r.Compared))
-	}
-	text := fmt.Sprintf("%s of %s records equal Debezium's in topic, partition, key, value and headers", words.Thousands(r.Equal), words.Thousands(r.Compared))
+func equalRecords(r *Result) string {
+	text := fmt.Sprintf("%s of %s records equal %s%s", words.Thousands(r.Equal), words.Thousands(r.Compared), r.wording.records, r.wording.equalIn)
 	if r.Varied > 0 {
 		text += fmt.Sprintf("; %s more differ only in what varies between Debezium's own runs", words.Thousands(r.Varied))
 	}

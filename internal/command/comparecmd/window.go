@@ -24,6 +24,8 @@ type Result struct {
 	Topics      map[string]int64 `json:"topics"`      // the equal records
 	Differences []*Difference    `json:"differences"`
 	Notes       []*Difference    `json:"notes"`
+
+	wording wording
 }
 
 // Different returns the number of events that fail the comparison.

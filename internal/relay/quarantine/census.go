@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 // emptyInterval is how often an empty quarantine is counted. Only this instance can add to it.
@@ -110,7 +111,7 @@ func (c censusReader) refresh(ctx context.Context, interrupted bool) error {
 	}
 	blocked, err := c.read(ctx)
 	if err == nil && (interrupted || blocked > 0) {
-		err = callStore(ctx, c.opt.Store.Orphans)
+		err = continuity.CallStore(ctx, c.opt.Store.Orphans)
 		c.mu.Lock()
 		c.nextRead = c.now().Add(readAgainIn(c.now().Sub(began)))
 		c.mu.Unlock()

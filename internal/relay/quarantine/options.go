@@ -59,13 +59,7 @@ type Store interface {
 // storeTimeout is how long a call of the Store may go without data from the server.
 const storeTimeout = continuity.StoreTimeout
 
-func callStore(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	return call(ctx)
-}
-
-// queryStore is callStore for a method with one argument and a result.
+// queryStore is continuity.CallStore for a method with one argument and a result.
 func queryStore[A, R any](ctx context.Context, query func(context.Context, A) (R, error), arg A) (R, error) {
 	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -106,7 +107,7 @@ func (r *Releaser) beginRound(ctx context.Context, history *History) ([]checkpoi
 	due, err := r.schedule.dueGroups(ctx)
 	if err == nil && r.now().Sub(history.forgotAt) > forgetInterval {
 		history.forgotAt = r.now()
-		err = callStore(ctx, r.opt.Store.Forget)
+		err = continuity.CallStore(ctx, r.opt.Store.Forget)
 	}
 	if err == nil {
 		history.interrupted = false
@@ -125,7 +126,7 @@ func (r *Releaser) awaitsOlder(ctx context.Context) bool {
 		return true
 	}
 	if r.polls { // the events of a slot kept their positions, and Keep has ordered them
-		if err := callStore(ctx, r.opt.Store.Reorder); err != nil {
+		if err := continuity.CallStore(ctx, r.opt.Store.Reorder); err != nil {
 			r.log.Warn("cannot release events from quarantine", zap.Error(err))
 			return true
 		}

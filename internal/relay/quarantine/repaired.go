@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -53,7 +54,7 @@ func (x *Index) repairedDigests(ctx context.Context, open []checkpoint.Unpublish
 			continue
 		}
 		began := x.now()
-		err := callStore(ctx, func(ctx context.Context) error {
+		err := continuity.CallStore(ctx, func(ctx context.Context) error {
 			entry, err := x.opt.Store.Waiting(ctx, o.ID)
 			if r := x.remakeRow(ctx, entry); r != nil {
 				digests[o.ID] = sink.Digest(r)

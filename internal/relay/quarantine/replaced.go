@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -74,7 +75,7 @@ func (x *Index) TakeReplaced(ctx context.Context, r *sink.Record, isRow bool) (b
 	if !isRow && bytes.Equal(entry.Key, r.Key) {
 		entry.Partition = r.Partition
 	}
-	if err := callStore(ctx, func(ctx context.Context) error { return x.opt.Store.NoteReplaced(ctx, &entry) }); err != nil {
+	if err := continuity.CallStore(ctx, func(ctx context.Context) error { return x.opt.Store.NoteReplaced(ctx, &entry) }); err != nil {
 		return false, err
 	}
 	x.log.Info("the database has lost an operator's replacement of an event; using the version in Kafka", zap.String("event_id", name.ID))

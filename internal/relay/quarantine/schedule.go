@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -46,7 +47,7 @@ func (s *schedule) dueGroups(ctx context.Context) (due []checkpoint.Group, err e
 	}
 	s.probes.scheduleRetries(ctx, known.summary.Partly)
 	s.relabelLostTopics(ctx, &known.summary)
-	if err := callStore(ctx, func(ctx context.Context) (err error) {
+	if err := continuity.CallStore(ctx, func(ctx context.Context) (err error) {
 		due, err = s.opt.Store.Due(ctx)
 		return err
 	}); err != nil {
@@ -81,7 +82,7 @@ func (s *schedule) relabelLostTopics(ctx context.Context, summary *checkpoint.Qu
 			continue
 		}
 		done[r.Topic] = true
-		if err := callStore(ctx, func(ctx context.Context) error {
+		if err := continuity.CallStore(ctx, func(ctx context.Context) error {
 			return s.opt.Store.SetTopicReason(ctx, r.Topic, sink.RecordsLost, sink.RecordsLostDetail)
 		}); err != nil {
 			s.log.Debug("cannot update the reason of quarantined events", zap.String("topic", r.Topic), zap.Error(err))

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -155,7 +156,7 @@ func (s *Starter) apply(ctx context.Context, p plan, blocked []checkpoint.Group)
 			zap.Int("events", len(p.found)))
 	}
 	for ids := range slices.Chunk(p.found, foundAtOnce) {
-		if err := callStore(ctx, func(ctx context.Context) error { return s.opt.Store.Found(ctx, ids) }); err != nil {
+		if err := continuity.CallStore(ctx, func(ctx context.Context) error { return s.opt.Store.Found(ctx, ids) }); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -38,7 +39,7 @@ func (p *partitionProbes) scheduleRetries(ctx context.Context, topics []string) 
 			p.probedAt[topic] = now
 			limit = 1
 		}
-		if err := callStore(ctx, func(ctx context.Context) error { return p.opt.Store.TryAgain(ctx, topic, limit) }); err != nil {
+		if err := continuity.CallStore(ctx, func(ctx context.Context) error { return p.opt.Store.TryAgain(ctx, topic, limit) }); err != nil {
 			p.log.Warn("cannot release events from quarantine", zap.String("topic", topic), zap.Error(err))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -93,7 +94,7 @@ func (w *Writer) Keep(ctx context.Context, events []sink.Quarantined) error {
 
 // KeepPart stores one piece of a large row.
 func (w *Writer) KeepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error {
-	err := callStore(ctx, func(ctx context.Context) error { return w.opt.Store.KeepPart(ctx, at, number, data) })
+	err := continuity.CallStore(ctx, func(ctx context.Context) error { return w.opt.Store.KeepPart(ctx, at, number, data) })
 	if errors.Is(err, checkpoint.ErrTakenOver) {
 		w.term.Stop(err)
 	}
