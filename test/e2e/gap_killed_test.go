@@ -84,13 +84,14 @@ func TestPlanCountsARenamedTable(t *testing.T) {
 func TestRecoverWaitsForTheStream(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
+	program := failpoints(t) // building it can take minutes, after which status would call the events late
 	o := afterTen(t, kafkaMajor)
 	o.dropSlot()
 	o.insertMany("order", 11, 10, 3)
 	recovering := o.startArgs(nil, append([]string{"recover"}, o.flags()...)...)
 	recovering.awaitSaid("waiting for a relay")
 	stall := newFile(t)
-	r := o.startBinary(failpoints(t), []string{failpoint.Env + "=relay.before-open=stall:" + stall + "@2"}) // the first session finds the gap
+	r := o.startBinary(program, []string{failpoint.Env + "=relay.before-open=stall:" + stall + "@2"}) // the first session finds the gap
 	recovering.awaitSaid("waiting until the relay streams again")
 	must.OK(t, os.Remove(stall))
 	if code := recovering.wait(); code != 0 {
