@@ -18,7 +18,7 @@ func bothSources(t *testing.T) (streamed, polled *outbox) {
 	return streamed, polled
 }
 
-// TestSwitchSources follows docs/polling.md twice in each direction under load. The second time, the old relay is killed before the drain.
+// TestSwitchSources follows docs/reference/switching.md twice in each direction under load. The second time, the old relay is killed before the drain.
 func TestSwitchSources(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()

@@ -86,7 +86,7 @@ func TestSwitchoverWithAFailoverSlot(t *testing.T) {
 func TestMovingTheSlotToAStandby(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, availabilityPage, "Decoding on a standby")
+	page := manual.Read(t, switchingPage, "Decoding on a standby")
 	s := newShop(t, options{})
 	standby := s.startStandby(pgserver.StandbyOptions{})
 	onStandby := s.dsnFlag(page.Inline("target_session_attrs"), s.server, standby)

@@ -103,7 +103,7 @@ func (s *shop) resumeAfterUpgrade() {
 func TestLostSchema(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, availabilityPage, "If the schema walpost is lost")
+	page := manual.Read(t, rareIncidents, "If the schema walpost is lost")
 	s := newShop(t, options{})
 	s.stopRelay()
 	s.app.awaitWrites()

@@ -16,7 +16,7 @@ type slotRename struct {
 
 // beginRename takes steps 1 and 2.
 func beginRename(s *shop) slotRename {
-	page := manual.Read(s.t, "operator-commands.md", "Renaming a slot")
+	page := manual.Read(s.t, switchingPage, "Renaming a slot")
 	s.psql(adminRole, page.Step(1).Inline("alter role"))
 	s.sh(ownerRole, manual.Fill(s.t, page.Step(2).Inline("init"), "NEW", "shop"))
 	return slotRename{s, page}
@@ -77,7 +77,7 @@ func TestHandOverQuarantine(t *testing.T) {
 	s.writeOversized("large")
 	s.stopWithBacklog()
 	s.shExit(4, adminRole, "walpost init --slot shop")
-	page := manual.Read(t, "operator-commands.md", "If the old slot has quarantined events")
+	page := manual.Read(t, switchingPage, "If the old slot has quarantined events")
 	s.sh(relayRole, manual.Fill(t, page.Block("slot drop"), "OLD", "walpost"))
 	s.app.write("large", `{}`)
 	beginRename(s).startNewSlot()
@@ -103,7 +103,7 @@ func TestHandOverAfterBothSlotsRan(t *testing.T) {
 	s.awaitEffectOf(s.app.write("pending", `{}`))
 	s.stopWithBacklog()
 
-	page := manual.Read(t, "operator-commands.md", "If the old slot has quarantined events")
+	page := manual.Read(t, switchingPage, "If the old slot has quarantined events")
 	s.allowOversized()
 	s.sh(relayRole, manual.Fill(t, page.Inline("quarantine retry"), "OLD", "walpost"))
 	s.sh(relayRole, manual.Fill(t, page.Block("slot drop"), "OLD", "walpost", "--leave-gap", page.Inline("--skip-undelivered")))

@@ -57,7 +57,7 @@ func TestPartitionedPollingMigration(t *testing.T) {
 	s.psql(ownerRole, `alter table outbox_events detach partition outbox_early`)
 	s.startRelay()
 	s.awaitRecordOf(s.topic, s.app.write("1", `{}`))
-	repair := manual.Read(t, pollingPage, "A partition that was detached too early").Block("attach partition")
+	repair := manual.Read(t, pollingRepairsPage, "A partition that was detached too early").Block("attach partition")
 	s.psql(ownerRole, manual.Fill(t, repair, "PARTITION", "outbox_early", "BOUNDS", "in ('early')", "TIME", "yesterday", "commit;", awaitRelayLockSQL+"commit;"))
 	s.awaitRecordOf(s.topic, detached)
 	s.finish(outcome{})

@@ -16,13 +16,17 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-const pollingPage = "polling.md"
+const (
+	pollingPage        = "polling.md"
+	pollingRepairsPage = "reference/polling-repairs.md"
+	switchingPage      = "reference/switching.md"
+)
 
 // TestSwitchingSources switches to polling and back, while the application writes.
 func TestSwitchingSources(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingPage, "Switching sources")
+	page := manual.Read(t, switchingPage, "Switching sources")
 	s := newShop(t, options{})
 	switchSource := func(from, to string, dropAs role) {
 		s.sh(ownerRole, page.Inline("walpost init --source "+to))
@@ -102,7 +106,7 @@ func TestPollingAfterPgUpgrade(t *testing.T) {
 func TestPollingAfterADump(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingPage, "Another database")
+	page := manual.Read(t, pollingRepairsPage, "Another database")
 	s := newShop(t, options{polling: true})
 	s.stopRelay()
 	s.app.awaitWrites()
@@ -142,7 +146,7 @@ func newMarkingShop(t *testing.T) *shop {
 func TestSwitchingToMarks(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingPage, "From a slot to marks")
+	page := manual.Read(t, switchingPage, "From a slot to marks")
 	s := newShopWithOwnOutbox(t, options{}, "")
 	s.psql(ownerRole, `alter table outbox_events add primary key (seq); create index on outbox_events (seq) where published_at is null`)
 	s.sh(ownerRole, "walpost init --grant-relay walpost_relay")
@@ -168,7 +172,7 @@ func TestSwitchingToMarks(t *testing.T) {
 func TestMarksAfterADump(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingPage, "Another database")
+	page := manual.Read(t, pollingRepairsPage, "Another database")
 	s := newMarkingShop(t)
 	s.stopRelay()
 	s.app.awaitWrites()
@@ -209,7 +213,7 @@ func TestChangingShares(t *testing.T) {
 		s.app.start()
 	}
 
-	page = manual.Read(t, pollingPage, "From marks to a slot")
+	page = manual.Read(t, switchingPage, "From marks to a slot")
 	s.psql(adminRole, `alter role shop_owner replication; alter role walpost_relay replication`)
 	for _, name := range []string{"WALPOST_SOURCE", "WALPOST_MARK_COLUMN", "WALPOST_SHARES"} {
 		delete(s.env, name)

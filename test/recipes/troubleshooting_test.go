@@ -97,7 +97,7 @@ func TestRollBackTopicTemplate(t *testing.T) {
 func TestRestoreDroppedColumn(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, "troubleshooting.md", "A mapped column was dropped")
+	page := manual.Read(t, rareIncidents, "A mapped column was dropped")
 	s := newShop(t, options{})
 	// An open transaction makes the gap cover rows that are already published.
 	older := testkit.Connect(t, s.dsn(ownerRole))

@@ -41,7 +41,7 @@ func hint(class string) string {
 		return "remove it if it passes every outbox insert; otherwise use Kafka's Filter with a TopicNameMatches predicate"
 	}
 	const otherwise = ". If it only sets the topic, key or headers from columns, use walpost's own mapping instead of the connector's file " +
-		"(docs/from-your-own-relay.md); otherwise keep using Debezium"
+		"(docs/records.md); otherwise keep using Debezium"
 	if strings.HasPrefix(class, "io.debezium.") {
 		return "remove it if consumers do not depend on it" + otherwise
 	}

@@ -79,8 +79,8 @@ func TestMissingClass(t *testing.T) {
 		debezium + "ExtractNewState":          "Debezium has no such transform",
 		debezium + "HeaderToValue":            "walpost does not support this transform",
 		debezium + "Filter":                   "use Kafka's Filter",
-		debezium + "ContentBasedRouter":       "docs/from-your-own-relay.md",
-		"com.example.OutboxRouter":            "docs/from-your-own-relay.md",
+		debezium + "ContentBasedRouter":       "docs/records.md",
+		"com.example.OutboxRouter":            "docs/records.md",
 		"com.example.ByteBufferToBytes$Value": "Java type of the payload",
 	} {
 		_, err := New([]Config{{Alias: "x", Class: class}}, Options{})

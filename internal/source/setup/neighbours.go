@@ -176,7 +176,7 @@ func (n neighbour) describe(name string, begun bool) *slot.Error {
 		move := problem.Do("stop the relays, and run %q and %q, which moves the quarantine",
 			walpost.SlotDropNamedLeaveGap.With(n.Slot), walpost.Init)
 		if begun {
-			move = problem.Do("move the quarantine as described in docs/operator-commands.md#renaming-a-slot")
+			move = problem.Do("move the quarantine as described in docs/reference/switching.md#renaming-a-slot")
 		}
 		e.Text += "also published these tables: only a relay of that slot can publish them"
 		e.Fix = problem.Do("if %s replaces that slot, %s", own, move).
