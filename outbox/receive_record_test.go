@@ -258,7 +258,7 @@ func TestRecipeForSwitching(t *testing.T) {
 				array['id', md5($1 || $3), 'aggregate_type', '"order"', $2, $3], from_beginning => true)`, key, header, version)
 		}
 	}
-	b.runRecipe("consumer-sql.md", "Switching from receive_event")
+	b.runRecipe("earlier-builds.md", "Switching from receive_event")
 	for key, header := range streams {
 		steps := [][2]string{{"2", "duplicate"}, {"4", "gap"}, {"3", "apply apply"}}
 		if header == "aggregateVersion" { // has no position yet
@@ -283,7 +283,7 @@ func TestRecipeForTooOld(t *testing.T) {
 		b.give(v, c, old("b", 0, 40*day), undated("c", now.Add(-40*day)), undated("d", now, Header{"walpost-replay", []byte("1")}))
 		b.expect("too_old 5", `select reason || ' ' || events from consumer_health`)
 
-		b.runRecipe("consumer-sql.md", "Releasing events parked as too_old")
+		b.runRecipe("earlier-builds.md", "Releasing events parked as too_old")
 		b.give(v, c, third)
 		if v.deliver == nil {
 			must(c.Retry(b.ctx, effect("billing")))

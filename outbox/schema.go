@@ -233,7 +233,7 @@ func text(list []string) string {
 // The numbers also depend on Parts, so never change the Parts of a version table.
 // See docs/examples/migrations/README.md, which also shows how to leave a shared table.
 //
-// Released files never change, so their outbox refuses JSON's null and [] as headers. docs/upgrading.md has
+// Released files never change, so their outbox refuses JSON's null and [] as headers. That page also has
 // the statement that allows both.
 func FS(o SchemaOptions) (fs.FS, error) {
 	objects, err := o.objectsWith(objectHeaders)

@@ -13,7 +13,7 @@ func flow(context.Context) (*picture, error) {
 		{"your service", []string{"update orders …", "insert into outbox …", "commit"}},
 		{"PostgreSQL", []string{"outbox row", "write-ahead log", "replication slot"}},
 		{"walpost", []string{"reads commits", "routes by aggregate", "keeps their order"}},
-		{"Kafka", []string{"topic: its type", "key: its id", "all in-sync replicas"}},
+		{"Kafka", []string{"topic: aggregate type", "key: aggregate id", "all in-sync replicas"}},
 	} {
 		x, colour := float64(1+i*step), grey
 		if box.name == "walpost" {

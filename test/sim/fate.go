@@ -38,7 +38,7 @@ type fate struct {
 }
 
 // mayComeLate is the judge's only allowance for disorder. It says that an event may follow newer events of its
-// key, which are then published again: "Late backfill" and "Upgrades, restores and clones" in docs/reference/limits.md.
+// key, which are then published again: "Late backfill" and "Restores" in docs/reference/limits.md.
 // waited says that the event's topic has to wait for what Kafka has lost.
 func (f *fate) mayComeLate(waited bool) bool {
 	late := slotTooLarge | slotAdvanced | slotAhead

@@ -11,10 +11,10 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestAllowingEmptyHeaders runs the upgrade page's statements on the tables of the released migration files.
+// TestAllowingEmptyHeaders runs the manual's statements on the tables of the released migration files.
 func TestAllowingEmptyHeaders(t *testing.T) {
 	t.Parallel()
-	page := manual.Read(t, "upgrading.md", "Empty headers")
+	page := manual.Read(t, "examples/migrations/README.md", "Empty headers")
 	const partition = `alter table outbox_events rename to archive;
 		create table outbox_events (like archive including all excluding indexes) partition by range (created_at);
 		create table rest partition of outbox_events default`
