@@ -42,8 +42,8 @@ func TestFixtures(t *testing.T) {
 			`write :8642, 127.0.0.1:8642 or off`,
 		},
 		"admin-listen": {
-			`walpost.yaml:4: admin.listen: expected text, found a number`,
-			`write text; in quotes if it looks like a number, a date, true or false`,
+			`walpost.yaml:4: admin.listen: "8642" is not a valid listen address`,
+			`write :8642, 127.0.0.1:8642 or off`,
 		},
 		"alias": {
 			`walpost.yaml:4: a value begins with *, which YAML reads as an alias`,
@@ -282,6 +282,14 @@ func TestFixtures(t *testing.T) {
 		"table-unknown-key": {
 			`walpost.yaml:6: unknown key "postgres.tables[0].filter"`,
 			`valid keys: name, columns, headers, ignore, retention_condition, snapshot_condition`,
+		},
+		"snapshot-false": {
+			`walpost.yaml:4: postgres.snapshot: unknown value "false"`,
+			`one of none, initial`,
+		},
+		"tab": {
+			`walpost.yaml:2: not valid YAML: found character that cannot start any token`,
+			`YAML does not allow tabs for indentation: replace them with spaces`,
 		},
 		"table-without-name": {
 			`walpost.yaml:5: postgres.tables[0]: the table has no name`,

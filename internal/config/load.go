@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/walpost/walpost/internal/base/smallfile"
 )
@@ -340,6 +341,9 @@ func (l *loader) fromFile(o *Option, at any) bool {
 	where := fmt.Sprintf("%s:%d", l.file.path, set.line)
 	l.cfg.origins[o.Name] = Origin{Text: where, place: where + ": " + o.Name, layer: layerFile}
 	l.expand(o, o.Name, set.node)
+	if n := set.node; (len(o.Enum) > 0 || o.Name == "admin.listen") && n.Kind == yaml.ScalarNode && n.ShortTag() != "!!null" {
+		n.Tag = "!!str" // quotes would not make 8642 or false valid, and the option's own check names the valid values
+	}
 	l.file.value(o.Name, at, set.node)
 	l.takeFileErrors(o)
 	return true

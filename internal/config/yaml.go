@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -76,7 +77,18 @@ func (f *file) syntax(err error, data []byte) {
 	if m[1] != "" {
 		place += ":" + m[1]
 	}
-	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], HintText: hint})
+	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], HintText: cmp.Or(TabHint(err, data), hint)})
+}
+
+var tabIndent = lazyregexp.New(`(?m)^ *\t`)
+
+// TabHint returns the hint for an error of the YAML parser that is caused by a tab, and "" for other errors.
+func TabHint(err error, data []byte) string {
+	text := err.Error()
+	if (strings.Contains(text, "tab character") || strings.Contains(text, "cannot start any token")) && tabIndent.Match(data) {
+		return "YAML does not allow tabs for indentation: replace them with spaces"
+	}
+	return ""
 }
 
 // section reads the keys below prefix, which is "" or ends in a dot.

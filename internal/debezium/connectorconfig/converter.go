@@ -218,6 +218,8 @@ func (r *reading) decideConverter(name string, header bool) (class string, v ver
 	case name == classArray:
 		return "", refused("without "+delegateOption+" it does not accept the bytes of the PostgreSQL connector, so Debezium's task fails",
 			"use "+classBinary)
+	case strings.ContainsAny(name, `"'`):
+		return "", refused("the quotes are part of the value, so Kafka Connect finds no such class", "remove the quotes")
 	case name == "":
 		return "", refused("no class is specified", converterHint)
 	}

@@ -76,7 +76,7 @@ func TestReadYAML(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"a: [":            "c.yml:1: not valid YAML: did not find expected node content\n  check indentation and quotes; render a Helm template first with helm template\n",
-		"a:\n\tb: 1":      "c.yml:2: not valid YAML: found character that cannot start any token\n  check indentation and quotes; render a Helm template first with helm template\n",
+		"a:\n\tb: 1":      "c.yml:2: not valid YAML: found character that cannot start any token\n  YAML does not allow tabs for indentation: replace them with spaces\n",
 		"a: *secret":      "c.yml: not valid YAML\n  check indentation and quotes; render a Helm template first with helm template\n",
 		"a: 1\n---\nb: 1": "c.yml: no connector found in the file\n  " + jsonHint + "\n",
 		"- a":             "c.yml: expected an object, found an array\n  " + jsonHint + "\n",

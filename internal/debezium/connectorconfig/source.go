@@ -53,6 +53,8 @@ func readContent(name string, data []byte) (content, error) {
 	switch {
 	case len(text) == 0:
 		return content{}, &Error{Text: name + ": the file is empty", HintText: jsonHint}
+	case !isYAML && (bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))):
+		return content{}, &Error{Text: name + ": the file is encoded in UTF-16", HintText: "save the file as UTF-8"}
 	case isTerraform(text):
 		return readTerraform(name, data)
 	case text[0] != '{' && !isYAML && ext != ".properties" && !json.Valid(text) && inText(text):

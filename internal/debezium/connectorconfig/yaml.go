@@ -2,6 +2,7 @@ package connectorconfig
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/config"
 )
 
 // maxDepth of nested keys; the longest of Debezium have some ten parts.
@@ -40,7 +42,8 @@ func readYAML(name string, data []byte) ([]*node, error) {
 			if m := parserText.FindStringSubmatch(err.Error()); m != nil && !strings.Contains(m[2], "anchor") { // that text quotes the file
 				place, what = name+":"+m[1], ": "+m[2]
 			}
-			return nil, &Error{Text: place + ": not valid YAML" + what, HintText: "check indentation and quotes; render a Helm template first with helm template"}
+			hint := cmp.Or(config.TabHint(err, data), "check indentation and quotes; render a Helm template first with helm template")
+			return nil, &Error{Text: place + ": not valid YAML" + what, HintText: hint}
 		}
 		n, err := r.node(document.Content[0], 0, 0)
 		if err != nil {
