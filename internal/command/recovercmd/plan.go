@@ -100,7 +100,7 @@ func (r *recovering) refuseFrom() error {
 // publishing are the steps for the rows of each table.
 func publishing(rows []string) (steps []string) {
 	for _, r := range rows {
-		steps = append(steps, fmt.Sprintf("backfill the missing events from %s, before streaming resumes", r))
+		steps = append(steps, "backfill the missing events from "+r)
 	}
 	if len(rows) > 1 {
 		steps[len(steps)-1] += "; if an aggregate has events in several tables, they are published table by table, not in commit order"

@@ -31,8 +31,8 @@ func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 				return nil
 			}
 			if configured == "" && mapping.IsTraceColumn(c.Name) && !slices.Contains(entry.Ignore, c.Name) {
-				return []*slot.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not sent as traceparent, so traces end at the outbox", c.Name, t),
-					"set records.trace_column: "+config.YAMLText(c.Name))}
+				return []*slot.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not decoded, so traces may end at the outbox", c.Name, t),
+					"if the column has Java properties rather than a plain traceparent, set records.trace_column: "+config.YAMLText(c.Name))}
 			}
 		}
 	}
