@@ -23,15 +23,19 @@ const (
 	minHelpWidth   = 50
 )
 
+// rareCommands is the group of which the help lists only the names.
+const rareCommands = "Other commands"
+
 // commandGroups orders the top-level commands in the help.
 var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Setup commands", []string{"init", "check", "compare", "require-event", "config", "debezium", "drill", "completion"}},
-	{"Run commands", []string{"run", "drain", "maintenance", "guard", "cleanup", "hold"}},
-	{"Inspection commands", []string{"status", "probe", "peek", "locate", "verify", "version", "help"}},
-	{"Repair commands", []string{"recover", "quarantine", "replay", "kafka-only", "slot"}},
+	{"Main commands", []string{"init", "check", "run", "status", "recover"}},
+	{"Setup commands", []string{"config", "debezium", "require-event"}},
+	{"Inspection commands", []string{"peek", "locate", "verify"}},
+	{"Maintenance commands", []string{"quarantine", "replay", "cleanup", "maintenance", "drain", "slot"}},
+	{rareCommands, []string{"compare", "completion", "drill", "guard", "help", "hold", "kafka-only", "probe", "version"}},
 }
 
 // commonFlags end the short help of every command.
@@ -39,8 +43,8 @@ var commonFlags = []string{"config", "dsn", "brokers", "output", "help"}
 
 // featuredFlags are the further settings that a command's short help lists.
 var featuredFlags = map[string][]string{
-	"walpost init":              {"table"},
-	"walpost run":               {"table", "slot", "source", "snapshot", "topic", "topics-create", "sink", "debezium", "admin-listen", "log-level"},
+	"walpost init":              {"table", "slot", "source"},
+	"walpost run":               {"table", "slot", "source", "snapshot", "topic", "topics-create", "sink", "debezium", "worker", "admin-listen", "log-level"},
 	"walpost debezium compare":  {"worker"},
 	"walpost debezium convert":  {"worker"},
 	"walpost debezium explain":  {"worker"},
@@ -54,6 +58,14 @@ type helpSection struct {
 }
 
 type helpRow struct{ name, text string }
+
+func (s helpSection) names() string {
+	var names []string
+	for _, row := range s.rows {
+		names = append(names, row.name)
+	}
+	return strings.Join(names, ", ")
+}
 
 func printHelp(c *cobra.Command, all bool) error {
 	out := c.OutOrStdout()
@@ -77,7 +89,11 @@ func helpText(c *cobra.Command, width int, all bool) string {
 	if c.HasExample() {
 		blocks = append(blocks, "Examples:\n"+c.Example)
 	}
-	blocks = append(blocks, layOut(commandSections(c), width)...)
+	if commands := layOut(commandSections(c), width); c.HasParent() {
+		blocks = append(blocks, commands...)
+	} else {
+		blocks = slices.Insert(blocks, 1, commands...) // after the first paragraph
+	}
 	if all {
 		blocks = append(blocks, layOut(groupFlags(c.Flags()), width)...)
 	} else {
@@ -220,6 +236,10 @@ func layOut(sections []helpSection, width int) []string {
 	indent := strings.Repeat(" ", column)
 	var blocks []string
 	for _, s := range sections {
+		if s.title == rareCommands {
+			blocks = append(blocks, s.title+":\n"+cli.WrapTo(width, indent[:margin], s.names()))
+			continue
+		}
 		lines := []string{s.title + ":"}
 		for _, row := range s.rows {
 			name, text := indent[:margin]+row.name, cli.WrapTo(width, indent, row.text)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,12 +22,26 @@ func TestReadinessPageHasEveryState(t *testing.T) {
 	}
 }
 
+// commonCodes are named at the top of codes.md.
+var commonCodes = []string{
+	"no_relay", "lagging", "kafka_unreachable", "kafka_refuses", "postgres_unreachable", "topic_missing", "quarantined", "older_rows", "slot_lost", "gap",
+}
+
 func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](readiness.md) and the metric `walpost_finding` report these codes. " +
 		"A finding's own hint is more specific than the next step given here. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
-		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information.\n")
+		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information. " +
+		"A code that makes one relay unready pages only after no relay has been ready for several minutes, so a restart or a standby relay pages nobody.\n\n")
+	var links []string
+	for _, name := range commonCodes {
+		if !slices.ContainsFunc(health.Codes(), func(c health.Code) bool { return c.String() == name }) {
+			t.Errorf("there is no code %s", name)
+		}
+		links = append(links, fmt.Sprintf("[`%s`](#%[1]s)", name))
+	}
+	fmt.Fprintf(&b, "The common codes are %s.\n", strings.Join(links, ", "))
 	for _, code := range health.Codes() {
 		k := code.Kind()
 		if k.Meaning == "" || k.Next == nil || k.Cause == "" || strings.Contains(k.Next.String(), "](") {

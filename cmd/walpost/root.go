@@ -72,7 +72,9 @@ log (WAL). Each event arrives at least once, in commit order per aggregate.
 Settings come from flags, then WALPOST_* environment variables, then ./walpost.yaml.
 Results go to stdout, everything else to stderr.
 Exit codes: 0 success, 1 run-time failure, 2 usage or configuration error, 3 a check
-found problems, 4 an operator must decide, 5 another instance took over.`,
+found problems, 4 an operator must decide, 5 another instance took over.
+
+Manual: https://github.com/walpost/walpost#documentation`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   walpost status --dsn postgres://walpost@db/shop`,

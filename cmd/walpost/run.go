@@ -24,7 +24,10 @@ while PostgreSQL or Kafka is down, and confirms only what it has delivered. A se
 instance on the same slot waits, and takes over when the first one stops.
 
 SIGTERM, SIGINT or SIGHUP stops the relay after it has delivered the events in flight. A
-second signal stops it at once; the rest is published at the next start.`,
+second signal stops it at once; the rest is published at the next start.
+
+To see the status page, pass --admin-listen 127.0.0.1:8642 and open
+http://127.0.0.1:8642 on the same machine.`,
 		Example: `  walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   WALPOST_DSN=postgres://walpost@db/shop walpost run --sink stdout
   walpost run --config /etc/walpost.yaml --log-level debug`,

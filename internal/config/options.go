@@ -91,7 +91,7 @@ func baseOptions() []Option {
 		{
 			Name: "postgres.snapshot", Flag: "snapshot", Group: groupPostgres, Default: SnapshotNone, Global: true,
 			Enum: []string{SnapshotNone, SnapshotInitial},
-			Help: "whether to publish, once, the rows that predate the slot",
+			Help: "whether to publish, once, the rows that predate the slot; unless this is set explicitly, status asks for a decision about such rows",
 			at:   func(c *Config) any { return &c.Postgres.Snapshot },
 		},
 		{
@@ -349,7 +349,7 @@ func baseOptions() []Option {
 		{
 			Name: "source", Flag: "source", Group: groupRelay, Default: SourceSlot, Global: true,
 			Enum: []string{SourceSlot, SourcePoll, SourceMessage},
-			Help: "where to read events: outbox rows in the WAL, the table itself (without logical replication), or logical messages (without a table)",
+			Help: "where to read events: outbox rows in the WAL, the table itself, or logical messages",
 			at:   func(c *Config) any { return &c.Source },
 		},
 		{
@@ -365,7 +365,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "relay.max_event_bytes", Flag: "max-event-bytes", Group: groupRelay, Default: "12MiB",
-			Help: "maximum row size, from 1MiB to 95MiB; larger rows are quarantined; allow about five times this much memory",
+			Help: "maximum row size, from 1MiB to 95MiB; larger rows are quarantined; allow 96MiB of memory, plus five times any increase over the default",
 			at:   func(c *Config) any { return &c.Relay.MaxEventBytes },
 		},
 		{
@@ -392,7 +392,7 @@ func baseOptions() []Option {
 			// 8642 lies outside 9090-9999, where the exporters of the
 			// Prometheus world have their ports.
 			Name: "admin.listen", Flag: "admin-listen", Group: groupRelay, Default: ":8642",
-			Help: "address of the relay's health probes and metrics, or off",
+			Help: "address of the relay's health probes, metrics and status page, or off",
 			at:   func(c *Config) any { return &c.Admin.Listen },
 		},
 		{

@@ -73,12 +73,12 @@ blocks writes while it builds indexes: see docs/reference/polling-migrations.md.
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long slot creation may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it; needs no connection")
 	flags.StringArrayVar(&f.relays, "grant-relay", nil, "grant this `role` what the relay needs, except REPLICATION; repeatable")
-	flags.StringArrayVar(&f.writers, "grant-writer", nil, "grant this `role` what it needs to write events; repeatable")
+	flags.StringArrayVar(&f.writers, "grant-writer", nil, "let this `role` write events; repeatable")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print: include a consumer's tables")
 	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print: print only a consumer's tables")
-	flags.BoolVar(&f.copy, "copy", false, "declare this database a clone that gets its own relay and topics")
+	flags.BoolVar(&f.copy, "copy", false, "declare this database a clone with its own relay")
 	flags.BoolVar(&f.original, "original", false, "declare this database the original; the other database's relay is stopped")
-	flags.StringVar(&f.reason, "reason", "", "with --copy: why quarantined events and open gaps are given up")
+	flags.StringVar(&f.reason, "reason", "", "with --copy: why the quarantine and gaps are given up")
 	return cmd
 }
 

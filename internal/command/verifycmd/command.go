@@ -22,10 +22,12 @@ func New(a *command.App) *cobra.Command {
 		Use:   "verify [flags]",
 		Short: "Check that every event is in Kafka, once and in order",
 		Long: `Compare the outbox tables with their topics. Each committed event must be in its topic
-exactly once, with its key and payload, and in order within its aggregate. Headers are
-not compared. verify changes nothing, and exits with 3 if an event is wrong, is not yet
-published or cannot be checked. It exits with 2 if the application deletes its rows,
-which leaves nothing to compare.
+exactly once, with its key and payload, and in order within its aggregate. Of the
+headers, only the event id is compared. verify changes nothing, and exits with 3 if an
+event is wrong, is not yet published or cannot be checked. It exits with 2 if the
+application deletes its rows, which leaves nothing to compare.
+
+Without --from and --to, --settle skips only events that the relay has not confirmed.
 
 A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or an age
 (90m).`,
