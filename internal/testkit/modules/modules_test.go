@@ -1,5 +1,4 @@
-// Package modules runs the tests of the nested modules. It is outside test/ so that "go test ./..." starts it before
-// the end-to-end tests: waiting behind those for servers brought it close to go test's timeout.
+// Package modules runs the tests of the nested modules, which "go test ./..." leaves out.
 package modules
 
 import (
@@ -23,23 +22,31 @@ const (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// TestModules runs the tests of the modules below this one, which "go test ./..." leaves out.
-// Package outbox is bound by CPU and the others mostly wait, so the two groups run side by side.
-func TestModules(t *testing.T) {
-	t.Parallel()
+// TestModules runs the modules' tests that need no server.
+func TestModules(t *testing.T) { testModules(t, true) }
+
+// TestModulesWithServers runs all of the modules' tests, except those of their own tier 2.
+func TestModulesWithServers(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	testModules(t, false)
+}
+
+// testModules runs two groups side by side, because package outbox is bound by CPU and the others mostly wait.
+func testModules(t *testing.T, short bool) {
+	t.Helper()
 	testkit.DependOnFolders(t, root, "go.mod", "go.work", "outbox", "docs/examples", "docs/reference", "internal/testkit/serve")
 	_ = os.Getenv("WALPOST_TEST_STRICT") // the child reads it, so the cached result must depend on it
 	t.Run("outbox", func(t *testing.T) {
 		t.Parallel()
-		goTest(t, nil, library)
+		goTest(t, short, nil, library)
 	})
 	t.Run("others", func(t *testing.T) {
 		t.Parallel()
 		var env []string
-		if !testing.Short() {
+		if !short {
 			env = append(env, "WALPOST_TEST_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
 		}
-		goTest(t, env, otherPackages(t)...)
+		goTest(t, short, env, otherPackages(t)...)
 	})
 }
 
@@ -59,12 +66,12 @@ func otherPackages(t *testing.T) []string {
 }
 
 // goTest tests packages one after the other, because they share their servers.
-func goTest(t *testing.T, env []string, packages ...string) {
+func goTest(t *testing.T, short bool, env []string, packages ...string) {
 	t.Helper()
-	if !testing.Short() && !tier.Enabled() { // tier 2 needs several versions of PostgreSQL
-		env = append(env, "WALPOST_TEST_DSN="+testkit.Postgres(t, 0).DSN("postgres"))
+	if !short {
+		env = append(env, tier.Env+"=", "WALPOST_TEST_DSN="+testkit.Postgres(t, 0).DSN("postgres"))
 	}
-	args := []string{"test", "-count=1", "-p=1", "-vet=off", fmt.Sprintf("-short=%t", testing.Short())}
+	args := []string{"test", "-count=1", "-p=1", "-vet=off", fmt.Sprintf("-short=%t", short)}
 	cmd := exec.CommandContext(t.Context(), "go", slices.Concat(args, testkit.RaceFlag(), packages)...)
 	cmd.Dir = root
 	cmd.Env = slices.Concat([]string{"GOGC=400"}, os.Environ(), env) // as testkit.Main sets it
