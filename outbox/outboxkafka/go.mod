@@ -6,7 +6,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/walpost/walpost/outbox v0.0.0-20270103192847-ec881b0cdcfe
+	github.com/walpost/walpost/outbox v0.0.0-20270104022422-09899a950f98
 )
 
 require (
