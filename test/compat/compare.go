@@ -46,9 +46,11 @@ func (d *difference) String() string {
 
 // verdict is the outcome of comparing a corpus with a run.
 type verdict struct {
-	pass  bool
-	how   string
-	diffs []difference
+	pass    bool
+	varied  bool // some values are equal only within Debezium's own variation
+	partial bool // one side stopped, so later rows were not compared
+	how     string
+	diffs   []difference
 }
 
 // verdictOf compares what walpost did with what Debezium did.
@@ -56,7 +58,7 @@ func verdictOf(c *corpus, r *run) verdict {
 	fails := c.outcome.State != stateRunning
 	drops := r.held && c.connector.Config["errors.tolerance"] == "all"
 	diffs := compare(c, r, fails || drops)
-	v := verdict{pass: len(diffs) == 0, diffs: diffs}
+	v := verdict{pass: len(diffs) == 0, varied: r.varied > 0, partial: fails || r.stopped(), diffs: diffs}
 	equal := fmt.Sprintf("%d records equal", len(r.records)-r.behind-r.varied)
 	if r.varied > 0 {
 		equal += fmt.Sprintf(", %d within Debezium's own variation", r.varied)

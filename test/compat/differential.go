@@ -51,7 +51,8 @@ func (o *options) runDifferential(ctx context.Context, dir string, out io.Writer
 func (o *options) compareRandom(ctx context.Context, ours *product, theirs *peer, out io.Writer) (failed int, err error) {
 	began := time.Now()
 	var mu sync.Mutex // guards out and the counts
-	total, tried := 0, 0
+	var counts tally
+	total := 0
 	err = ours.servers.inLanes(ctx, o.configs, func(ctx context.Context, l *lane, number int) error {
 		if o.names != "" && !slices.Contains(o.selected(), strconv.Itoa(number)) {
 			return nil
@@ -73,20 +74,17 @@ func (o *options) compareRandom(ctx context.Context, ours *product, theirs *peer
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		tried++
+		counts.add(v)
 		total += records
-		if !v.pass {
-			failed++
-		}
 		_, err = io.WriteString(out, v.report(g.name, true)+smallest)
 		return err
 	})
 	if err != nil {
-		return failed, err
+		return counts.different, err
 	}
-	fmt.Fprintf(out, "seed %d: %d configurations of %d rows, %d records of Debezium's, %d differ (%.0f s)\n",
-		o.seed, tried, o.rows, total, failed, time.Since(began).Seconds())
-	return failed, nil
+	fmt.Fprintf(out, "Debezium %s, seed %d, %d configurations of %d rows, %d records of Debezium's: %s (%.0f s)\n",
+		theirs.version, o.seed, counts.total(), o.rows, total, &counts, time.Since(began).Seconds())
+	return counts.different, nil
 }
 
 // shrink makes a failing configuration smaller as long as it fails: to one row, and

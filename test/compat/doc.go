@@ -36,7 +36,10 @@
 //     records of a topic are compared in the order of their event ids
 //   - positions and times of the run in a logical message's value
 //   - the time in a heartbeat, and how many come: as many as the run has had time for
-//   - before Debezium 3.8, what varies between its runs in an expanded array (variation.go)
+//
+// A configuration counts as identical if nothing else differs. Before Debezium 3.8, an expanded array can vary
+// between Debezium's own runs (variation.go). A configuration with only such differences counts as varying,
+// and does not fail the run. All others count as different.
 //
 // Where Debezium's task fails, walpost has to refuse the configuration or to hold
 // at the row, and to say why; what it has published until then has to be what

@@ -12,7 +12,8 @@ import (
 // prints a line for each as it ends and a total, and says how many failed.
 func compareAll(ctx context.Context, p *product, all []*corpus, verbose bool, out io.Writer) (failed int, err error) {
 	began := time.Now()
-	var mu sync.Mutex // guards out and failed
+	var mu sync.Mutex // guards out and counts
+	var counts tally
 	err = p.servers.inLanes(ctx, len(all), func(ctx context.Context, l *lane, i int) error {
 		r, err := p.run(ctx, l, all[i])
 		if ctx.Err() != nil {
@@ -24,26 +25,20 @@ func compareAll(ctx context.Context, p *product, all []*corpus, verbose bool, ou
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if !v.pass {
-			failed++
-		}
+		counts.add(v)
 		_, err = io.WriteString(out, v.report(all[i].name, verbose))
 		return err
 	})
 	if err != nil {
-		return failed, err
+		return counts.different, err
 	}
-	fmt.Fprintf(out, "%d corpora: %d pass, %d differ (%.0f s)\n", len(all), len(all)-failed, failed, time.Since(began).Seconds())
-	return failed, nil
+	fmt.Fprintf(out, "%d corpora: %s (%.0f s)\n", counts.total(), &counts, time.Since(began).Seconds())
+	return counts.different, nil
 }
 
 // report returns the verdict's line, followed by both sides of the first differences if verbose.
 func (v verdict) report(name string, verbose bool) string {
-	word := "DIFFERS"
-	if v.pass {
-		word = "pass"
-	}
-	text := fmt.Sprintf("%-8s %-28s %s\n", word, name, v.how)
+	text := fmt.Sprintf("%-8s %-28s %s\n", v.likeness(), name, v.how)
 	if verbose {
 		for i := range min(len(v.diffs), 3) {
 			text += fmt.Sprintf("  %s\n", &v.diffs[i])

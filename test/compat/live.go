@@ -54,43 +54,37 @@ func (o *options) runPublished(ctx context.Context, dir string, out io.Writer) (
 		if len(part.list) == 0 {
 			continue
 		}
-		n, err := part.with.runLive(ctx, s, filepath.Join(dir, "debezium-"+part.with.debezium), part.list, out)
-		if failed += n; err != nil {
-			return failed, err
+		if err := part.with.runLive(ctx, s, filepath.Join(dir, "debezium-"+part.with.debezium), part.list, out); err != nil {
+			return 0, err
 		}
 	}
-	fmt.Fprintf(out, "%d configurations live, %d differ (%.0f s)\n\n", len(now)+len(later), failed, time.Since(began).Seconds())
-	return failed, writePublished(out, all)
+	live := accepted(all).live
+	fmt.Fprintf(out, "%d configurations live: %s (%.0f s)\n\n", live.total(), &live, time.Since(began).Seconds())
+	return live.different, writePublished(out, all)
 }
 
-func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*explained, out io.Writer) (failed int, err error) {
+func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*explained, out io.Writer) (err error) {
 	p, err := startPeer(ctx, s, s.lanes[0], o, dir)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = errors.Join(err, p.close(context.WithoutCancel(ctx))) }()
 	b := &both{&product{binary: o.binary, servers: s, plans: true}, p, s.lanes[0]}
 	for _, e := range list {
-		e.live = true
 		recorded, r, err := b.run(ctx, e.generated(o.rows).corpus())
 		if ctx.Err() != nil {
-			return failed, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
-		v := verdict{}
-		if err != nil {
-			v.how = err.Error()
-		} else if v = verdictOf(recorded, r); v.pass {
-			e.equal = true
-			fmt.Fprintf(out, "pass     %-14s %s, %s\n", e.file, recorded.outcome.State, v.how)
-			continue
+		v := verdict{how: fmt.Sprint(err)}
+		if err == nil {
+			v = verdictOf(recorded, r)
 		}
-		failed++
-		fmt.Fprintf(out, "DIFFERS  %-14s %s\n", e.file, v.how)
-		for i := range min(len(v.diffs), 2) {
-			fmt.Fprintf(out, "  %s\n", &v.diffs[i])
+		e.live = &v
+		if _, err := io.WriteString(out, v.report(e.file, true)); err != nil {
+			return err
 		}
 	}
-	return failed, nil
+	return nil
 }
 
 // early says that only Debezium 1.x runs it.

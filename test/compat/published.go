@@ -57,8 +57,7 @@ type explained struct {
 	spec     *connectorconfig.Spec
 	report   *connectorconfig.Report
 	refusals []string // what it does not run with; none: it runs
-	// live says that both have run it, and equal that they put the same on Kafka.
-	live, equal bool
+	live     *verdict // nil unless both have run it
 }
 
 // explain asks the code by which `walpost debezium explain` decides.
@@ -104,20 +103,24 @@ func explainPublished(dir string) ([]*explained, error) {
 }
 
 // count is how many configurations of a kind there are, how many walpost runs, and
-// how many of those were run live and put the same on Kafka.
-type count struct{ all, accepted, live, equal int }
+// the results of those that were run live.
+type count struct {
+	all, accepted int
+	live          tally
+}
 
 func (c *count) add(e *explained) {
 	c.all++
 	if len(e.refusals) == 0 {
 		c.accepted++
 	}
-	if e.live {
-		c.live++
+	if e.live != nil {
+		c.live.add(*e.live)
 	}
-	if e.equal {
-		c.equal++
-	}
+}
+
+func (c *count) liveCells() string {
+	return fmt.Sprintf("%d\t%d\t%d\t%d", c.live.total(), c.live.identical, c.live.varying, c.live.different)
 }
 
 // kindsOf counts by what Debezium does with them.
@@ -150,16 +153,16 @@ func writePublished(out io.Writer, all []*explained) error {
 			fmt.Fprintf(table, "refused\t%s\tDebezium %s\t%s\n", e.file, e.debezium, strings.Join(e.refusals, " / "))
 		}
 	}
-	fmt.Fprintln(table, "\nDEBEZIUM\tCONFIGURATIONS\tACCEPTED\tRUN LIVE\tEQUAL")
+	fmt.Fprintln(table, "\nDEBEZIUM\tCONFIGURATIONS\tACCEPTED\tRUN LIVE\tIDENTICAL\tVARYING\tDIFFERENT")
 	counts := kindsOf(all)
 	kinds := sortedKeys(counts)
 	slices.SortStableFunc(kinds, func(a, b string) int { return counts[b].all - counts[a].all })
 	for _, kind := range kinds {
 		c := counts[kind]
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\n", kind, c.all, c.accepted, c.live, c.equal)
+		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", kind, c.all, c.accepted, c.liveCells())
 	}
 	total := accepted(all)
-	fmt.Fprintf(table, "runs with Kafka in some version\t%d\t%d (%.1f %%)\t%d\t%d\n",
-		total.all, total.accepted, 100*float64(total.accepted)/float64(max(total.all, 1)), total.live, total.equal)
+	fmt.Fprintf(table, "runs with Kafka in some version\t%d\t%d (%.1f %%)\t%s\n",
+		total.all, total.accepted, 100*float64(total.accepted)/float64(max(total.all, 1)), total.liveCells())
 	return table.Flush()
 }
