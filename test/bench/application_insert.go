@@ -68,7 +68,7 @@ func sampleInserts(ctx context.Context, conn *pgx.Conn, table string) (values, e
 }
 
 // compareServerCPU alternates between two ways to commit perRound transactions, and bounds the cost of the second against the first.
-func (r *rig) compareServerCPU(ctx context.Context, base, way string, limit float64, work func(way string) error) ([]*Sheet, []Floor, error) {
+func (r *rig) compareServerCPU(ctx context.Context, base, way string, floor Floor, work func(way string) error) ([]*Sheet, []Floor, error) {
 	if err := r.exec(ctx, `set synchronous_commit = off`); err != nil {
 		return nil, nil, err
 	}
@@ -80,7 +80,8 @@ func (r *rig) compareServerCPU(ctx context.Context, base, way string, limit floa
 	if err != nil {
 		return nil, nil, err
 	}
-	return []*Sheet{sheet}, []Floor{{Name: sheet.Title, Limit: limit, Value: sheet.relate("", way, base, colServerCPU, colRatio)}}, nil
+	floor.Name, floor.Value = sheet.Title, sheet.relate("", way, base, colServerCPU, colRatio)
+	return []*Sheet{sheet}, []Floor{floor}, nil
 }
 
 // backendMicros returns the CPU time that the connection's backend uses during the work.

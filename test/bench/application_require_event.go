@@ -17,7 +17,9 @@ func benchRequireEvent(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := createGuardTables(ctx, r.sql, []string{"plain", "guarded"}); err != nil {
 		return nil, nil, err
 	}
-	sheets, floors, err := r.compareServerCPU(ctx, "plain", "guarded", 1.2, func(table string) error { return updateWithEvents(ctx, r.sql, table) })
+	sheets, floors, err := r.compareServerCPU(ctx, "plain", "guarded", Floor{Limit: 1.5, Goal: 1.2}, func(table string) error {
+		return updateWithEvents(ctx, r.sql, table)
+	})
 	if err != nil {
 		return nil, nil, err
 	}

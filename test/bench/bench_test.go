@@ -106,7 +106,7 @@ func TestPrintedResultHasRangesRoundsAndOnlyItsFloors(t *testing.T) {
 	sheet := sheetOf(drainOf(byReader, 1), drainOf(byKafka, 2))
 	sheet.addDrains([]Drain{drainOf(byTuned, 10), drainOf(byKafka, 1), drainOf(byReader, 1)})
 	var out strings.Builder
-	must.OK(t, Result{Scenario: phaseSingle, Sheets: []*Sheet{sheet}, Floors: drainFloors(phaseSingle, sheet)}.print(&out))
+	must.OK(t, Result{Scenario: phaseSingle, Sheets: []*Sheet{sheet}, Floors: drainFloors(phase{name: phaseSingle, consumers: []string{byKafka}}, sheet)}.print(&out))
 	const want = `## single
 
 title
@@ -117,9 +117,10 @@ title
 | walpost, Kafka  |                    750 | 0.75 (0.50–1.00) |          5.0 |      2 |
 | Debezium, tuned |                    100 |             0.10 |          5.0 |      1 |
 
-| floor                            |            value | must be |        |
-|----------------------------------|-----------------:|--------:|-------:|
-| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) |  ≥ 0.95 | MISSED |
+|                                  |            value |  floor |   goal |                  |
+|----------------------------------|-----------------:|-------:|-------:|-----------------:|
+| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 | ≥ 0.95 | ok, goal not met |
+| walpost, Kafka: peak RSS MB      |            40.00 |   ≤ 70 |   ≤ 50 |               ok |
 
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {

@@ -67,8 +67,11 @@ func benchBusy(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err != nil {
 		return sheets, nil, err
 	}
-	catchUp := Floor{Name: "time to catch up against fastest reader", Limit: 1.1, Value: b.catchUps.stat(catchUpCase, byKafka, colOfLimit)}
-	return sheets, floorsOfParts(append(b.largeFloors(), catchUp), sheets), nil
+	floors := append(b.largeFloors(), peakMemoryFloor(sheets))
+	if r.opt.wants(phaseBacklog) {
+		floors = append(floors, Floor{Name: "time to catch up against fastest reader", Limit: 1.1, Value: b.catchUps.stat(catchUpCase, byKafka, colOfLimit)})
+	}
+	return sheets, floors, nil
 }
 
 func (b *busyBench) measure(ctx context.Context) error {

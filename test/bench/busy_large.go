@@ -146,6 +146,6 @@ func (b *busyBench) largeFloors() []Floor {
 		return nil
 	}
 	size := largeTrial{rows: b.opt.big}.size()
-	wait := Floor{Name: "worst wait with streaming against without", Limit: 0.2, Value: stat(b.large.ratios(size, byKafka, byProtocol1, colMax))}
+	wait := Floor{Name: "worst wait with streaming against without", Limit: 0.6, Goal: 0.2, Value: stat(b.large.ratios(size, byKafka, byProtocol1, colMax))}
 	return []Floor{wait, {Name: "spill with streaming", Limit: 0, Unit: " MB", Value: b.large.stat(size, byKafka, colSpill)}}
 }

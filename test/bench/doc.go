@@ -6,8 +6,9 @@
 //
 // Flags select entries of the table in scenarios.go; -h lists them. Each scenario gets new servers, and returns
 // sheets of figures and the floors that they must meet. Results are printed and stored after each scenario, and one
-// that fails does not stop the others. The exit code is 1 after a failure or a missed floor. Floors are for the
-// full sizes, so they do not decide it when -quick is combined with -page or -baseline.
+// that fails does not stop the others. The exit code is 1 after a failure or a missed floor, which includes
+// a floor whose measurement is absent. Floors are for the full sizes, so they do not decide it when -quick is
+// combined with -page or -baseline. The goal that is printed beside each floor decides nothing.
 //
 // # Method
 //

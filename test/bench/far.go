@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -74,23 +75,36 @@ func benchFar(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		err = errors.Join(err, f.worker.Close())
 	}
 	sheets := []*Sheet{f.drains, f.cpu, f.latencies, f.starts}
-	return sheets, floorsOfParts(f.floors(), sheets), err
+	return sheets, append(f.floors(), peakMemoryFloor(sheets)), err
 }
 
-func (f *farBench) floors() []Floor {
-	drain := func(l link, c column) *Stat { return f.drains.stat(l.String(), byKafka, c) }
-	floors := []Floor{
-		{Name: "backlog at 100 ms against fastest reader", Least: true, Limit: 0.5, Value: drain(link{rtt: 100}, colOfLimit)},
-		{Name: "backlog at 400 ms against what " + limitKey + " allows", Least: true, Limit: 0.8, Value: drain(link{rtt: 400}, colOfAllowed)},
-		{Name: "backlog at 400 ms: the status names " + limitKey + " (1 is yes)", Least: true, Limit: 1, Value: drain(link{rtt: 400}, colNamesLimit)},
-		{Name: "3 brokers, TLS, SCRAM, zstd against fastest reader", Least: true, Limit: 0.7, Value: drain(secureLink, colOfLimit)},
-		{Name: "3 brokers, TLS, SCRAM, zstd against tuned Debezium", Least: true, Limit: 5, Value: drain(secureLink, colOfDebezium)},
+// floors returns those of the selected parts and round-trip times.
+func (f *farBench) floors() (floors []Floor) {
+	atLeast := func(name string, limit float64, l link, c column) {
+		floors = append(floors, Floor{Name: name, Least: true, Limit: limit, Value: f.drains.stat(l.String(), byKafka, c)})
+	}
+	for _, l := range f.links(phaseBacklog) {
+		switch l.rtt {
+		case 100:
+			atLeast("backlog at 100 ms against fastest reader", 0.5, l, colOfLimit)
+		case 400:
+			atLeast("backlog at 400 ms against what "+limitKey+" allows", 0.8, l, colOfAllowed)
+			atLeast("backlog at 400 ms: the status names "+limitKey+" (1 is yes)", 1, l, colNamesLimit)
+		}
+	}
+	if f.opt.wants(partSecure) {
+		atLeast("3 brokers, TLS, SCRAM, zstd against fastest reader", 0.7, secureLink, colOfLimit)
+		if slices.Contains(f.relays, byTuned) {
+			atLeast("3 brokers, TLS, SCRAM, zstd against tuned Debezium", 5, secureLink, colOfDebezium)
+		}
 	}
 	for _, l := range f.links(phaseLatency) {
 		floors = append(floors, Floor{Name: "median wait at " + l.String(), Limit: float64(l.rtt)/5 + 2, Unit: " ms", Value: f.latencies.stat(l.String(), byKafka, colP50)})
 	}
-	for _, name := range []string{firstStart, afterKill} {
-		floors = append(floors, Floor{Name: "round trips of the " + name, Limit: 40, Value: f.starts.stat(name, byKafka, colRoundTrips)})
+	if f.opt.wants(partStart) {
+		for _, name := range []string{firstStart, afterKill} {
+			floors = append(floors, Floor{Name: "round trips of the " + name, Limit: 40, Value: f.starts.stat(name, byKafka, colRoundTrips)})
+		}
 	}
 	return floors
 }

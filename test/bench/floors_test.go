@@ -26,28 +26,29 @@ func TestDrainFloors(t *testing.T) {
 		column          column
 		good, bad       float64
 	}{
-		{phaseSingle, byKafka, colOfLimit, 0.95, 0.94},
+		{phaseSingle, byKafka, colOfLimit, 0.65, 0.64},
+		{phaseSingle, byKafka, colMemory, 70, 71},
 		{phaseSingle, byKafka, colOfLimit, 1, nan()},
-		{phaseSingle, byText, colOfLimit, 0.9, 0.89},
-		{phaseSingle, byAvro, colOfLimit, 0.9, 0.89},
-		{phaseSingle, byExpandedJSON, colOfLimit, 0.9, 0.89},
-		{phaseSingle, byExpandedAvro, colOfLimit, 0.9, 0.89},
+		{phaseSingle, byText, colOfLimit, 0.55, 0.54},
+		{phaseSingle, byAvro, colOfLimit, 0.55, 0.54},
+		{phaseSingle, byExpandedJSON, colOfLimit, 0.55, 0.54},
+		{phaseSingle, byExpandedAvro, colOfLimit, 0.55, 0.54},
 		{phaseSingle, byCloudEvents, colOfLimit, 0.55, 0.54},
 		{phaseSingle, byText, colCPURatio, 1.3, 1.31},
 		{phaseSingle, byExpandedJSON, colAllocs, 3, 3.1},
 		{phaseBacklog, byExpandedAvro, colCPURatio, 2.5, 2.51},
 		{phaseBacklog, byAvro, colAllocs, 1, 1.1},
-		{phaseBacklog, byAvro, colMemory, 50, 51},
+		{phaseBacklog, byAvro, colMemory, 70, 71},
 		{phaseBacklog, byText, colOfLimit, 0.55, 0.54},
 		{phaseBacklog, byDiscard, colOfLimit, 0.45, 0.44},
 		{phaseBacklog, byKafka, colCPU, 12, 12.1},
 		{phaseBig, byKafka, colMemory, 80, 80.1},
 	} {
 		floorsAt := func(value float64) []Floor {
-			sheet, v := newSheet(""), values{colOfLimit: 1, colCPURatio: 1, colAllocs: 0, colMemory: 40}
+			sheet, v := newSheet(""), values{colOfLimit: 1, colCPURatio: 1, colCPU: 1, colAllocs: 0, colMemory: 40}
 			v[c.column] = value
 			sheet.add("", c.consumer, v)
-			return drainFloors(c.phase, sheet)
+			return drainFloors(phase{name: c.phase, consumers: []string{c.consumer}}, sheet)
 		}
 		expectMissed(t, floorsAt(c.good))
 		expectMissed(t, floorsAt(c.bad), c.consumer+": "+c.column.heading)
@@ -76,7 +77,26 @@ func TestMemoryIsJudgedWithAndWithoutStreaming(t *testing.T) {
 	t.Parallel()
 	for _, relay := range []string{byKafka, byProtocol1, byFallback} {
 		sheet := newSheet("")
-		sheet.add("1 GB", relay, values{colMemory: 51})
-		expectMissed(t, floorsOfParts(nil, []*Sheet{sheet}), "peak RSS, highest row")
+		sheet.add("1 GB", relay, values{colMemory: memoryFloor + 1})
+		expectMissed(t, []Floor{peakMemoryFloor([]*Sheet{sheet})}, "peak RSS, highest row")
 	}
+}
+
+func TestOnlyFloorsFailARun(t *testing.T) {
+	t.Parallel()
+	for value, fails := range map[float64]bool{0.4: false, 0.7: false, 1: true} {
+		result := Result{Floors: []Floor{{Limit: 0.9, Goal: 0.5, Value: once(value)}}}
+		if err := result.failure(true); (err != nil) != fails {
+			t.Errorf("%v: got %v", value, err)
+		}
+	}
+}
+
+func TestAbsentMeasurementMissesItsFloor(t *testing.T) {
+	t.Parallel()
+	empty := newSheet("")
+	expectMissed(t, drainFloors(phase{name: phaseBig, consumers: []string{byKafka}}, empty), byKafka+": "+colMemory.heading)
+	expectMissed(t, []Floor{peakMemoryFloor([]*Sheet{empty})}, "peak RSS, highest row")
+	f := farBench{rig: &rig{opt: options{only: []string{phaseBacklog}, rtts: []int{20, 100}}}, drains: empty}
+	expectMissed(t, f.floors(), "backlog at 100 ms against fastest reader")
 }

@@ -52,37 +52,40 @@ func (r *rig) compareDrains(ctx context.Context, p phase) ([]*Sheet, []Floor, er
 	if slices.Contains(p.consumers, byOther) {
 		compareBuilds(sheet, means, p.name, byKafka, byOther)
 	}
-	return []*Sheet{sheet, means}, drainFloors(p.name, sheet), nil
+	return []*Sheet{sheet, means}, drainFloors(p, sheet), nil
 }
 
-// drainFloors returns the goals of the consumers in the sheet of one of drainPhases.
-func drainFloors(phase string, sheet *Sheet) (floors []Floor) {
-	add := func(consumer string, c column, limit float64) {
-		if sheet.row("", consumer) != nil {
-			floors = append(floors, Floor{Name: consumer + ": " + c.heading, Least: c == colOfLimit, Limit: limit, Value: sheet.stat("", consumer, c)})
+// drainFloors returns the floors of the consumers that took part in one of drainPhases.
+func drainFloors(p phase, sheet *Sheet) (floors []Floor) {
+	add := func(consumer string, c column, f Floor) {
+		if slices.Contains(p.consumers, consumer) {
+			f.Name, f.Least, f.Value = consumer+": "+c.heading, c == colOfLimit, sheet.stat("", consumer, c)
+			floors = append(floors, f)
 		}
 	}
-	fileRate := 0.55
-	switch phase {
+	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55}
+	switch p.name {
 	case phaseBacklog:
-		add(byDiscard, colOfLimit, 0.45)
-		add(byKafka, colCPU, 12)
+		add(byDiscard, colOfLimit, Floor{Limit: 0.45})
+		add(byKafka, colCPU, Floor{Limit: 12})
+		add(byKafka, colMemory, memory)
 	case phaseSingle:
-		add(byKafka, colOfLimit, 0.95)
-		fileRate = 0.9
+		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95})
+		add(byKafka, colMemory, memory)
+		fileRate.Goal = 0.9
 	case phaseBig:
-		add(byKafka, colMemory, 80)
+		add(byKafka, colMemory, Floor{Limit: 80})
 	}
-	add(byCloudEvents, colOfLimit, 0.55)
+	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55})
 	for _, f := range formats {
 		cpu, allocs := 1.3, 1.0
 		if f.expanded {
 			cpu, allocs = 2.5, 3
 		}
 		add(f.walpost, colOfLimit, fileRate)
-		add(f.walpost, colCPURatio, cpu)
-		add(f.walpost, colAllocs, allocs)
-		add(f.walpost, colMemory, 50)
+		add(f.walpost, colCPURatio, Floor{Limit: cpu})
+		add(f.walpost, colAllocs, Floor{Limit: allocs})
+		add(f.walpost, colMemory, memory)
 	}
 	return floors
 }

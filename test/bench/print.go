@@ -93,13 +93,9 @@ func (r Result) print(w io.Writer) error {
 	for _, s := range r.Sheets {
 		blocks = append(blocks, s.Title, s.markdown())
 	}
-	floors := [][]string{{"floor", "value", "must be", ""}}
+	floors := [][]string{{"", "value", "floor", "goal", ""}}
 	for _, f := range r.Floors {
-		verdict := "ok"
-		if f.missed() {
-			verdict = "MISSED"
-		}
-		floors = append(floors, []string{f.Name, f.Value.text(2, true), f.bound(), verdict})
+		floors = append(floors, []string{f.Name, f.Value.text(2, true), f.inWords(f.Limit), f.inWords(f.goal()), f.verdict()})
 	}
 	if len(r.Floors) > 0 {
 		blocks = append(blocks, markdown(1, floors))

@@ -55,7 +55,7 @@ func (r Result) failure(floors bool) (err error) {
 	}
 	for _, f := range r.Floors {
 		if floors && f.missed() {
-			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, false), f.bound()))
+			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, false), f.inWords(f.Limit)))
 		}
 	}
 	return err

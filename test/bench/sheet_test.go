@@ -12,7 +12,7 @@ import (
 
 func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 	t.Parallel()
-	opt, err := parse([]string{"-far"}, io.Discard)
+	opt, err := parse([]string{"-far", "-only", "backlog,latency", "-rtt", "20,100"}, io.Discard)
 	must.OK(t, err)
 	f := farBench{rig: &rig{opt: opt}, drains: newSheet(""), latencies: newSheet(""), starts: newSheet("")}
 	for _, factor := range []float64{0.5, 1, 3} {
@@ -22,7 +22,7 @@ func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 		f.latencies.add("100 ms", byKafka, values{colP50: 21 * factor})
 	}
 	sheets := []*Sheet{f.drains, f.latencies, f.starts}
-	report := Result{Sheets: sheets, Floors: floorsOfParts(f.floors(), sheets)}
+	report := Result{Sheets: sheets, Floors: append(f.floors(), peakMemoryFloor(sheets))}
 	var missed []string
 	for _, floor := range report.Floors {
 		if floor.missed() {
