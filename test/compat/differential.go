@@ -82,9 +82,9 @@ func (o *options) compareRandom(ctx context.Context, ours *product, theirs *peer
 	if err != nil {
 		return counts.different, err
 	}
-	fmt.Fprintf(out, "Debezium %s, seed %d, %d configurations of %d rows, %d records of Debezium's: %s (%.0f s)\n",
+	_, err = fmt.Fprintf(out, "Debezium %s, seed %d, %d configurations of %d rows, %d records of Debezium's: %s (%.0f s)\n",
 		theirs.version, o.seed, counts.total(), o.rows, total, &counts, time.Since(began).Seconds())
-	return counts.different, nil
+	return counts.different, err
 }
 
 // shrink makes a failing configuration smaller as long as it fails: to one row, and

@@ -32,8 +32,8 @@ func compareAll(ctx context.Context, p *product, all []*corpus, verbose bool, ou
 	if err != nil {
 		return counts.different, err
 	}
-	fmt.Fprintf(out, "%d corpora: %s (%.0f s)\n", counts.total(), &counts, time.Since(began).Seconds())
-	return counts.different, nil
+	_, err = fmt.Fprintf(out, "%d corpora: %s (%.0f s)\n", counts.total(), &counts, time.Since(began).Seconds())
+	return counts.different, err
 }
 
 // report returns the verdict's line, followed by both sides of the first differences if verbose.

@@ -59,8 +59,8 @@ func (o *options) runPublished(ctx context.Context, dir string, out io.Writer) (
 		}
 	}
 	live := accepted(all).live
-	fmt.Fprintf(out, "%d configurations live: %s (%.0f s)\n\n", live.total(), &live, time.Since(began).Seconds())
-	return live.different, writePublished(out, all)
+	_, err = fmt.Fprintf(out, "%d configurations live: %s (%.0f s)\n\n", live.total(), &live, time.Since(began).Seconds())
+	return live.different, errors.Join(err, writePublished(out, all))
 }
 
 func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*explained, out io.Writer) (err error) {

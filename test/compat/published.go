@@ -153,16 +153,16 @@ func writePublished(out io.Writer, all []*explained) error {
 			fmt.Fprintf(table, "refused\t%s\tDebezium %s\t%s\n", e.file, e.debezium, strings.Join(e.refusals, " / "))
 		}
 	}
-	fmt.Fprintln(table, "\nDEBEZIUM\tCONFIGURATIONS\tACCEPTED\tRUN LIVE\tIDENTICAL\tVARYING\tDIFFERENT")
+	_, _ = fmt.Fprintln(table, "\nDEBEZIUM\tCONFIGURATIONS\tACCEPTED\tRUN LIVE\tIDENTICAL\tVARYING\tDIFFERENT")
 	counts := kindsOf(all)
 	kinds := sortedKeys(counts)
 	slices.SortStableFunc(kinds, func(a, b string) int { return counts[b].all - counts[a].all })
 	for _, kind := range kinds {
 		c := counts[kind]
-		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", kind, c.all, c.accepted, c.liveCells())
+		_, _ = fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", kind, c.all, c.accepted, c.liveCells())
 	}
 	total := accepted(all)
-	fmt.Fprintf(table, "runs with Kafka in some version\t%d\t%d (%.1f %%)\t%s\n",
+	_, _ = fmt.Fprintf(table, "runs with Kafka in some version\t%d\t%d (%.1f %%)\t%s\n",
 		total.all, total.accepted, 100*float64(total.accepted)/float64(max(total.all, 1)), total.liveCells())
 	return table.Flush()
 }
