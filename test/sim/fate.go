@@ -235,6 +235,23 @@ func (pg *postgres) scansLostOffsets(g *gapRow) {
 	}
 }
 
+// scansPastRecreated notes the unconfirmed events that a starting relay's scan misses: their topic was recreated, no
+// gap says so yet, and their partition has grown to the checkpoint's offset again, before which they lie.
+func (pg *postgres) scansPastRecreated() {
+	c := pg.world.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pg.events(func(t *committed, e *row) {
+		for _, at := range c.copies[e.ID] {
+			o := pg.checkpoint.offsets[checkpoint.Partition{Topic: at.topic, Number: at.partition}]
+			recreated := o.cluster == c.id && o.topicID != "" && o.topicID != c.topicID(at.topic)
+			if recreated && t.commit >= pg.passed() && at.offset < o.log && o.log <= c.topics[at.topic][at.partition].end {
+				pg.fate(e.ID).mayRepeat = true
+			}
+		}
+	})
+}
+
 // unconfirmedMayRepeat is for a new cluster: a mirror may have copied records whose acknowledgement the relay never
 // got, and no relay has fenced another one off there.
 func (pg *postgres) unconfirmedMayRepeat() {
