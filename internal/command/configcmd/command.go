@@ -14,8 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 )
 
-// everything is what `walpost run` needs.
-
 // New returns the command "walpost config".
 func New(a *command.App) *cobra.Command {
 	cmd := &cobra.Command{
