@@ -53,6 +53,14 @@ type verdict struct {
 	diffs   []difference
 }
 
+// verdictOrError is verdictOf for a run that may have ended with an error, which counts as a difference.
+func verdictOrError(c *corpus, r *run, err error) verdict {
+	if err != nil {
+		return verdict{how: err.Error()}
+	}
+	return verdictOf(c, r)
+}
+
 // verdictOf compares what walpost did with what Debezium did.
 func verdictOf(c *corpus, r *run) verdict {
 	fails := c.outcome.State != stateRunning

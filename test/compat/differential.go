@@ -65,9 +65,9 @@ func (o *options) compareRandom(ctx context.Context, ours *product, theirs *peer
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v, records, smallest := verdict{how: fmt.Sprint(err)}, 0, ""
+		v, records, smallest := verdictOrError(recorded, r, err), 0, ""
 		if err == nil {
-			v, records = verdictOf(recorded, r), len(recorded.records)
+			records = len(recorded.records)
 			if !v.pass && o.shrink {
 				smallest, v = b.shrink(ctx, g, v, o.log)
 			}

@@ -19,10 +19,7 @@ func compareAll(ctx context.Context, p *product, all []*corpus, verbose bool, ou
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v := verdict{how: fmt.Sprint(err)}
-		if err == nil {
-			v = verdictOf(all[i], r)
-		}
+		v := verdictOrError(all[i], r, err)
 		mu.Lock()
 		defer mu.Unlock()
 		counts.add(v)

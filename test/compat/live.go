@@ -75,10 +75,7 @@ func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*e
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v := verdict{how: fmt.Sprint(err)}
-		if err == nil {
-			v = verdictOf(recorded, r)
-		}
+		v := verdictOrError(recorded, r, err)
 		e.live = &v
 		if _, err := io.WriteString(out, v.report(e.file, true)); err != nil {
 			return err
