@@ -106,7 +106,7 @@ func (g *Gap) hasLostCountedTable(d Deletions) bool {
 func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err error) {
 	return fetch(ctx, s, "count deleted rows", func(ctx context.Context, conn *pgx.Conn) (Deletions, error) {
 		d, err := countDeletions(ctx, conn, s.slot, tables, s.lacking)
-		if err == nil && s.epoch > 0 {
+		if err == nil && d.Parts != "[]" && s.epoch > 0 {
 			err = s.bind("addPartitions", args{"parts": d.Parts}).exec(ctx, conn)
 		}
 		if err == nil && d.ByOthers && s.epoch > 0 {

@@ -39,6 +39,9 @@ type InQuarantine struct {
 	Open []Unpublished
 	// Releasing are the events that the last relay was publishing when it stopped.
 	Releasing []Quarantined
+	// Empty reports that no event is open, and that no release was interrupted. Its summary is then empty too, and
+	// Orphans has nothing to do.
+	Empty bool
 }
 
 // HasKeysIn returns a function that reports whether a topic has blocked keys.
@@ -134,6 +137,10 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		})
 		queue(b, s.bind("readReleasing", nil), func(ids *[]int64) error {
 			releasing = *ids
+			return nil
+		})
+		queue(b, s.bind("isQuarantineEmpty", nil), func(empty *bool) error {
+			q.Empty = *empty && len(releasing) == 0
 			return nil
 		})
 		// This query has no rows. It fails if the table lacks a column.

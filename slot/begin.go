@@ -79,7 +79,7 @@ func (s *Stream) found(ctx context.Context, side *pgx.Conn, info *Info, id pglog
 		Slot: info.position(), Synced: info.Synced != nil && *info.Synced, Info: info, Published: s.tables,
 		Ended:   func(timeline int32) (pglogrepl.LSN, bool, error) { return timelineEnd(ctx, s.conn, id, timeline) },
 		Unused:  func(since time.Time) (bool, error) { return unused(ctx, side, info, since) },
-		Started: func(since time.Time) (bool, error) { return started(ctx, side, since) },
+		Started: func(since time.Time) (bool, error) { return s.serverStart == nil || s.serverStart.After(since), nil },
 	}
 }
 

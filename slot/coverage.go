@@ -26,6 +26,7 @@ type coverage struct {
 	fits      func(*Definition) error // checks the columns; may be nil
 
 	before    *Published // the previous result, or nil
+	stored    *Published // the Mark of an earlier process, or nil
 	noHistory bool       // the caller needs neither Always nor Unwritten
 }
 
@@ -222,7 +223,7 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 		return membership
 	}
 	if !c.noHistory {
-		if err := p.readHistory(ctx, conn, tables, c.before); err != nil {
+		if err := p.readHistory(ctx, conn, tables, c.before, c.stored); err != nil {
 			return describe("look up when the outbox tables were created", err)
 		}
 	}

@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // standbyRoutine warns, from 17 on, that a standby of synchronized_standby_slots is away
@@ -82,21 +82,23 @@ type awaitedWAL struct {
 	since time.Time
 }
 
-// findLaggingStandby sets Info.HeldBack. Of a standby that is connected and hangs, the server gives no warning before its wal_sender_timeout.
-func (m *Monitor) findLaggingStandby(ctx context.Context, conn *pgx.Conn, info *Info) error {
-	if info.Failover == nil || !*info.Failover || m.awaited.lsn > info.CurrentLSN { // the last: this is another server
-		m.awaited = awaitedWAL{}
-		return nil
-	}
-	var name string
-	switch err := conn.QueryRow(ctx, lackingSQL, m.opt.Slot, m.awaited.lsn.String()).Scan(&name, nil, nil); {
-	case errors.Is(err, pgx.ErrNoRows):
-		m.awaited = awaitedWAL{info.CurrentLSN, m.now()}
+// inspectWithStandbys is Inspect, and sets Info.HeldBack. Of a standby that is connected and hangs, the server gives no
+// warning before its wal_sender_timeout.
+func (m *Monitor) inspectWithStandbys(ctx context.Context, conn *pgx.Conn) (*Info, error) {
+	var lagging string // the slot of a standby that lacks the awaited WAL
+	info, err := inspectWith(ctx, conn, m.opt.Slot, func(b *pg.Batch) {
+		b.Add(lackingSQL, []any{m.opt.Slot, m.awaited.lsn.String()}, []any{&lagging, nil, nil}, nil)
+	})
+	switch {
 	case err != nil:
-		return describe("check the standbys", err)
+		return nil, err
+	case m.awaited.lsn > info.CurrentLSN: // this is another server
+		m.awaited = awaitedWAL{}
+	case lagging == "":
+		m.awaited = awaitedWAL{info.CurrentLSN, m.now()}
 	case m.now().Sub(m.awaited.since) > lagsAfter:
-		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q has not received WAL written before %s", name, m.awaited.since.UTC().Format(time.RFC3339)))
+		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q has not received WAL written before %s", lagging, m.awaited.since.UTC().Format(time.RFC3339)))
 		info.HeldBack.setHint(problem.If("the standby is running", "check its disk, network and log").Else("otherwise %s", info.HeldBack.Remedy()))
 	}
-	return nil
+	return info, nil
 }

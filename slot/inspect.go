@@ -73,6 +73,11 @@ const pinnerAge = 10 * time.Second
 // Inspect asks PostgreSQL about a slot and what surrounds it. A slot that does
 // not exist is no error: Info.Exists tells.
 func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
+	return inspectWith(ctx, conn, name, func(*pg.Batch) {})
+}
+
+// inspectWith is Inspect with further queries, which run last in the same round trip.
+func inspectWith(ctx context.Context, conn *pgx.Conn, name string, addQueries func(*pg.Batch)) (*Info, error) {
 	info := &Info{Name: name}
 	var current string
 	var otherRestart *string
@@ -92,6 +97,7 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	// If the server refuses this, the replication connection tells the same.
 	b.Add(systemIDSQL, nil, []any{&info.SystemID}, nil)
 	info.addTransactionQueries(&b, pinnerAge)
+	addQueries(&b)
 	if err := b.Inquire(ctx, conn); err != nil {
 		return nil, describe("query the server", err)
 	}

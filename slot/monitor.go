@@ -261,11 +261,8 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		}
 		return err
 	}
-	info, err := Inspect(ctx, conn, m.opt.Slot)
+	info, err := m.inspectWithStandbys(ctx, conn)
 	if err != nil {
-		return failed(err)
-	}
-	if err := m.findLaggingStandby(ctx, conn, info); err != nil {
 		return failed(err)
 	}
 	if err := m.follow(ctx, conn, info); err != nil {

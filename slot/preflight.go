@@ -2,9 +2,7 @@ package slot
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,24 +22,25 @@ func unprepared(cfg *pgx.ConnConfig) *pgx.ConnConfig {
 
 // preflight looks at the slot as it is now. If the slot is in use, it still says
 // what is wrong with publication and tables.
-func preflight(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Info, error) {
-	info, err := Inspect(ctx, conn, opt.Slot)
+func (s *Stream) preflight(ctx context.Context, conn *pgx.Conn) (*Info, error) {
+	var held error
+	info, err := inspectWith(ctx, conn, s.opt.Slot, func(b *pg.Batch) {
+		addSnapshotQuery(b, s.opt, &held)
+		b.Add(`select pg_postmaster_start_time()`, nil, []any{&s.serverStart}, nil)
+	})
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckSlot(info, opt.Config.Database); err != nil {
+	if err := CheckSlot(info, s.opt.Config.Database); err != nil {
 		return nil, err
 	}
-	var held error
 	if info.Active {
 		held = heldBy(info)
-	} else {
-		held = checkSnapshot(ctx, conn, opt)
 	}
 	if held == nil {
 		return info, nil
 	}
-	if _, err := checkTables(ctx, conn, opt, false); err != nil {
+	if _, err := checkTables(ctx, conn, s.opt, false); err != nil {
 		return nil, err
 	}
 	return nil, held
@@ -78,20 +77,16 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	return withWay(&Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint})
 }
 
-// checkSnapshot refuses the slot while another instance publishes rows of the tables, which come before the
+// addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
 // stream. That instance does not use the slot meanwhile.
-func checkSnapshot(ctx context.Context, conn *pgx.Conn, opt StreamOptions) error {
+func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var pid int32
 	var application string
-	err := pg.InquireRow(ctx, conn, snapshotSQL, opt.Slot, opt.Application).Scan(&pid, &application)
-	switch {
-	case errors.Is(err, pgx.ErrNoRows):
+	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
+		*held = withWay(&Error{
+			Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", quote(opt.Slot), pid, application), HintText: inUseHint,
+		})
 		return nil
-	case err != nil:
-		return describe("check for a running snapshot or backfill", err)
-	}
-	return withWay(&Error{
-		Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", quote(opt.Slot), pid, application), HintText: inUseHint,
 	})
 }
 
@@ -102,29 +97,28 @@ func (s *Stream) connect(ctx context.Context, conf *pgconn.Config, side *pgx.Con
 	dialling, stop := context.WithCancel(ctx)
 	defer stop()
 	dialled := make(chan error, 1)
-	var timeout time.Duration
+	var sender pg.WalSender
 	go func() {
 		var err error
-		if s.conn, err = pg.ConnectReplication(dialling, conf); err == nil {
-			if timeout, s.pid, err = walSender(dialling, s.conn); err != nil {
-				_ = s.conn.Close(context.WithoutCancel(ctx))
-			}
-		}
+		sender, err = pg.ConnectWalSender(dialling, conf)
 		dialled <- err
 	}()
 	published, err := checkTables(ctx, side, s.opt, true)
 	if err != nil {
 		stop()
 		if <-dialled == nil {
-			_ = s.conn.Close(context.WithoutCancel(ctx))
+			_ = sender.Conn.Close(context.WithoutCancel(ctx))
 		}
 		return err
 	}
-	s.tables = published
-	if err = <-dialled; timeout > 0 {
-		s.opt.StatusInterval = min(s.opt.StatusInterval, timeout/3)
+	if err = <-dialled; err != nil {
+		return err
 	}
-	return err
+	s.conn, s.pid, s.tables = sender.Conn, sender.PID, published
+	if sender.Timeout > 0 {
+		s.opt.StatusInterval = min(s.opt.StatusInterval, sender.Timeout/3)
+	}
+	return nil
 }
 
 // ReadMark checks the publication of a stream that is opened later, and returns its Mark, with the time of this check.
@@ -152,6 +146,13 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active 
 	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, complete: !opt.Connector, before: opt.Expected, noHistory: !active}
 	if opt.Expected == nil { // else the tables fitted then
 		c.fits = opt.Fits
+	}
+	if opt.LastMark != nil {
+		mark, err := opt.LastMark(ctx, conn)
+		if err != nil {
+			return nil, err
+		}
+		c.stored = marked(mark)
 	}
 	published, err := c.selectAndCheck(ctx, conn, opt.Select, active)
 	if err != nil || opt.Expected == nil {

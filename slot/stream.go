@@ -44,6 +44,9 @@ type StreamOptions struct {
 	Fits func(*Definition) error
 	// Check says whether the slot may be read, also while another instance has it; nil: it may.
 	Check func(context.Context, *pgx.Conn) error
+	// LastMark returns the Mark that the slot's last relay has stored, or "". It saves Open from reading the history
+	// of those tables again. It is called after Check, and its error refuses the slot likewise. It may be nil.
+	LastMark func(context.Context, *pgx.Conn) (string, error)
 	// Unmoved leaves the slot where it is: nothing is confirmed, wherever the
 	// stream starts.
 	Unmoved bool
@@ -99,6 +102,8 @@ type Stream struct {
 	lent    []byte        // the last message's data, which the caller may use until the next Receive
 	slotAt  pglogrepl.LSN // its position when the stream began
 	pid     int32         // of our walsender
+
+	serverStart *time.Time // nil: the server does not tell
 
 	moved  chan struct{} // the confirmable position moved
 	asked  chan struct{} // the server wants an answer now
@@ -167,7 +172,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 		ended: make(chan struct{}),
 		done:  make(chan struct{}),
 	}
-	info, err := preflight(ctx, side, opt)
+	info, err := s.preflight(ctx, side)
 	if err != nil {
 		return nil, err
 	}

@@ -61,8 +61,8 @@ type tableHistory struct {
 }
 
 // readHistory sets Always and Unwritten. They matter only for a table that is new since before, which may be nil, so the
-// others keep their values.
-func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all tableSet, before *Published) error {
+// others keep their values. The first rows of a table are not read again if stored, which may be nil too, has its entry.
+func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all tableSet, before, stored *Published) error {
 	tables := maps.Clone(all)
 	if before != nil && before.OID == p.OID {
 		for _, was := range before.Tables {
@@ -103,12 +103,18 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	if err != nil {
 		read = mostRead
 	}
+	var known tableSet
+	if stored != nil && stored.OID == p.OID {
+		known = stored.tableSet()
+	}
 	for _, h := range histories {
-		switch t := tables[h.OID]; {
+		switch t, was := tables[h.OID], known[h.OID]; {
 		case t.Membership == 0:
 			t.Always = h.AlwaysLogged && len(t.Suspect) == 0 && (p.AllTables || createdInSchema[t.OID])
 		case t.Unwritten:
 			t.Always = h.PublishedWhenCreated
+		case was != nil && was.Membership == t.Membership && was.Version == t.Version:
+			t.Always = h.PublishedWhenCreated && was.Always
 		case h.PublishedWhenCreated && h.Readable && read < mostRead:
 			read++
 			if t.Always, err = firstRowsPublished(ctx, conn, t, h); err != nil {

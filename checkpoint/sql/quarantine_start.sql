@@ -24,6 +24,10 @@ select id, digest, topic, partition, key, is_row or resolved_by is not null or a
    and id not in (select unnest(releasing) from walpost.checkpoint where slot = @slot)
  order by id;
 
+-- name: isQuarantineEmpty
+-- isQuarantineEmpty reports whether no event is open.
+select not exists (select from walpost.quarantine where slot = @slot and state in ('refused', 'behind', 'topic'));
+
 -- name: readReleasing
 -- readReleasing returns the ids of the events that are being released, or null.
 select (select releasing from walpost.checkpoint where slot = @slot);

@@ -119,8 +119,11 @@ func ReplicationConfig(cfg *pgx.ConnConfig, application string) *pgconn.Config {
 // ConnectReplication opens a connection with what ReplicationConfig made. An
 // error is an *Error.
 func ConnectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn, error) {
+	return connectReplication(withChecks(ctx, identitySQL), cfg)
+}
+
+func connectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn, error) {
 	cfg = cfg.Copy()
-	ctx = withChecks(ctx, identitySQL)
 	var conn *pgconn.PgConn
 	begun, err := open(ctx, cfg, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
 		conn, err = pgconn.ConnectConfig(ctx, cfg)

@@ -77,7 +77,10 @@ func (c *chores) run(ctx context.Context) error {
 			return err
 		case <-tick.C:
 		}
-		c.turn(ctx)
+		// A start has the store's connection to itself, because every event waits for it. It costs at most one turn.
+		if !c.current().hasJustBegun(checkpointInterval) {
+			c.turn(ctx)
+		}
 	}
 }
 

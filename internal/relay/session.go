@@ -79,6 +79,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	h, answer := stream.History(), session.answer
 	t.attached = true
+	t.attachedAt.Store(new(r.now()))
 	r.publication.compareCatalog(stream.Published(), session)
 	limit := h.LSN
 	if answer.Proof && t.pump.proof.newest.End > 0 {

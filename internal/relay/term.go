@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -30,6 +31,8 @@ type term struct {
 	quarantine *quarantine.Keeper
 	claim      claim // guarded by checkpointer.writeLock
 	compare    audit.Comparison
+
+	attachedAt atomic.Pointer[time.Time] // of its newest stream; nil: it has had none
 
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
@@ -126,6 +129,12 @@ func (t *term) ended() bool { return t.current() != t }
 
 // starting reports whether the term has yet to find out what Kafka has.
 func (t *term) starting() bool { return t.kafka != nil && !t.started.Load() }
+
+// hasJustBegun reports whether the term is starting on a stream that is younger than limit.
+func (t *term) hasJustBegun(limit time.Duration) bool {
+	at := t.attachedAt.Load()
+	return at != nil && t.starting() && t.now().Sub(*at) < limit
+}
 
 // spent reports whether the term cannot have another session: its start failed, or another instance has
 // had the slot. With events in flight it is too late for a new term; Kafka refuses them, and the relay exits.

@@ -16,14 +16,20 @@ import (
 
 // CheckOwner refuses a slot that is for another outbox.
 func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
+	_, err := OwnMark(ctx, conn, cfg, tables)
+	return err
+}
+
+// OwnMark returns the stored mark of the slot's publication, or "". It refuses a slot as CheckOwner does.
+func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (string, error) {
 	mark, err := checkpoint.Publication(ctx, conn, cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
+		return "", nil
 	}
 	if err != nil {
-		return pg.Describe(err)
+		return "", pg.Describe(err)
 	}
-	return slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
+	return mark, slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
 }
 
 // ForgottenSource is for a command that finds no slot. It is an error if a cursor has the slot's name and the

@@ -65,8 +65,8 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 		Config: at, Conn: side, OnFree: onFree, Slot: p.Slot, Publication: p.Publication, Application: w.name,
 		Begin: begin, Tables: w.outbox.Named, Select: w.selector, Expected: expected, Fits: w.fits,
 		Connector: w.outbox.Connector, Messages: w.outbox.Messages, Unmoved: w.confirmsNothing(),
-		Check: func(ctx context.Context, conn *pgx.Conn) error {
-			return source.CheckOwner(ctx, conn, w.opt.Config, w.outbox.Adopted())
+		LastMark: func(ctx context.Context, conn *pgx.Conn) (string, error) {
+			return source.OwnMark(ctx, conn, w.opt.Config, w.outbox.Adopted())
 		},
 		LongMessage:    int(w.opt.Config.Relay.MaxEventBytes),
 		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,

@@ -421,7 +421,7 @@ func (c *caller) showQuarantine() {
 	must.OK(c.t, err)
 	held, err := c.s.HeldKeys(c.ctx, "a")
 	must.OK(c.t, err)
-	c.say("groups", groups(in.Groups), groups(held), ids(in.Releasing), len(in.Named))
+	c.say("groups", groups(in.Groups), groups(held), ids(in.Releasing), len(in.Named), in.Empty)
 	c.say("known", in.Known)
 	for _, at := range slices.SortedFunc(maps.Keys(in.Committed), checkpoint.Position.Compare) {
 		c.say("committed", at, len(in.Committed[at]), in.Committed[at][0].IsZero())

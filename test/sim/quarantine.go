@@ -261,7 +261,9 @@ func (s *store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoi
 	return query(ctx, s, "read the quarantine", func() *checkpoint.InQuarantine {
 		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}, Committed: map[checkpoint.Position][]time.Time{}, Groups: s.pg.groups((*kept).open)}
 		s.pg.addDecisions(in)
+		in.Empty = true
 		for _, k := range s.pg.quarantine {
+			in.Empty = in.Empty && !k.open() && !k.releasing
 			if k.Commit >= from && k.Commit > 0 {
 				in.Known[k.position()] = struct{}{}
 				in.Committed[k.position()] = append(in.Committed[k.position()], k.Committed)

@@ -89,6 +89,13 @@ func (c *Census) correctBytes(measured int64) {
 	c.added.bytes = 0
 }
 
+// setEmpty stands for a read that finds no event. Nothing may be added meanwhile.
+func (c *Census) setEmpty(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts = counts{readAt: now}
+}
+
 // invalidate makes the next refresh read the summary.
 func (c *Census) invalidate() {
 	c.mu.Lock()

@@ -79,13 +79,21 @@ func (s *Starter) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSi
 	s.index.commitTimes = entries.Committed
 	s.index.loadDecisions(entries)
 	s.writer.advance(arrivalOrder{lateBelow: checkpoint.Position{Commit: walEnd}}) // older events may come again
-	_, err = s.census.read(ctx)
-	if err == nil && len(entries.Releasing) == 0 {
-		err = s.opt.Store.Orphans(ctx)
-	}
-	s.counted = err == nil // otherwise Begin tries again
+	s.counted = s.count(ctx, entries) == nil                                       // otherwise Begin tries again
 	*forSink = s.sinkOptions(entries)
 	return entries, nil
+}
+
+// count updates the census, and has the store clean up unless there is a release to reconcile first.
+func (s *Starter) count(ctx context.Context, entries *checkpoint.InQuarantine) error {
+	if entries.Empty {
+		s.census.setEmpty(s.now())
+		return nil
+	}
+	if _, err := s.census.read(ctx); err != nil || len(entries.Releasing) > 0 {
+		return err
+	}
+	return s.opt.Store.Orphans(ctx)
 }
 
 // requireEmpty returns ErrNotEmpty if the store has events.
