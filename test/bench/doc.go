@@ -42,6 +42,11 @@
 // -handover takes the longest time from a commit to the broker's append when the active relay gets SIGTERM or
 // SIGKILL beside a standby, and when a running Connect worker restarts Debezium's task.
 //
+// -trips counts the round trips to PostgreSQL that come in sequence before a relay's first event. It times each case with
+// a proxy that adds 20 ms and 60 ms, and divides the difference by 40 ms. The relay logs in as a superuser without a
+// password; SCRAM would add two round trips to each login, and a TCP handshake one. A handover runs from SIGTERM for the
+// active relay, and leaves out the standby's wait for its next check of the slot.
+//
 // -far puts a proxy that adds a round-trip time before each broker, or in the part postgres before PostgreSQL and
 // its readers. Rates run from the first record, because a start takes many round trips. walpost is restarted for each
 // measurement. Debezium's worker stays warm, so its memory is the peak so far.

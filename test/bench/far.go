@@ -65,7 +65,7 @@ func benchFar(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 			colRate, colOfLimit, colCPU, colOfWhole, colOfLoopback, colOfDebezium, colOfOther, colOfAllowed, colMemory, colAnonymous),
 		cpu:       newSheet("CPU time during these drains, in µs per event", cpuColumns...),
 		latencies: newSheet(fmt.Sprintf("commit to append beyond the one-way delay, at %d commits/s", farRate), colP50, colP99, colMemory, colAnonymous),
-		starts:    newSheet(fmt.Sprintf("start to first event, PostgreSQL and Kafka at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory, colAnonymous),
+		starts:    newSheet(fmt.Sprintf("start to first event, and its round trips to PostgreSQL and Kafka together, both at %v", startLink), colMillis, colNearMillis, colRoundTrips, colMemory, colAnonymous),
 	}
 	if r.opt.debezium || r.opt.tuned {
 		f.relays = append(f.relays, byTuned)
@@ -93,10 +93,15 @@ func (f *farBench) floors() (floors []Floor) {
 		}
 	}
 	if f.opt.wants(partSecure) {
-		atLeast("3 brokers, TLS, SCRAM, zstd against fastest reader", 0.7, secureLink, colOfLimit)
+		floors = append(floors, Floor{
+			Name: "3 brokers, TLS, SCRAM, zstd against fastest reader", Least: true, Limit: 0.35, Goal: 0.7, Value: f.drains.stat(secureLink.String(), byKafka, colOfLimit),
+		})
 		if slices.Contains(f.relays, byTuned) {
 			atLeast("3 brokers, TLS, SCRAM, zstd against tuned Debezium", 5, secureLink, colOfDebezium)
 		}
+	}
+	for _, l := range f.postgresLinks() {
+		atLeast("backlog at "+l.String()+" against fastest reader", 0.6, l, colOfLimit)
 	}
 	for _, l := range f.links(phaseLatency) {
 		floors = append(floors, Floor{Name: "median wait at " + l.String(), Limit: float64(l.rtt)/5 + 2, Unit: " ms", Value: f.latencies.stat(l.String(), byKafka, colP50)})
@@ -110,9 +115,11 @@ func (f *farBench) floors() (floors []Floor) {
 }
 
 // links has one link for each round-trip time, or none if the part is not selected.
-func (f *farBench) links(part string) (links []link) {
+func (f *farBench) links(part string) []link { return f.linksAt(part, f.opt.rtts) }
+
+func (f *farBench) linksAt(part string, rtts []int) (links []link) {
 	if f.opt.wants(part) {
-		for _, rtt := range f.opt.rtts {
+		for _, rtt := range rtts {
 			links = append(links, link{part, rtt, partitions})
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/proxy"
 )
 
-// postgresLinks delay PostgreSQL, and not Kafka.
-var postgresLinks = []link{{partPostgres, 2, partitions}, {partPostgres, 20, partitions}}
+// postgresLinks delay PostgreSQL, and not Kafka. There are none if the part is not selected.
+func (f *farBench) postgresLinks() []link { return f.linksAt(partPostgres, f.opt.postgresRTTs) }
 
 // measureDistantPostgres drains a backlog of single-row transactions through a proxy before PostgreSQL. The
 // relay's kernel sees only the round trip to that proxy, as with a sidecar.
@@ -21,11 +21,14 @@ func (f *farBench) measureDistantPostgres(ctx context.Context) error {
 		return err
 	}
 	defer f.postgres.Close()
+	if err := f.exec(ctx, dropChecksSQL); err != nil { // as for the scenario single
+		return err
+	}
 	end, err := f.writeBacklog(ctx, f.opt.events, 1)
 	if err != nil {
 		return err
 	}
-	return f.drainRounds(ctx, end, postgresLinks...)
+	return f.drainRounds(ctx, end, f.postgresLinks()...)
 }
 
 // dsnOver returns PostgreSQL's connection string for a link.

@@ -2,33 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
-	"github.com/walpost/walpost/slot"
-)
-
-const (
-	firstStart = "first start"
-	afterKill  = "start after kill -9"
-	// checkpointWait is long enough for the relay to store a checkpoint.
-	checkpointWait = 6 * time.Second
-	// eventsBeforeKill reach every partition, so the next start has to scan them all.
-	eventsBeforeKill = 1000
-)
-
-var (
-	colMillis     = col("ms", "ms", 0)
-	colNearMillis = col("ms_without_delay", "ms without delay", 0)
-	colRoundTrips = col("round_trips", "round trips", 1)
 )
 
 func (f *farBench) measureStarts(ctx context.Context) error {
@@ -40,7 +15,6 @@ func (f *farBench) measureStarts(ctx context.Context) error {
 		return err
 	}
 	defer line.Close()
-	dsn := f.pg.DSNVia(line.Addr(), database, pgserver.Superuser, "")
 	kinds := []string{firstStart, afterKill}
 	for range f.opt.runs {
 		near := make(map[string]float64)
@@ -49,7 +23,7 @@ func (f *farBench) measureStarts(ctx context.Context) error {
 			err := f.trial(ctx, l, f.initSlot, func(name string) error {
 				for _, kind := range kinds {
 					v := values{}
-					if err := f.timeStart(ctx, kind, dsn, name, v); err != nil {
+					if err := f.timeStart(ctx, kind, name, f.startOwn(line.Addr()), v); err != nil {
 						return err
 					}
 					if l != startLink {
@@ -67,87 +41,4 @@ func (f *farBench) measureStarts(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// initSlot sets a slot up as "walpost init" does, on an empty outbox.
-func (f *farBench) initSlot(ctx context.Context, name string) error {
-	err := f.exec(ctx,
-		"alter table outbox_events disable trigger user",
-		"truncate outbox_events",
-		"alter table outbox_events enable trigger user")
-	if err != nil {
-		return err
-	}
-	conf, err := pg.ParseDSN(f.pg.DSN(database))
-	if err != nil {
-		return err
-	}
-	_, err = setup.Install(ctx, conf, setup.Desired{
-		Slot: name, Publication: publication, Checkpoint: true,
-		Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}},
-	})
-	return err
-}
-
-// timeStart commits one event, starts walpost, measures the time until the broker appends the
-// event, and kills walpost. The results go into v.
-func (f *farBench) timeStart(ctx context.Context, kind, dsn, name string, v values) error {
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(f.offsets.brokers...), kgo.ConsumeTopics(name))
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-	published := 0
-	if kind == afterKill {
-		published = 1 + eventsBeforeKill
-	}
-	if _, err := consume(ctx, consumer, published); err != nil {
-		return err
-	}
-	if _, err := f.sql.Exec(ctx, insertSQL, 0, "Start", 1); err != nil {
-		return err
-	}
-	w, err := f.startWalpostAt(ctx, dsn, f.cluster.Addr(), name, name)
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	appended, err := consume(ctx, consumer, 1)
-	if err != nil {
-		return errors.Join(err, w.ended())
-	}
-	took := millis(appended.Sub(w.start))
-	v[colMillis] = took
-	if err := errors.Join(v.addMemory(w.PID()), w.finishProfile(ctx)); err != nil {
-		return err
-	}
-	f.say("%s: %.0f ms", kind, took)
-	if kind == afterKill {
-		return nil
-	}
-	if _, err := f.sql.Exec(ctx, insertSQL, 0, "WarmUp", eventsBeforeKill); err != nil {
-		return err
-	}
-	if _, err := consume(ctx, consumer, eventsBeforeKill); err != nil {
-		return errors.Join(err, w.ended())
-	}
-	return retry.Wait(ctx, checkpointWait)
-}
-
-// consume reads exactly n records and returns the last one's append time. End offsets cannot
-// replace it, because they also count the markers that a restarted relay's fence writes.
-func consume(ctx context.Context, consumer *kgo.Client, n int) (last time.Time, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for n > 0 {
-		fetches := consumer.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			return last, fmt.Errorf("wait for %d records: %w", n, err)
-		}
-		fetches.EachRecord(func(record *kgo.Record) { n, last = n-1, record.Timestamp })
-	}
-	if n < 0 {
-		return last, fmt.Errorf("the topic has %d unexpected records", -n)
-	}
-	return last, nil
 }

@@ -16,7 +16,7 @@ const (
 type Floor struct {
 	Name  string  `json:"name"`
 	Limit float64 `json:"limit"`
-	Goal  float64 `json:"goal,omitzero"` // a stricter bound, which is only printed; 0 means the same as Limit
+	Goal  float64 `json:"goal,omitzero"` // the bound that we aim at, which is only printed; 0 means the same as Limit
 	Least bool    `json:"least"`         // the value must be at least Limit, otherwise at most
 	Unit  string  `json:"unit"`
 	Value *Stat   `json:"value"` // its median is judged

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 )
 
@@ -86,11 +85,7 @@ func (r *rig) replaceRelay(ctx context.Context, build string, signal syscall.Sig
 		return nil, err
 	}
 	defer standby.close()
-	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "the standby", func() (bool, error) {
-		status, _ := standby.status(ctx) // it fails until the port is open
-		return status.State == string(health.WaitingForSlot), standby.ended()
-	})
-	if err != nil {
+	if err := standby.awaitStandby(ctx); err != nil {
 		return nil, err
 	}
 	interrupt := func(context.Context) error { return syscall.Kill(active.PID(), signal) }

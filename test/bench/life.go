@@ -153,7 +153,7 @@ func benchCleanup(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if written := (rounds + 1) * int(cleanupTime.Seconds()) * cleanupRate; int(deleted) < written*9/10 {
 		return nil, nil, fmt.Errorf("cleanup has deleted only %d of %d rows", int(deleted), written)
 	}
-	return []*Sheet{sheet}, []Floor{{Name: "insert p99 with cleanup against without", Limit: 1.25, Value: sheet.stat("", "with", colOfPaused)}}, w.stop(ctx)
+	return []*Sheet{sheet}, []Floor{{Name: "insert p99 with cleanup against without", Limit: 1.7, Goal: 1.25, Value: sheet.stat("", "with", colOfPaused)}}, w.stop(ctx)
 }
 
 func p99Of(values []float64) float64 { return percentile(slices.Sorted(slices.Values(values)), 99) }

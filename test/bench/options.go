@@ -26,7 +26,8 @@ type options struct {
 	events, single, big, warmUp, published   int
 	runs, debeziumRounds                     int
 	latency, away                            time.Duration
-	rates, rtts, sizes, backlogs             []int
+	rates, sizes, backlogs                   []int
+	rtts, postgresRTTs                       []int // to Kafka, and to PostgreSQL
 	json, profile, profiles                  string
 	baseline, chart, from, binary, other     string
 	debezium, tuned, converters, cloudEvents bool // of -against
@@ -38,7 +39,7 @@ func (o *options) wants(part string) bool { return slices.Contains(o.only, part)
 func parse(args []string, stderr io.Writer) (options, error) {
 	opt := options{
 		args: args, selected: map[string]bool{},
-		rates: []int{latencyRate, 20 * latencyRate}, rtts: []int{0, 20, 100, 400},
+		rates: []int{latencyRate, 20 * latencyRate}, rtts: []int{0, 20, 100, 400}, postgresRTTs: []int{1, 20},
 		sizes: []int{1_000_000, 10_000_000}, backlogs: []int{300_000, 3_000_000},
 	}
 	flags := newFlags(&opt)
@@ -51,6 +52,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	var given []string
 	flags.Visit(func(f *flag.Flag) { given = append(given, f.Name) })
+	if slices.Contains(given, "rtt") {
+		opt.postgresRTTs = opt.rtts
+	}
 	if opt.quick {
 		opt.events, opt.single, opt.big, opt.warmUp, opt.latency = 100_000, 20_000, 200_000, 20_000, 0
 	}
@@ -104,7 +108,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.Func("rows", "table sizes of -size's part jobs (default 1000000,10000000)", numbers(&opt.sizes, sizeRule, isSize))
 	flags.Func("backlogs", "events of -size's backlogs (default 300000,3000000)", numbers(&opt.backlogs, sizeRule, isSize))
 	flags.Func("rate", "events a second for latency (default 1000,20000)", numbers(&opt.rates, "1 to 1000, or a multiple of 1000", isRate))
-	flags.Func("rtt", "round-trip times of -far in milliseconds (default 0,20,100,400)", numbers(&opt.rtts, "a number of milliseconds", func(n int) bool { return n >= 0 }))
+	flags.Func("rtt", "round-trip times of -far in milliseconds (default 0,20,100,400; for the part postgres 1,20)", numbers(&opt.rtts, "a number of milliseconds", func(n int) bool { return n >= 0 }))
 	return flags
 }
 

@@ -89,6 +89,10 @@ var scenarios = []scenario{
 		usage: "measure the pause when a standby replaces the active relay and when Debezium's task restarts; use -repeat 5 or more",
 	},
 	{
+		name: "trips", run: benchTrips, needs: needRelay, alone: true, flags: "profile",
+		usage: "count the round trips to PostgreSQL of a start and of a handover",
+	},
+	{
 		name: "far", run: benchFar, needs: needRelay | needReaders | needProxy, usage: "measure with a network delay",
 		alone: true, flags: "only rtt against events warm-up other latency profile", parts: farParts, window: 3 * time.Second,
 	},
@@ -107,8 +111,12 @@ var page = []struct{ flags, quick string }{
 	{"-only single -single 250000 -against converters,tuned -repeat 5 -debezium-rounds 1", "-single 3000 -repeat 2 -warm-up 1000"},
 	{"-effect -repeat 3", "-repeat 1 -latency 1s -warm-up 0"},
 	{"-handover -repeat 5", "-repeat 1"},
-	{"-insert -require-event", "-quick"},
+	{"-trips -repeat 3", "-repeat 1"},
+	{"-application", "-quick"},
 	{"-far -only backlog -rtt 20,100 -events 200000 -repeat 3", "-events 10000 -repeat 1 -warm-up 0"},
+	{"-far -only secure -events 200000 -repeat 3", "-events 10000 -repeat 1 -warm-up 0"},
+	{"-far -only postgres -rtt 1 -events 250000 -repeat 3", "-events 3000 -repeat 1 -warm-up 0"},
+	{"-only cleanup", ""},
 	{"-busy -only latency,large -big 300000 -latency 5s", "-big 100000 -latency 1s"}, // PostgreSQL streams only above 64 MB
 }
 

@@ -23,8 +23,8 @@ func TestFlagsSelectScenarios(t *testing.T) {
 		"-application -only single": "single application insert receive require-event",
 		"-far -only backlog":        "far",
 		"-workers":                  "workers",
-		"-page":                     "single effect handover insert require-event far busy",
-		"-page -quick":              "single effect handover insert require-event far busy",
+		"-page":                     "single effect handover trips application insert receive require-event far far far cleanup busy",
+		"-page -quick":              "single effect handover trips application insert receive require-event far far far cleanup busy",
 	} {
 		opt, err := parse(strings.Fields(flags+" -binary /bin/sh"), io.Discard)
 		must.OK(t, err)
