@@ -33,6 +33,7 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	if err := conn.QueryRow(ctx, requirementsSQL).Scan(&version, &name, &level, &standby); err != nil {
 		return 0, describe("query the server", err)
 	}
+	conn.PgConn().CustomData()[versionKey] = version
 	switch {
 	case version < oldestVersion:
 		return 0, withWay(&Error{

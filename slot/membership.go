@@ -83,10 +83,10 @@ func (e entry) covers() bool { return e.Covers }
 
 // Lacking returns those of the tables that exist and that adding to the publication would publish.
 func (p *Publication) Lacking(ctx context.Context, conn *pgx.Conn, tables []Table) (lacking []Table, err error) {
-	if p.AllTables {
+	if p.AllTables || len(tables) == 0 {
 		return nil, nil
 	}
-	defs, err := findTables(ctx, conn, tables)
+	defs, err := p.findUnnamed(ctx, conn, tables)
 	if err != nil || len(defs) == 0 {
 		return nil, err
 	}
@@ -104,6 +104,23 @@ func (p *Publication) Lacking(ctx context.Context, conn *pgx.Conn, tables []Tabl
 		}
 	}
 	return lacking, nil
+}
+
+const namedSQL = `select prrelid from pg_publication_rel where prpubid = $1::bigint::oid`
+
+// findUnnamed is findTables without the tables that have an entry of their own, which are usually all.
+func (p *Publication) findUnnamed(ctx context.Context, conn *pgx.Conn, tables []Table) ([]*Definition, error) {
+	var b pg.Batch
+	var found foundTables
+	found.addQuery(&b, tables)
+	var oid uint32
+	named := make(map[uint32]bool)
+	b.Add(namedSQL, []any{int64(p.OID)}, []any{&oid}, func() error { named[oid] = true; return nil })
+	if err := b.Run(ctx, conn); err != nil {
+		return nil, describe("look up publication "+quote(p.Name), err)
+	}
+	defs, err := found.definitions(func(t Table) bool { return pg.IsSelected(conn, t.Schema, t.Name) })
+	return slices.DeleteFunc(defs, func(def *Definition) bool { return named[def.OID] }), err
 }
 
 // checkMembership records through which entry each table is published: its own, an ancestor's or a schema's. It refuses

@@ -156,7 +156,7 @@ func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables [
 
 const versionSQL = `select current_setting('server_version_num')::int`
 
-// versionKey names the server_version_num that Inspect leaves on its connection.
+// versionKey names the server_version_num that Inspect and CheckServer leave on their connection.
 const versionKey = "walpost.version"
 
 func serverVersion(ctx context.Context, conn *pgx.Conn) (int, error) {

@@ -27,6 +27,9 @@ func (b *Batch) Add(sql string, args, dest []any, each func() error) {
 	})
 }
 
+// AddStatement appends a statement whose result is ignored.
+func (b *Batch) AddStatement(sql string) { b.AddRows(sql, nil, func(pgx.Rows) error { return nil }) }
+
 // AddRows appends a query whose rows are passed to read.
 func (b *Batch) AddRows(sql string, args []any, read func(pgx.Rows) error) {
 	b.sql, b.args, b.read = append(b.sql, sql), append(b.args, args), append(b.read, read)

@@ -250,7 +250,7 @@ func (w *wiring) buildServices() {
 		},
 	})
 	w.snapshots = &snapshot.Reader{
-		Config: cfg, Translator: w.translator, Outbox: w.outbox, Hosts: w.hosts, Store: w.store, Application: w.name,
+		Config: cfg, Translator: w.translator, Outbox: w.outbox, Hosts: w.hosts, Spare: &w.spare, Store: w.store, Application: w.name,
 		ReadOnly: w.confirmsNothing(), Failed: w.servers.Failed, Log: log,
 	}
 	w.startup = &startup.Checks{

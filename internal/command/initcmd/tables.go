@@ -38,7 +38,11 @@ func addSelected(ctx context.Context, s *command.Session, opt *setup.Desired) er
 			return true
 		})
 	}
-	lacking, err := tables.Addable(ctx, s.Conn, opt.Publication, opt.Tables[len(s.Outbox.Named):])
+	p, err := slot.FindPublication(ctx, s.Conn, opt.Publication)
+	if p == nil {
+		return err
+	}
+	lacking, err := tables.Addable(ctx, s.Conn, p, opt.Tables[len(s.Outbox.Named):])
 	if len(lacking) > 0 {
 		opt.Change = &setup.PublicationChange{Statement: tables.AddStatement(opt.Publication, lacking), Note: "added " + tables.Quoted(lacking)}
 	}

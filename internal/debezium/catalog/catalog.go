@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // ErrNotFound is in the error about a table that is not there.
@@ -38,12 +40,7 @@ const (
 // table's order. A table of the past gives an error with ErrNotFound. Read does not lock
 // the table, and so leaves out the expressions of generated columns.
 func Read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, error) {
-	var columns []column.Info
-	err := aside(ctx, conn, func() error {
-		var err error
-		columns, err = read(ctx, conn, relOID)
-		return err
-	})
+	_, columns, err := readTable(ctx, conn, byOID, relOID)
 	if err == nil && len(columns) == 0 {
 		err = ErrNotFound
 	}
@@ -59,25 +56,13 @@ func Read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, er
 
 // ReadExpression returns the expression of a generated column, or "" if it was dropped. It waits for a locked table.
 func ReadExpression(ctx context.Context, conn *pgx.Conn, oid uint32) (expression string, err error) {
-	err = aside(ctx, conn, func() error { return conn.QueryRow(ctx, expressionQuery, oid).Scan(&expression) })
+	err = aside(ctx, conn, func(b *pg.Batch) { b.Add(expressionQuery, []any{oid}, []any{&expression}, nil) })
 	return expression, err
 }
 
 // ByName returns the OID and the columns of a table.
 func ByName(ctx context.Context, conn *pgx.Conn, schema, table string) (uint32, []column.Info, error) {
-	var oid uint32
-	var columns []column.Info
-	err := aside(ctx, conn, func() error {
-		err := conn.QueryRow(ctx, oidQuery, schema, table).Scan(&oid)
-		if errors.Is(err, pgx.ErrNoRows) {
-			return ErrNotFound
-		}
-		if err != nil {
-			return err
-		}
-		columns, err = read(ctx, conn, oid)
-		return err
-	})
+	oid, columns, err := readTable(ctx, conn, byName, schema, table)
 	if err != nil {
 		e := &Error{Table: pgx.Identifier{schema, table}.Sanitize(), Err: err}
 		if errors.Is(err, ErrNotFound) {
@@ -89,77 +74,84 @@ func ByName(ctx context.Context, conn *pgx.Conn, schema, table string) (uint32, 
 }
 
 // settings decide how defaults are printed.
-const settings = `set local timezone = 'UTC'; set local datestyle = 'ISO, MDY'; set local intervalstyle = 'postgres'; ` +
-	`set local extra_float_digits = 1; set local bytea_output = 'hex'`
+const settings = `select set_config('timezone', 'UTC', true), set_config('datestyle', 'ISO, MDY', true), set_config('intervalstyle', 'postgres', true),
+       set_config('extra_float_digits', '1', true), set_config('bytea_output', 'hex', true)`
 
-// aside runs f with our settings and one state of the catalog; in the caller's
-// transaction, if there is one, from which they are removed again.
-func aside(ctx context.Context, conn *pgx.Conn, f func() error) error {
-	begin, end := "begin isolation level repeatable read, read only", "rollback"
+// aside runs queries in one round trip, with our settings and one state of the catalog. In the caller's transaction, if
+// there is one, the settings are removed again.
+func aside(ctx context.Context, conn *pgx.Conn, addQueries func(*pg.Batch)) error {
+	begin := "begin isolation level repeatable read, read only"
+	end := []string{"rollback"}
 	if conn.PgConn().TxStatus() != 'I' {
-		begin, end = "savepoint walpost_catalog", "rollback to savepoint walpost_catalog; release savepoint walpost_catalog"
+		begin = "savepoint walpost_catalog"
+		end = []string{"rollback to savepoint walpost_catalog", "release savepoint walpost_catalog"}
 	}
-	if _, err := conn.Exec(ctx, begin+"; "+settings); err != nil {
-		// The first statement may have worked. The connection is of no use to
-		// the caller if this fails as well.
-		_, _ = conn.Exec(ctx, end)
-		return err
+	var b pg.Batch
+	b.AddStatement(begin)
+	b.AddStatement(settings)
+	addQueries(&b)
+	for _, sql := range end {
+		b.AddStatement(sql)
 	}
-	err := f()
-	_, endErr := conn.Exec(ctx, end)
-	return errors.Join(err, endErr)
+	err := b.Run(ctx, conn)
+	if err != nil && conn.PgConn().TxStatus() == 'E' { // the server has skipped the rest
+		_, endErr := conn.Exec(ctx, strings.Join(end, "; "))
+		return errors.Join(err, endErr)
+	}
+	return err
 }
 
-// read does the work; no columns means no table.
-func read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, error) {
-	rows, err := conn.Query(ctx, columnQuery, relOID)
-	if err != nil {
-		return nil, err
-	}
-	columns, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (column.Info, error) {
-		var c column.Info
-		var generated string
-		err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.Default, &c.ExpressionOID, &generated, &c.Comment)
-		c.Key = c.KeyPlace > 0
-		c.HasDefault = c.Default != ""
-		if generated != "" {
-			c.Generated = generated[0]
-		}
-		return c, err
+// readTable returns the OID and the columns of the table that an expression yields: byOID or byName, with their arguments.
+func readTable(ctx context.Context, conn *pgx.Conn, table string, args ...any) (oid uint32, columns []column.Info, err error) {
+	var types map[uint32]*column.TypeInfo
+	err = aside(ctx, conn, func(b *pg.Batch) {
+		b.Add(fmt.Sprintf(oidQuery, table), args, []any{&oid}, nil)
+		b.AddRows(fmt.Sprintf(columnQuery, table), args, func(rows pgx.Rows) (err error) {
+			columns, err = pgx.CollectRows(rows, scanColumn)
+			return err
+		})
+		b.AddRows(fmt.Sprintf(typeQuery, table), args, func(rows pgx.Rows) (err error) {
+			types, err = scanTypes(rows)
+			return err
+		})
 	})
 	if err != nil {
-		return nil, fmt.Errorf("columns: %w", err)
+		return 0, nil, err
 	}
-	wanted := make([]uint32, 0, len(columns))
-	for i := range columns {
-		wanted = append(wanted, columns[i].TypeOID)
-	}
-	types, err := readTypes(ctx, conn, wanted)
-	if err != nil {
-		return nil, fmt.Errorf("types: %w", err)
+	if oid == 0 {
+		return 0, nil, ErrNotFound
 	}
 	for i := range columns {
 		t, ok := types[columns[i].TypeOID]
 		if !ok {
-			return nil, fmt.Errorf("type %d of column %q is not in pg_type", columns[i].TypeOID, columns[i].Name)
+			return 0, nil, fmt.Errorf("type %d of column %q is not in pg_type", columns[i].TypeOID, columns[i].Name)
 		}
 		columns[i].Type = *t
 	}
-	return columns, nil
+	return oid, columns, nil
 }
 
-// readTypes returns the types with all that they are made of.
-func readTypes(ctx context.Context, conn *pgx.Conn, wanted []uint32) (map[uint32]*column.TypeInfo, error) {
-	rows, err := conn.Query(ctx, typeQuery, wanted)
-	if err != nil {
-		return nil, err
+// scanColumn reads a row of columnQuery.
+func scanColumn(row pgx.CollectableRow) (column.Info, error) {
+	var c column.Info
+	var generated string
+	err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.Default, &c.ExpressionOID, &generated, &c.Comment)
+	c.Key = c.KeyPlace > 0
+	c.HasDefault = c.Default != ""
+	if generated != "" {
+		c.Generated = generated[0]
 	}
+	return c, err
+}
+
+// scanTypes reads the rows of typeQuery, and links each type to those that it is made of.
+func scanTypes(rows pgx.Rows) (map[uint32]*column.TypeInfo, error) {
 	types := map[uint32]*column.TypeInfo{}
 	below := map[uint32]uint32{}
 	var oid, base uint32
 	var kind string
 	var t column.TypeInfo
-	_, err = pgx.ForEachRow(rows, []any{&oid, &t.Schema, &t.Name, &kind, &t.TypMod, &base, &t.Labels}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&oid, &t.Schema, &t.Name, &kind, &t.TypMod, &base, &t.Labels}, func() error {
 		n := t
 		n.OID, n.Kind = oid, kind[0]
 		types[oid], below[oid] = &n, base

@@ -43,7 +43,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
 		return nil, err // as it is; whether it will do is for the slot to say
 	}
-	lacking, err := tables.Addable(ctx, conn, name, captured)
+	lacking, err := tables.Addable(ctx, conn, p, captured)
 	if len(lacking) == 0 {
 		return nil, err
 	}

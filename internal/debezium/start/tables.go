@@ -189,9 +189,11 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		return found, err
 	}
 	found.extend = extend
-	excepted, err := slot.Excepted(ctx, conn, spec.PublicationName)
-	if err != nil {
-		return found, err
+	var excepted []slot.Unpublished // matters only for a table that is no outbox
+	if slices.ContainsFunc(all, func(c candidate) bool { return missing(c, spec) != "" }) {
+		if excepted, err = slot.Excepted(ctx, conn, spec.PublicationName); err != nil {
+			return found, err
+		}
 	}
 	var others, misses []string
 	var unfit []candidate

@@ -48,12 +48,8 @@ func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes 
 	return refused, err
 }
 
-// Addable returns those of the tables that an existing publication lacks, or an error if one of them must not be added.
-func Addable(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) ([]slot.Table, error) {
-	p, err := slot.FindPublication(ctx, conn, publication)
-	if p == nil {
-		return nil, err
-	}
+// Addable returns those of the tables that a publication lacks, or an error if one of them must not be added.
+func Addable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []slot.Table) ([]slot.Table, error) {
 	lacking, err := p.Lacking(ctx, conn, tables)
 	for _, t := range lacking {
 		if err := checkWritable(ctx, conn, p, t); err != nil {

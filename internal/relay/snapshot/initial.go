@@ -52,17 +52,23 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	}
 	at := r.Hosts.Config()
 	defer func() { r.Failed(at, err) }()
-	conn, err := pg.Connect(ctx, at, r.Application)
+	conn, err := r.Spare.Connect(ctx, at, r.Application)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	var what plan
+	defer func() {
+		if err == nil && what == planNothing { // the session follows at once
+			r.Spare.Keep(conn, at)
+		} else {
+			_ = conn.Close(context.WithoutCancel(ctx))
+		}
+	}()
 	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
 		return nil, err
 	}
-	what, err := r.decide(ctx, conn, info)
-	if err != nil {
+	if what, err = r.decide(ctx, conn, info); err != nil {
 		return nil, err
 	}
 	if what == planNothing || what == planSlot {

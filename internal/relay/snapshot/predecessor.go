@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -38,10 +39,11 @@ func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) e
 	if r.Outbox.Predecessor == nil || !info.Exists {
 		return nil
 	}
-	if _, err := conn.Exec(ctx, "set statement_timeout = 0"); err != nil {
-		return pg.Describe(err)
-	}
-	first, err := slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication)
+	var first time.Time
+	err := pg.WithTimeout(ctx, conn, 0, func() (err error) {
+		first, err = slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type Reader struct {
 	Outbox      *tables.Outbox
 	Translator  route.Translator // the stream's, which is idle while a snapshot is read
 	Hosts       *pg.Hosts
+	Spare       *pg.Spare // of the start's steps
 	Store       *checkpoint.Store
 	Application string // application_name
 	ReadOnly    bool   // the relay confirms nothing
@@ -33,8 +34,8 @@ type Reader struct {
 	// Named are the topics of the rows that the initial snapshot reads, or nil if they are unknown. Initial sets it.
 	Named map[string]bool
 
-	delivered *sink.Since // see Predecessor
-	spare     pg.Spare
+	delivered *sink.Since     // see Predecessor
+	spare     pg.Spare        // of GrowingColumn
 	olderHint *problem.Remedy // how to decide on the rows from before the slot or cursor; empty: no decision is due
 	olderTold sync.Once
 }
