@@ -74,6 +74,19 @@ func TestPinnedRelease(t *testing.T) {
 		p.want([]byte(nil))(p.store.PayloadSum(p.ctx, -1))
 	})
 
+	p.bothSources("empty", func(p *pinned) {
+		isEmpty := func() bool { return resultOf(p.store.InQuarantine(p.ctx, 0))(p).Empty }
+		p.equal(true, isEmpty())
+		unnamed := refusedEvent(1, "a") // neither Groups nor Open lists it
+		unnamed.Topic, unnamed.EventID = "", ""
+		p.keep(unnamed)
+		p.equal(false, isEmpty())
+		p.exec("update walpost.quarantine set state = 'discarded' where slot = $1")
+		p.equal(true, isEmpty())
+		p.editCheckpoint("releasing = '{1}'")
+		p.equal(false, isEmpty())
+	})
+
 	p.bothSources("keys", func(p *pinned) {
 		p.keepNumbered(refusedEvent(1, "a"), refusedEvent(2, "c"), refusedEvent(3, "b"), behindEvent(4, "a"), inTopic("other", refusedEvent(5, "a")))
 		p.wantPair([]checkpoint.Quarantined{p.event(1), p.event(3)}, false)(p.store.Release(p.ctx, []checkpoint.Group{{Topic: "orders", Key: []byte("a")}, {Topic: "orders", Key: []byte("b")}}, 2))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -150,6 +151,48 @@ func TestOpenWhileRowsArePublished(t *testing.T) {
 			t.Fatal(twoLines(err))
 		}
 		s.Abort()
+	})
+}
+
+// TestOpenKeepsHistoryOfLastMark deletes a table's first row, after which only the mark can know that it was published.
+func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := database(t, srv, "app")
+		exec(t, conn, "create publication pub with (publish = 'insert')",
+			"begin; create table events (id int); alter publication pub add table events; commit", "insert into events values (1), (2)",
+			"select pg_create_logical_replication_slot('orders', 'pgoutput')")
+		open := func(mark string, refusal error) (*Published, error) {
+			opt := streamOptions(t, srv.DSN("app"))
+			opt.LastMark = func(context.Context, *pgx.Conn) (string, error) { return mark, refusal }
+			s, err := Open(t.Context(), opt)
+			for errors.Is(err, ErrInUse) { // the walsender of the call before
+				s, err = Open(t.Context(), opt)
+			}
+			if err != nil {
+				return nil, err
+			}
+			s.Abort()
+			return s.Published(), nil
+		}
+		wantAlways := func(name, mark string, want bool) *Published {
+			t.Helper()
+			published, err := open(mark, nil)
+			must.OK(t, err)
+			if got := published.Tables[0].Always; got != want {
+				t.Errorf("%s: Always is %t, want %t", name, got, want)
+			}
+			return published
+		}
+		mark := wantAlways("with its first row", "", true).Mark()
+		exec(t, conn, "delete from events where id = 1")
+		wantAlways("without a mark", "", false)
+		wantAlways("with the mark", mark, true)
+		exec(t, conn, "drop table events", "begin; create table events (id int); insert into events values (1); alter publication pub add table events; commit")
+		wantAlways("another table with an unpublished row", mark, false)
+		if _, err := open(mark, ErrUnfit); !errors.Is(err, ErrUnfit) {
+			t.Errorf("got %v, want the error of LastMark", err)
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -166,5 +167,26 @@ func TestAside(t *testing.T) {
 	}
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Errorf("the transaction did not survive: %v", err)
+	}
+}
+
+func TestFailedReadLeavesConnectionAsItWas(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, `create table t (a int, twice int generated always as (2 * a) stored)`)
+	conn := testkit.Connect(t, dsn)
+	_, infos, err := catalog.ByName(t.Context(), conn, "public", "t")
+	must.OK(t, err)
+	testkit.ExecOn(t, testkit.Connect(t, dsn), "begin; lock table t")
+	testkit.ExecOn(t, conn, "set lock_timeout = '1ms'")
+	for _, before := range []string{"select", "begin"} {
+		testkit.ExecOn(t, conn, before)
+		status := conn.PgConn().TxStatus()
+		if _, err := catalog.ReadExpression(t.Context(), conn, infos[1].ExpressionOID); !pg.IsLocked(err) {
+			t.Errorf("after %s: got %v, want a lock timeout", before, err)
+		}
+		if got := conn.PgConn().TxStatus(); got != status {
+			t.Errorf("after %s: the transaction's status is %c, want %c", before, got, status)
+		}
 	}
 }

@@ -40,7 +40,7 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 		}
 		return nil, errors.New("permission denied")
 	}}
-	r := &Reader{Config: cfg, Log: zap.NewNop(), Outbox: own, Failed: func(*pgx.ConnConfig, error) {}, Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Outbox: own, Failed: func(*pgx.ConnConfig, error) {}, Spare: new(pg.Spare), Hosts: pg.NewHosts(at, name, "walpost/test"), Application: "walpost/test"}
 	r.Store = checkpoint.NewStore(at, name, "walpost/test")
 	defer r.Store.Close(t.Context())
 	if _, err := r.Initial(t.Context()); !errors.Is(err, io.ErrUnexpectedEOF) {
