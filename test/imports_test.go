@@ -156,7 +156,7 @@ var mayImport = map[string][]string{
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
 		"internal/kafka/codec", "internal/record/route", "internal/record/tables", "sink", "slot",
 	},
-	"internal/debezium/catalog": {"internal/debezium/column"},
+	"internal/debezium/catalog": {"internal/debezium/column", "internal/pg"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
 	"internal/debezium/connectorconfig": {
 		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/registry", "internal/debezium/router",

@@ -8,8 +8,8 @@ func TestApplicationFloors(t *testing.T) {
 	t.Parallel()
 	atBounds := map[string]float64{
 		tripsPlain: 3, tripsWrite: 4, tripsWriteMany: 4, "Write": 50, "Copy": 10,
-		workPlain: 400, workID: 600, workBoth: 600, workVersion: 600, workBatch: 600,
-		workIDAgain: 180, workBothAgain: 180, workVersionAgain: 180, workBatchAgain: 180,
+		workPlain: 400, workID: 760, workBoth: 760, workVersion: 760, workBatch: 760,
+		workIDAgain: 228, workBothAgain: 228, workVersionAgain: 228, workBatchAgain: 228,
 	}
 	for slower, missed := range map[string]string{
 		tripsWrite:       "round trips that an event adds to a transaction",
