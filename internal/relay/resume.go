@@ -88,7 +88,7 @@ func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 	if claim := t.checkpointer.lastClaim.Load(); claim != nil {
 		p.Claim = *claim
 	}
-	if t.started.Load() || t.inherited.resume != nil && !t.attached {
+	if t.started.Load() || t.inherited.resume != nil && t.attachedAt.Load() == nil {
 		h := t.status.history()
 		p.SystemID, p.Timeline = h.SystemID, h.Timeline
 	}

@@ -78,7 +78,6 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 // attach connects a new stream to the term and the other parts.
 func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	h, answer := stream.History(), session.answer
-	t.attached = true
 	t.attachedAt.Store(new(r.now()))
 	r.publication.compareCatalog(stream.Published(), session)
 	limit := h.LSN

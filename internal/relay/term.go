@@ -46,7 +46,6 @@ type term struct {
 
 	// The supervisor uses the rest, and the pump while the supervisor waits for it.
 	attempted bool          // start was called
-	attached  bool          // a stream was opened
 	yielded   bool          // another instance has had the slot
 	skipTo    pglogrepl.LSN // where the next session begins, in a gap or at its end; zero: see continuity.Prior.Decide
 	gapEnd    pglogrepl.LSN // see continuity.Prior
