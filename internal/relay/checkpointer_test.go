@@ -704,9 +704,7 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 					if reason == checkpoint.KafkaLost {
 						l.lost = map[sink.Partition]int64{{Topic: "t"}: 0}
 					} else {
-						b.kafka.mu.Lock()
-						b.kafka.status.Cluster = "l"
-						b.kafka.mu.Unlock()
+						b.kafka.updateStatus(func(status *sink.Status) { status.Cluster = "l" })
 					}
 					l.mu.Unlock()
 					end(b)

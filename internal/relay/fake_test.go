@@ -340,6 +340,13 @@ func (k *kafka) Status() sink.Status {
 	return s
 }
 
+// updateStatus changes the sink's status while the relay's goroutines may be reading it.
+func (k *kafka) updateStatus(change func(*sink.Status)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change(&k.status)
+}
+
 // ack lets record i go.
 func (k *kafka) ack(i int) {
 	k.mu.Lock()

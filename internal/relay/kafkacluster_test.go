@@ -3,6 +3,8 @@ package relay
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/walpost/walpost/sink"
 )
 
 // TestKafkaGetsItsIDLate: a cluster that had no id when the session began is compared with the one before as soon as it
@@ -21,9 +23,7 @@ func TestKafkaGetsItsIDLate(t *testing.T) {
 			b.start()
 			_, end := b.commit(row{"1", "a", "x"})
 			b.awaitConfirmed(end)
-			b.kafka.mu.Lock()
-			b.kafka.status.Cluster = c.later
-			b.kafka.mu.Unlock()
+			b.kafka.updateStatus(func(status *sink.Status) { status.Cluster = c.later })
 			if got := b.relay.checkpointer.clusterChanged(); got != c.changed {
 				t.Errorf("before %q, later %q: changed is %t", c.before, c.later, got)
 			}

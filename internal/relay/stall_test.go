@@ -76,7 +76,7 @@ func TestStall(t *testing.T) {
 					if s.Ready || s.StandbyReady || s.State != health.Holding || s.Reason != test.want || s.Hint == nil {
 						t.Errorf("after %s more: ready %t, %s, reason %q, hint %q", wait, s.Ready, s.State, s.Reason, s.Hint)
 					}
-					b.kafka.status.Beat = time.Now()
+					b.kafka.updateStatus(func(status *sink.Status) { status.Beat = time.Now() })
 					if err := b.relay.Live(); err != nil {
 						t.Errorf("after %s more: %v", wait, err)
 					}
