@@ -320,11 +320,8 @@ func TestSnapshotShowsTheSinksPoison(t *testing.T) {
 		b.awaitRecords(1)
 		record := b.kafka.records[0]
 		record.Headers = []sink.Header{{Name: "id", Value: []byte("1")}}
-		b.kafka.mu.Lock()
-		b.kafka.status = sink.Status{HoldCount: 1, Holds: []sink.Hold{{
-			Topic: "t", Partition: 3, Class: sink.Poison, Reason: "MESSAGE_TOO_LARGE", Since: time.Now(), Poison: &record,
-		}}}
-		b.kafka.mu.Unlock()
+		hold := sink.Hold{Topic: "t", Partition: 3, Class: sink.Poison, Reason: "MESSAGE_TOO_LARGE", Since: time.Now(), Poison: &record}
+		b.kafka.updateStatus(func(status *sink.Status) { *status = sink.Status{HoldCount: 1, Holds: []sink.Hold{hold}} })
 		s := b.relay.Snapshot()
 		if s.State != health.Holding || s.Reason != health.Poison || s.Ready || s.Poison == nil {
 			t.Fatalf("state %s, reason %q, ready %v, poison %v", s.State, s.Reason, s.Ready, s.Poison)
