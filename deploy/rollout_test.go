@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	releasedCommit = "443e8586"
+	releasedCommit = "f5bddfb1"
 	orderTopic     = "outbox.event.order"
 )
 

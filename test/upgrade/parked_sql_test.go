@@ -26,7 +26,7 @@ func TestStoredParkedEventsInSQL(t *testing.T) {
 func TestOldConsumersOnNewTables(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for _, commit := range []string{"2f246b02", "9ad92851", "e6d78eb4", "443e8586"} {
+	for _, commit := range []string{"2f246b02", "9ad92851", "e6d78eb4", "443e8586", "f5bddfb1"} {
 		t.Run(commit, func(t *testing.T) {
 			dsn := testkit.Postgres(t, 0).NewDB(t)
 			conn := testkit.Connect(t, dsn)

@@ -19,7 +19,7 @@ import (
 )
 
 // replayedBy are the releases whose unfinished replays must resume. Their dumps are testdata/COMMIT.replay-ORDER.json.
-var replayedBy = []release{{commit: "370c253e", noDump: true}, {commit: "2f246b02"}, {commit: "9ad92851", noDump: true}, {commit: "e6d78eb4", noDump: true}, lastRelease}
+var replayedBy = []release{{commit: "370c253e", noDump: true}, {commit: "2f246b02"}, {commit: "9ad92851", noDump: true}, {commit: "e6d78eb4", noDump: true}, {commit: "443e8586", noDump: true}, lastRelease}
 
 // replayOrder is one way in which a replay sorts rows. A stored place includes a digest of the order.
 type replayOrder struct {

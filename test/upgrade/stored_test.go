@@ -17,7 +17,7 @@ import (
 
 // storedBy are the releases that have filled every table with testdata/store. For each, testdata has the
 // dump COMMIT.store.sql, and in COMMIT.store.txt what that release reads from it.
-var storedBy = []release{{commit: "2f246b02"}, {commit: "9ad92851"}, {commit: "e6d78eb4"}, lastRelease}
+var storedBy = []release{{commit: "2f246b02"}, {commit: "9ad92851"}, {commit: "e6d78eb4"}, {commit: "443e8586"}, lastRelease}
 
 // TestStoredStateReadsTheSame checks that this version reads every field that an earlier one read, with the same value.
 func TestStoredStateReadsTheSame(t *testing.T) {

@@ -45,10 +45,11 @@ var releases = []release{
 	{commit: "2f246b02", grants: true},
 	{commit: "9ad92851", grants: true},
 	{commit: "e6d78eb4", grants: true},
+	{commit: "443e8586", grants: true},
 	lastRelease,
 }
 
-var lastRelease = release{commit: "443e8586", grants: true}
+var lastRelease = release{commit: "f5bddfb1", grants: true}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
