@@ -31,10 +31,11 @@ func TestPinnedRelease(t *testing.T) {
 			e[n] = p.event(n)
 		}
 		decisions := checkpoint.InQuarantine{
-			Decided:   map[[16]byte]int64{e[5].Digest: 0, e[6].Digest: e[6].ID, e[8].Digest: 0},
-			FromTable: map[[16]byte]bool{e[5].Digest: true},
-			Discarded: map[checkpoint.EventName]int64{{Table: "public.outbox", ID: "e5"}: e[5].ID},
-			Named:     map[checkpoint.KeyName]int64{checkpoint.NameOf("public.outbox", []byte("e6")): e[6].ID, checkpoint.NameOf("public.outbox", []byte("e8")): e[8].ID},
+			Decided:        map[[16]byte]int64{e[5].Digest: 0, e[6].Digest: e[6].ID, e[8].Digest: 0},
+			FromTable:      map[[16]byte]bool{e[5].Digest: true},
+			NamedFromTable: map[checkpoint.KeyName]bool{checkpoint.NameOf(e[5].Table, []byte(e[5].EventID)): true},
+			Discarded:      map[checkpoint.EventName]int64{{Table: "public.outbox", ID: "e5"}: e[5].ID},
+			Named:          map[checkpoint.KeyName]int64{checkpoint.NameOf("public.outbox", []byte("e6")): e[6].ID, checkpoint.NameOf("public.outbox", []byte("e8")): e[8].ID},
 		}
 		p.want(&decisions)(checkpoint.DecisionReader{Conn: p.db, Slot: p.slot}.Read(p.ctx))
 

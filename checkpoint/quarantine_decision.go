@@ -15,7 +15,7 @@ type DecisionReader struct {
 	Slot string
 }
 
-// Read returns the fields Decided, FromTable, Discarded and Named.
+// Read returns the fields Decided, FromTable, NamedFromTable, Discarded and Named.
 func (r DecisionReader) Read(ctx context.Context) (*InQuarantine, error) {
 	q := &InQuarantine{}
 	var b pg.Batch
@@ -35,12 +35,14 @@ func (q *InQuarantine) queueDecisions(b *pg.Batch, slot string) {
 		SourceTable, EventID string
 	}
 	q.Decided, q.FromTable, q.Named, q.Discarded = map[[16]byte]int64{}, map[[16]byte]bool{}, map[KeyName]int64{}, map[EventName]int64{}
+	q.NamedFromTable = map[KeyName]bool{}
 	queue(b, bind("listDecisions", args{"slot": slot}), func(r *decisionRow) error {
 		if q.Decided[r.Digest] = 0; r.Replaced {
 			q.Decided[r.Digest] = r.ID
 		}
 		if r.FromTable {
 			q.FromTable[r.Digest] = true
+			q.NamedFromTable[NameOf(r.SourceTable, []byte(r.EventID))] = true
 		}
 		if r.Altered {
 			q.Named[NameOf(r.SourceTable, []byte(r.EventID))] = r.ID
@@ -75,6 +77,18 @@ func (r DecisionReader) PayloadSum(ctx context.Context, id int64) (sum []byte, e
 func (s *Store) PayloadSum(ctx context.Context, id int64) (sum []byte, err error) {
 	return fetch(ctx, s, "read the events discarded from quarantine", func(ctx context.Context, conn *pgx.Conn) ([]byte, error) {
 		return DecisionReader{conn, s.slot}.PayloadSum(ctx, id)
+	})
+}
+
+// Payload returns an event's payload, or nil if at most its SHA-256 is kept.
+func (r DecisionReader) Payload(ctx context.Context, id int64) ([]byte, error) {
+	return one[[]byte](ctx, r.Conn, bind("readPayload", args{"slot": r.Slot, "id": id}).plainErrors())
+}
+
+// Payload is DecisionReader.Payload for the Store's slot.
+func (s *Store) Payload(ctx context.Context, id int64) ([]byte, error) {
+	return fetch(ctx, s, "read the events discarded from quarantine", func(ctx context.Context, conn *pgx.Conn) ([]byte, error) {
+		return DecisionReader{conn, s.slot}.Payload(ctx, id)
 	})
 }
 

@@ -29,6 +29,8 @@ type InQuarantine struct {
 	Decided map[[16]byte]int64
 	// FromTable are the digests in Decided of events without a position, which the stream may still bring.
 	FromTable map[[16]byte]bool
+	// NamedFromTable has the same events by NameOf their table and event id, for records whose digests can change.
+	NamedFromTable map[KeyName]bool
 	// Discarded has the IDs, for PayloadSum, of the discarded events that were records. The configuration may have
 	// changed their topics, keys or headers since.
 	Discarded map[EventName]int64

@@ -126,6 +126,9 @@ func testTraceHeadersOfAnotherTool(t *testing.T) {
 		if span != "" {
 			r.Headers = append(r.Headers, Header{Name: "traceparent", Value: []byte(span)}, Header{Name: "tracestate", Value: []byte(span)})
 		}
+		if span == "theirs" {
+			r.Headers = append(r.Headers, Header{Name: "baggage", Value: []byte("tenant=shop")})
+		}
 		return r
 	}
 	if Digest(traced("1", "a")) == Digest(traced("1", "")) {

@@ -37,8 +37,8 @@ type Recovery struct {
 	// Inherited are partitions in which another tool may have written what comes
 	// again. There the content decides alone.
 	Inherited map[Partition]bool
-	// IgnoreTraces matches another tool's records without the headers traceparent and tracestate, which it may
-	// have omitted or filled with a span of its own.
+	// IgnoreTraces matches another tool's records without the headers traceparent, tracestate and baggage, which it
+	// may have omitted or filled with a span of its own.
 	IgnoreTraces bool
 	// KeySchemaID and ValueSchemaID say where records have a schema registry's id, which can differ between two sends.
 	// An event whose id is a UUID and that has no exact copy also matches a copy that differs only in these ids.

@@ -181,5 +181,5 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 func (k *Kafka) HasDigest(digest [16]byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.replay.matcher.Index().Has(digest)
+	return k.replay.matcher.Index().HasInAnyForm(digest)
 }

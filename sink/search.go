@@ -6,6 +6,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -13,10 +14,10 @@ import (
 type Search struct{ search *dedup.Search }
 
 // NewSearch makes a Search for at most limit records.
-func NewSearch(limit int) *Search { return &Search{dedup.NewSearch(limit)} }
+func NewSearch(limit int) *Search { return &Search{dedup.NewSearch(limit, codec.SchemaIDs{})} }
 
 // Add is for a record that is to be looked for. It is false when there are too many.
-func (s *Search) Add(r *Record) bool { return s.search.Add(r.content()) }
+func (s *Search) Add(r *Record) bool { return s.search.Add(r.content(), false) }
 
 // Len is the number of records that are looked for.
 func (s *Search) Len() int { return s.search.Len() }

@@ -17,6 +17,8 @@ type Unmatched struct {
 	Key     []byte
 	Headers []Header
 	Digest  [16]byte // what Digest gives for such a record
+	// Stable is Digest without the schema ids that Recovery names.
+	Stable [16]byte
 }
 
 // Unmatched gives the events that were found in the tails and are not matched by what was
@@ -63,7 +65,7 @@ func (k *Kafka) EachInTail(ctx context.Context, wanted func(topic string) bool, 
 }
 
 func exportOwnEvent(e *dedup.OwnEvent) Unmatched {
-	return Unmatched{Partition: e.At, Offset: e.Offset, Time: e.Time, Key: e.Key, Headers: codec.CastHeaders[Header](e.Headers), Digest: e.Digest}
+	return Unmatched{Partition: e.At, Offset: e.Offset, Time: e.Time, Key: e.Key, Headers: codec.CastHeaders[Header](e.Headers), Digest: e.Digest, Stable: e.Stable}
 }
 
 // Compared ends the comparison: Unmatched will not be called again.

@@ -100,8 +100,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis",
-		"internal/record/event", "internal/record/rows", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/kafka/codec", "internal/observe/admin",
+		"internal/observe/diagnosis", "internal/record/event", "internal/record/route", "internal/record/rows", "sink", "slot",
 	},
 	"internal/command/probecmd": {"internal/command", "internal/config"},
 	"internal/command/quarantinecmd": {
@@ -110,10 +110,10 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose/status",
-		"internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg",
-		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay",
-		"internal/relay/backfill", "internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot",
-		"internal/source/setup", "internal/source/topology", "sink", "slot",
+		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/admin", "internal/observe/diagnosis",
+		"internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows",
+		"internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/guard", "internal/relay/health", "internal/relay/quarantine",
+		"internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
@@ -154,13 +154,13 @@ var mayImport = map[string][]string{
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
-		"internal/kafka/codec", "internal/record/route", "internal/record/tables", "sink", "slot",
+		"internal/record/route", "internal/record/tables", "sink", "slot",
 	},
 	"internal/debezium/catalog": {"internal/debezium/column", "internal/pg"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
 	"internal/debezium/connectorconfig": {
-		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/registry", "internal/debezium/router",
-		"internal/debezium/transform", "sink",
+		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/kafkaconnect", "internal/debezium/registry",
+		"internal/debezium/router", "internal/debezium/transform", "sink",
 	},
 	"internal/debezium/expand":       {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex":    {},
@@ -220,18 +220,20 @@ var mayImport = map[string][]string{
 	"internal/pg/stored":    {},
 	"internal/pg/streaming": {},
 
-	"internal/record/event":     {"decoder", "internal/config/template"},
-	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
-	"internal/record/zone":      {"decoder", "internal/pg", "slot"},
-	"internal/record/route":     {"decoder", "internal/config/template", "internal/kafka/codec", "internal/record/event", "sink"},
+	"internal/record/event":   {"decoder", "internal/config/template"},
+	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "slot"},
+	"internal/record/zone":    {"decoder", "internal/pg", "slot"},
+	"internal/record/route": {
+		"decoder", "internal/config/template", "internal/kafka/codec", "internal/kafka/dedup", "internal/record/event", "sink",
+	},
 	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
 	"internal/record/rows": {
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
 		"internal/record/route", "internal/record/rowchange", "sink", "slot",
 	},
 	"internal/record/tables": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "sink", "slot",
+		"checkpoint", "decoder", "internal/config", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/event",
+		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "sink", "slot",
 	},
 	"internal/record/tablecheck": {
 		"checkpoint", "decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping",
@@ -264,8 +266,8 @@ var mayImport = map[string][]string{
 	"internal/relay/poll/scan":     {"internal/pg", "internal/relay/poll/cursor", "slot"},
 	"internal/relay/poll/window":   {"internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/quarantine": {
-		"checkpoint", "decoder", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rowchange",
-		"internal/relay/continuity", "internal/relay/health", "sink", "slot",
+		"checkpoint", "decoder", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg/stored", "internal/record/event", "internal/record/route",
+		"internal/record/rowchange", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/zone", "slot"},
 	"internal/relay/snapshot": {

@@ -51,6 +51,10 @@ select id, source_table, event_id from walpost.quarantine
 -- readPayloadSum returns the SHA-256 of an event's value, or null.
 select (select coalesce(sha256(value), value_sha256) from walpost.quarantine where slot = @slot and id = @id);
 
+-- name: readPayload
+-- readPayload returns an event's value, or null.
+select (select value from walpost.quarantine where slot = @slot and id = @id);
+
 -- name: listReplacements
 -- listReplacements returns the published replacements whose content is kept.
 select id, source_table as table, event_id, topic, partition, key, value from walpost.quarantine

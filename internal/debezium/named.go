@@ -30,6 +30,7 @@ func (t *Translator) Named(ctx context.Context, tables []*slot.Definition) (map[
 	if _, err := conn.Exec(ctx, "set statement_timeout = 0"); err != nil {
 		return nil, pg.Describe(err)
 	}
+	defer t.BindRegistry(ctx, nil)()
 	topics := make(map[string]bool)
 	for _, def := range tables {
 		table, ok := t.Lookup(def.Schema, def.Name)

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/catalog"
@@ -131,6 +132,15 @@ func (c *connector) NewTranslator() (route.Translator, error) {
 	return newTranslator(c.opt, c.adopted, false)
 }
 
+func (c *connector) NewComparingTranslator() (route.Translator, error) { return c.comparing() }
+
+func (c *connector) comparing() (*Translator, error) {
+	opt := c.opt
+	opt.compares = true
+	opt.Log = zap.NewNop()
+	return newTranslator(opt, c.adopted, false)
+}
+
 func (c *connector) StreamTranslator(lend pg.Lender) (route.Translator, *route.Heartbeat, error) {
 	t, err := c.stream()
 	if err != nil {
@@ -156,10 +166,15 @@ func (c *connector) Delivered() *sink.Since {
 }
 
 func (c *connector) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
-	t, err := c.stream()
+	stream, err := c.stream()
 	if err != nil {
 		return nil, err
 	}
+	t, err := c.comparing() // the made-up rows must not name the stream's envelopes, or register schemas
+	if err != nil {
+		return nil, err
+	}
+	t.lend = stream.lend
 	return t.Named(ctx, defs)
 }
 

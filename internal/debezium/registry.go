@@ -2,13 +2,37 @@ package debezium
 
 import (
 	"context"
+	"slices"
 
+	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
-	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 // SchemaIDs implements route.RegistryUser.
-func (t *Translator) SchemaIDs() codec.SchemaIDs { return t.router.SchemaIDs() }
+func (t *Translator) SchemaIDs() route.SchemaIDs {
+	return route.SchemaIDs{
+		All:         t.router.SchemaIDs(func(kafkaconnect.Registered) bool { return true }),
+		Varying:     t.router.SchemaIDs(t.idVaries),
+		Registering: t.router.SchemaIDs(kafkaconnect.Registered.Registers),
+	}
+}
+
+// idVaries reports whether two sends of one event can differ in a converter's schema id. This is the only place that
+// decides it. Bytes that the application has serialized are the same in every send, including their id.
+func (t *Translator) idVaries(c kafkaconnect.Registered) bool {
+	return c.IDVaries() && (!kafkaconnect.PassesBytes(c) || !t.hasBytesColumn())
+}
+
+// hasBytesColumn reports whether an outbox table has a bytea column, which a transform could make the key or the value.
+func (t *adoptedTables) hasBytesColumn() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.known, func(columns []column.Info) bool { return slices.ContainsFunc(columns, column.IsBytes) })
+}
+
+// LacksSchema implements route.RegistryUser.
+func (t *Translator) LacksSchema() bool { return t.router.LacksSchema() }
 
 // BindRegistry implements route.RegistryUser.
 func (t *Translator) BindRegistry(ctx context.Context, onSlow func(error) func()) (unbind func()) {

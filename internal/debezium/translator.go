@@ -47,6 +47,8 @@ type Options struct {
 	// PublishedOlder is that of tables.Predecessor. Only a relay needs it.
 	PublishedOlder func(context.Context) (published, known bool, why string)
 	Log            *zap.Logger
+
+	compares bool // see connector.NewComparingTranslator
 }
 
 // Translator makes the records that Debezium would make. One goroutine uses it; others may ask
@@ -112,6 +114,9 @@ func newRouter(opt Options, caller *kafkaconnect.Caller) (*router.Router, error)
 	}
 	if opt.Spec.RegistersNothing {
 		converters.Other = registry.NewReadOnly
+	}
+	if opt.compares {
+		converters.Other = registry.NewComparing
 	}
 	var err error
 	for _, c := range []struct {

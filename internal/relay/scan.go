@@ -99,7 +99,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
-	ids := route.SchemaIDs(t.opt.Translator)
+	ids := route.SchemaIDsOf(t.opt.Translator).Varying
 	plan.KeySchemaID = ids.Key
 	plan.ValueSchemaID = ids.Value
 	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {

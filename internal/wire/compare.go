@@ -37,7 +37,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if opt.Translator, err = outbox.NewTranslator(); err != nil {
+	if opt.Translator, err = outbox.NewComparingTranslator(); err != nil {
 		return nil, err
 	}
 	opt.Conn, opt.Timed, opt.Beside = conn, outbox.Timed, outbox.Connector

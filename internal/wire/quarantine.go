@@ -53,7 +53,9 @@ func (w *wiring) remake(ctx context.Context, was *checkpoint.Quarantined) (*sink
 // off: an earlier relay may have had it on.
 func (w *wiring) useOutbox() {
 	cfg := w.opt.Config
-	w.store.UseOutbox(w.outbox.Values(), cfg.Quarantine.ByReference, func(err error) {
+	id := route.SchemaIDsOf(w.translator).Varying.Value
+	rebuildable := id.Prefix == 0 && !id.JSON // a row must yield the same value again
+	w.store.UseOutbox(w.outbox.Values(), cfg.Quarantine.ByReference && rebuildable, func(err error) {
 		w.opt.Log.Warn("cannot read the payloads of quarantined events from the outbox", zap.Error(err),
 			zap.String("hint", "quarantine.by_reference needs SELECT on the outbox table, and an index on the event's id"))
 	})

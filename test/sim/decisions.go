@@ -78,6 +78,11 @@ func (s *store) PayloadSum(ctx context.Context, id int64) ([]byte, error) {
 	})
 }
 
+// Payload is checkpoint.Store's.
+func (s *store) Payload(ctx context.Context, id int64) ([]byte, error) {
+	return query(ctx, s, "read a discarded event", func() []byte { return s.pg.byID(id).Value })
+}
+
 // ReplaceAgain is checkpoint.Store's.
 func (s *store) ReplaceAgain(ctx context.Context, list []checkpoint.ReplacedBefore) ([]int64, error) {
 	sameHeader := func(a, b checkpoint.Header) bool { return a.Name == b.Name && bytes.Equal(a.Value, b.Value) }

@@ -100,7 +100,7 @@ func (b *builder) build(ctx context.Context, row *decoder.Change) (*expected, er
 		commit: uint64(row.Transaction.CommitLSN), committed: row.Transaction.CommitTime,
 	}
 	if c := b.Connector; c != nil && (c.Key.IsApicurio() || c.Value.IsApicurio()) {
-		e.apicurio = new(route.SchemaIDs(b.translator))
+		e.apicurio = new(route.SchemaIDsOf(b.translator).All)
 	}
 	if publish {
 		e.setRecord(&rec, b.payloads)

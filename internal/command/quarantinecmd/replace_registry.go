@@ -29,7 +29,7 @@ func (f *replacing) checkFormat() error {
 	if err != nil {
 		return err
 	}
-	ids := route.SchemaIDs(translator)
+	ids := route.SchemaIDsOf(translator).All
 	if f.key != nil && !isSerialized([]byte(*f.key), ids.Key) {
 		return errNotSerialized
 	}

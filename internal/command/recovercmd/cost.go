@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -119,11 +120,16 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		return nil, why
 	}
 	topics, seed := make(map[string]bool), maphash.MakeSeed()
+	hasher, ids := dedup.NewHasher(), route.SchemaIDsOf(e.Translator)
 	if err := e.eachRecord(ctx, tables, job.Selection, func(r *sink.Record) error {
 		if len(list) == costEvents || len(e.inKafka) == costEvents {
 			return fmt.Errorf("more than %d rows would have to be compared", costEvents)
 		}
-		row := candidate{sink.Digest(r), maphash.String(seed, fmt.Sprint(r.Topic, " ", r.Partition, " ", string(r.Key)))}
+		key, _ := ids.All.Key.Cut(r.Key)
+		row := candidate{sink.Digest(r), maphash.String(seed, fmt.Sprint(r.Topic, " ", r.Partition, " ", string(key)))}
+		if c := route.ContentOf(r); route.LacksSchema(e.Translator) || ids.Varying != (codec.SchemaIDs{}) && c.HasUUID() {
+			row.digest = hasher.SumWithout(c, ids.All)
+		}
 		list, topics[r.Topic] = append(list, row), true
 		if _, known := e.inKafka[row.digest]; !known {
 			e.inKafka[row.digest] = false
@@ -143,12 +149,15 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	ctx, cancel := context.WithTimeout(ctx, costTime)
 	defer cancel()
 	var mu sync.Mutex
-	hasher := dedup.NewHasher()
 	_, err = e.Kafka.Scan(ctx, scan, func(records []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for i := range records {
-			digest := hasher.Sum(dedup.ContentOf(records[i].Topic, &records[i].Record))
+			content := dedup.ContentOf(records[i].Topic, &records[i].Record)
+			digest := hasher.Sum(content)
+			if _, wanted := e.inKafka[digest]; !wanted && ids.All != (codec.SchemaIDs{}) {
+				digest = hasher.SumWithout(content, ids.All)
+			}
 			if _, wanted := e.inKafka[digest]; wanted {
 				e.inKafka[digest] = true
 			}
@@ -161,7 +170,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 // eachRecord gives the records of the selected rows, as operators have decided on them. A row that would be quarantined is left out.
 func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, selected backfill.Selection, each func(*sink.Record) error) error {
 	translator, store := e.Translator, checkpoint.DecisionReader{Conn: e.Conn, Slot: e.Config.Postgres.Slot}
-	decisions, err := quarantine.ReadDecisions(ctx, store)
+	decisions, err := quarantine.ReadDecisions(ctx, store, translator)
 	if err != nil {
 		return pg.Describe(err)
 	}

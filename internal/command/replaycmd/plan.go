@@ -169,8 +169,9 @@ const mostSearched = 2_000_000
 func (r *replaying) count(ctx context.Context) error {
 	p := &r.plan
 	p.Topics, p.Left, p.quarantined, p.oldest = map[string]int64{}, map[string]int64{}, map[string]bool{}, time.Now()
+	ids := route.SchemaIDsOf(r.source.Translator)
 	if r.flags.Plan {
-		p.search = dedup.NewSearch(mostSearched)
+		p.search = dedup.NewSearch(mostSearched, ids.All)
 	}
 	if !r.sel.From.IsZero() {
 		p.oldest = r.sel.From
@@ -193,7 +194,7 @@ func (r *replaying) count(ctx context.Context) error {
 				p.oldest = rec.Time
 			}
 			if p.search != nil {
-				p.search.Add(dedup.Content{Topic: rec.Topic, Key: rec.Key, Value: rec.Value, Headers: codec.CastHeaders[codec.Header](rec.Headers)})
+				p.search.Add(route.ContentOf(rec), ids.Unreliable(r.source.Translator) != codec.SchemaIDs{})
 			}
 			topic := rec.Topic
 			if r.sel.ToTopic != "" {

@@ -235,7 +235,11 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if err != nil {
 		return r.RequireReadableStore(err)
 	}
-	if r.source.Translator, err = r.Outbox.NewTranslator(); err != nil {
+	newTranslator := r.Outbox.NewTranslator
+	if r.flags.Plan {
+		newTranslator = r.Outbox.NewComparingTranslator
+	}
+	if r.source.Translator, err = newTranslator(); err != nil {
 		return err
 	}
 	r.source.Tables, r.source.Were = r.sel.keepReadable(set), set.FormerNames()
@@ -260,7 +264,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 		return err
 	}
 	decisions := checkpoint.DecisionReader{Conn: r.Conn, Slot: slotName}
-	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions); err != nil {
+	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions, r.source.Translator); err != nil {
 		return pg.Describe(err)
 	}
 	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow

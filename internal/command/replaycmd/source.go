@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -31,6 +32,7 @@ type Source struct {
 	Allow      []string                 // topics.allow, which also holds for replacements
 
 	topics  route.Allow
+	keyID   codec.SchemaID
 	groups  map[string]struct{} // of Withheld
 	names   []string            // of the tables, as the Translator has them
 	record  sink.Record
@@ -105,18 +107,21 @@ func (s *Source) prepare() (err error) {
 		return err
 	}
 	s.groups, s.names = make(map[string]struct{}), s.Translator.Tables()
+	s.keyID = route.SchemaIDsOf(s.Translator).All.Key
 	if s.Withheld != nil {
 		for _, g := range s.Withheld.Groups {
-			s.groups[group(g.Topic, g.Key, g.All)] = struct{}{}
+			s.groups[s.group(g.Topic, g.Key, g.All)] = struct{}{}
 		}
 	}
 	return nil
 }
 
-func group(topic string, key []byte, all bool) string {
+// group names an aggregate or a whole topic. The same aggregate's keys can have different schema ids.
+func (s *Source) group(topic string, key []byte, all bool) string {
 	if all {
 		return topic
 	}
+	key, _ = s.keyID.Cut(key)
 	return topic + "\x00" + string(key) // no topic has this character
 }
 
@@ -230,7 +235,7 @@ func (s *Source) left(ctx context.Context, c *decoder.Change, rec *sink.Record, 
 		}
 	}
 	for _, all := range []bool{false, true} {
-		if _, held := s.groups[group(rec.Topic, rec.Key, all)]; held {
+		if _, held := s.groups[s.group(rec.Topic, rec.Key, all)]; held {
 			return LeftQuarantined, false, nil
 		}
 	}

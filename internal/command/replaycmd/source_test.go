@@ -52,7 +52,7 @@ func TestDiscardedAndWrittenAgain(t *testing.T) {
 	s := Source{
 		names:     []string{name.Table},
 		Withheld:  &checkpoint.Withheld{Events: map[checkpoint.EventName]string{name: string(checkpoint.StateDiscarded)}},
-		Decisions: quarantine.NewDecisions(&checkpoint.InQuarantine{Discarded: map[checkpoint.EventName]int64{name: 7}}),
+		Decisions: quarantine.NewDecisions(&checkpoint.InQuarantine{Discarded: map[checkpoint.EventName]int64{name: 7}}, nil),
 		Store:     payloads{of: map[int64]string{7: "too large"}},
 	}
 	for payload, want := range map[string]LeftOut{"too large": LeftDiscarded, "corrected": ""} {

@@ -58,6 +58,9 @@ type TypeInfo struct {
 	Elem   *TypeInfo
 }
 
+// IsBytes reports whether a column is a bytea, or a domain over it.
+func IsBytes(c Info) bool { return c.Type.root().OID == oidBytea }
+
 // root is the type under any number of domains.
 func (t *TypeInfo) root() *TypeInfo {
 	for t.Base != nil {

@@ -48,6 +48,7 @@ func (r *reading) decide() {
 			}
 		}
 	}
+	r.noteUnstableKeys()
 	r.finish()
 }
 

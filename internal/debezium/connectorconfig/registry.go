@@ -3,6 +3,8 @@ package connectorconfig
 import (
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
 )
 
@@ -33,6 +35,37 @@ func (r *reading) needRegistry(class string, has func(option string) bool) verdi
 		return refused("it needs a schema registry, and "+option+" is not set", "add "+option+" to its options")
 	}
 	return same("same output as " + short(class) + ", with schemas in the registry")
+}
+
+// UnstableKeys returns a warning if the keys contain a schema id that can vary, and otherwise nil.
+func (s *Spec) UnstableKeys() *problem.Error {
+	options := kafkaconnect.Options{ApicurioVersion: s.ApicurioVersion, Other: registry.New}
+	converter, _ := kafkaconnect.New(s.Key.Class, kafkaconnect.RoleKey, s.Key.Options, options) // the report has its error
+	c, ok := converter.(kafkaconnect.Registered)
+	if !ok || !c.IDVaries() || c.SchemaID().Header != "" {
+		return nil
+	}
+	settings := "apicurio.registry.use-id=contentId and apicurio.registry.find-latest=false"
+	switch delegate(s.Key) {
+	case classApicurioAvro:
+	case classApicurioJSON:
+		settings = "apicurio.registry.find-latest=false, and use version 3 of Apicurio's converters (debezium.apicurio_version)"
+	default:
+		settings = "use.latest.version=false"
+	}
+	return &problem.Error{
+		Text: "the keys contain a schema id that can change, as at a restart; an aggregate's events then move to another partition and can be read out of order",
+		HintText: "to avoid that, use StringConverter for the keys, or set the key converter's " + settings +
+			"; either can change the keys once, so check that the consumers can read them and have caught up",
+	}
+}
+
+// noteUnstableKeys adds the warning of UnstableKeys to the report.
+func (r *reading) noteUnstableKeys() {
+	if warning := r.spec.UnstableKeys(); warning != nil {
+		derived := &setting{written: "key.converter", value: short(delegate(r.spec.Key)), origin: "its options"}
+		r.enter(derived, nil, advised(warning.Text, "", warning.HintText))
+	}
 }
 
 // foreign says why there is nothing in walpost for a class.

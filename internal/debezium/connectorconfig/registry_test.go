@@ -3,6 +3,7 @@ package connectorconfig
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -183,6 +184,36 @@ func TestTraceContextFormat(t *testing.T) {
 		}
 		if e := entry(t, report, "transforms.trace.type"); (e.Severity == SeverityDiffers) != differs {
 			t.Errorf("%s: %+v", format, e)
+		}
+	}
+}
+
+func TestUnstableKeys(t *testing.T) {
+	t.Parallel()
+	const apicurio, confluent = "apicurio.registry.url=http://r/apis/registry/v2", "schema.registry.url=http://r"
+	const inBytes, lookUp = "apicurio.registry.headers.enabled=false", "auto.register.schemas=false"
+	for name, test := range map[string]struct {
+		keys     map[string]string
+		version  int
+		unstable bool
+	}{
+		"a global id":            {valueConverter(classApicurioAvro, apicurio, inBytes), 2, true},
+		"a content id":           {valueConverter(classApicurioAvro, apicurio, inBytes, "apicurio.registry.use-id=contentId"), 2, false},
+		"in a header":            {valueConverter(classApicurioAvro, apicurio), 2, false},
+		"JSON of version 2":      {valueConverter(classApicurioJSON, apicurio), 2, true},
+		"JSON of version 3":      {valueConverter(classApicurioJSON, apicurio), 3, false},
+		"the latest version":     {valueConverter(classConfluentAvro, confluent, lookUp, "use.latest.version=true"), 0, true},
+		"the value's own schema": {valueConverter(classConfluentAvro, confluent, lookUp), 0, false},
+	} {
+		keys := make(map[string]string)
+		for key, value := range test.keys {
+			keys["key"+strings.TrimPrefix(key, "value")] = value
+		}
+		spec, report, err := readMap(t, keys, func(o *Options) { o.ApicurioVersion = test.version })
+		must.OK(t, err)
+		warns := slices.ContainsFunc(report.Entries, func(e Entry) bool { return e.Key == "key.converter" && e.NeedsAttention() })
+		if warns != test.unstable || (spec.UnstableKeys() != nil) != test.unstable {
+			t.Errorf("%s: the report warns: %t; %v", name, warns, spec.UnstableKeys())
 		}
 	}
 }

@@ -101,6 +101,12 @@ type registeredBinary struct {
 
 var _ Registered = registeredBinary{}
 
+// PassesBytes reports whether a converter with a registry copies bytes without asking it. An id in such bytes is the application's.
+func PassesBytes(c Registered) bool {
+	_, passes := c.(registeredBinary)
+	return passes
+}
+
 // Check implements Registered.
 func (c registeredBinary) Check(s *Schema) error {
 	if s.Type == Bytes {

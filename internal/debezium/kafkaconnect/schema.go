@@ -92,6 +92,10 @@ type Registered interface {
 	Headers() []Header
 	// SchemaID says where the schema's id is written.
 	SchemaID() codec.SchemaID
+	// IDVaries reports whether two conversions of one value can get different ids.
+	IDVaries() bool
+	// LacksSchema reports whether the last call of Convert wrote the id 0, because the registry does not show the schema.
+	LacksSchema() bool
 	// Registers reports whether the options make it register a schema that the registry lacks.
 	Registers() bool
 }

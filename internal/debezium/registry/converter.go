@@ -76,6 +76,8 @@ type converter struct {
 	idSize     int          // bytes of the number before the value; 0: it is in a header
 	idHeader   string
 	registers  bool          // the options say so, whatever NewReadOnly makes of them
+	globalIDs  bool          // Apicurio's ids of versions, which differ between topics
+	compares   bool          // see NewComparing
 	newest     bool          // write with the newest version, not with ours
 	strict     bool          // the newest version has to be compatible with ours
 	refresh    time.Duration // of what the registry answered; 0: never
@@ -90,6 +92,7 @@ type converter struct {
 	numbers map[schemaKey]*written
 	held    int // bytes of the texts in both
 	headers []kafkaconnect.Header
+	lacking bool // see LacksSchema
 }
 
 var _ kafkaconnect.Registered = (*converter)(nil)
@@ -116,6 +119,7 @@ type written struct {
 	headers []kafkaconnect.Header // with the number, where no prefix has it
 	latest  *node                 // schema that values are written with; nil: their own
 	until   time.Time             // zero: for ever
+	lacking bool                  // the number is 0; see NewComparing
 }
 
 // Check implements kafkaconnect.Registered.
@@ -135,6 +139,13 @@ func (c *converter) Headers() []kafkaconnect.Header { return c.headers }
 // Registers implements kafkaconnect.Registered.
 func (c *converter) Registers() bool { return c.registers }
 
+// IDVaries implements kafkaconnect.Registered. A latest version can change at any time, and a global id is that of
+// the first topic that the converter has met.
+func (c *converter) IDVaries() bool { return c.newest || c.globalIDs }
+
+// LacksSchema implements kafkaconnect.Registered.
+func (c *converter) LacksSchema() bool { return c.lacking }
+
 // SchemaID implements kafkaconnect.Registered.
 func (c *converter) SchemaID() codec.SchemaID {
 	switch {
@@ -149,6 +160,7 @@ func (c *converter) SchemaID() codec.SchemaID {
 // Convert implements kafkaconnect.Converter.
 func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, bool, error) {
 	c.headers = nil
+	c.lacking = false
 	if !v.Valid && (s == nil || c.payload == nil) {
 		if s != nil && !s.Optional {
 			return dst, false, c.fail("a required value is null", "make the column nullable")
@@ -189,6 +201,7 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 		return dst, false, err
 	}
 	c.headers = w.headers
+	c.lacking = w.lacking
 	return out, false, nil
 }
 
@@ -362,6 +375,10 @@ func (c *converter) number(known *schema) (*written, error) {
 	if err == nil && id <= 0 {
 		err = errNoNumber
 	}
+	if no, ok := errors.AsType[*refusal](err); ok && c.compares && !no.outage {
+		w.lacking = true
+		id, text, err = 0, known.text, nil
+	}
 	if err != nil {
 		if c.associations != nil { // the same fault may have hidden the topic's association
 			delete(c.associations.subjects, c.topic)
@@ -385,7 +402,9 @@ func (c *converter) number(known *schema) (*written, error) {
 		w.prefix = append(w.prefix, indexes(text, known.path)...)
 	}
 	c.makeRoom(len(text))
-	c.numbers[key] = w
+	if !w.lacking { // another topic may have the schema
+		c.numbers[key] = w
+	}
 	return w, nil
 }
 

@@ -79,6 +79,16 @@ func NewReadOnly(class string, role kafkaconnect.Role, options map[string]string
 	return created, err
 }
 
+// NewComparing is NewReadOnly for records that are only compared or counted, and must never be published. If the
+// registry does not show a schema, the converter writes the id 0 and reports that in LacksSchema.
+func NewComparing(class string, role kafkaconnect.Role, options map[string]string, o kafkaconnect.Options) (kafkaconnect.Converter, error) {
+	created, err := NewReadOnly(class, role, options, o)
+	if c, ok := created.(*converter); ok {
+		c.compares = true
+	}
+	return created, err
+}
+
 func (c *converter) jsonSchema(r *reader, o kafkaconnect.Options) error {
 	own := map[string]string{"schemas.enable": "false", "replace.null.with.default": strconv.FormatBool(!c.dialect.keepNull)}
 	if format := r.text("decimal.format"); format != "" {

@@ -72,13 +72,18 @@ var errRefusedBefore = errors.New("the schema registry has refused the merged sc
 func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
 	outcome, refused := p.build(c, old, rec)
 	expander := p.router.expander
-	if refused == nil || expander == nil || event.IsRegistryAway(refused) || p.router.merging() != expand.MergeUnlessConflict {
+	lacking := refused == nil && p.router.LacksSchema() // a relay may have been refused the merged schema
+	if refused == nil && !lacking || expander == nil || event.IsRegistryAway(refused) || p.router.merging() != expand.MergeUnlessConflict {
 		return outcome, refused
 	}
 	expander.Narrow = true
 	defer func() { expander.Narrow = false }()
 	merged := p.attempt
 	outcome, err := p.build(c, old, rec)
+	if lacking && !event.IsRegistryAway(err) && (err != nil || p.router.LacksSchema()) {
+		expander.Narrow = false
+		return p.build(c, old, rec)
+	}
 	if err != nil {
 		return outcome, err
 	}

@@ -243,15 +243,20 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 	return list, nil
 }
 
-// SchemaIDs returns where the converters put a schema registry's ids.
-func (r *Router) SchemaIDs() (ids codec.SchemaIDs) {
-	if c, ok := r.opt.Key.(kafkaconnect.Registered); ok {
+// SchemaIDs returns where the selected converters put a schema registry's ids.
+func (r *Router) SchemaIDs(selects func(kafkaconnect.Registered) bool) (ids codec.SchemaIDs) {
+	if c, ok := r.opt.Key.(kafkaconnect.Registered); ok && selects(c) {
 		ids.Key = c.SchemaID()
 	}
-	if c, ok := r.opt.Value.(kafkaconnect.Registered); ok {
+	if c, ok := r.opt.Value.(kafkaconnect.Registered); ok && selects(c) {
 		ids.Value = c.SchemaID()
 	}
 	return ids
+}
+
+// LacksSchema reports whether the last record has the id 0 in place of a schema's id.
+func (r *Router) LacksSchema() bool {
+	return slices.ContainsFunc(r.registered, kafkaconnect.Registered.LacksSchema)
 }
 
 // address tells the converters with a schema registry where the next record goes.

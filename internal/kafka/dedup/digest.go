@@ -52,7 +52,10 @@ func hasHeader(headers []codec.Header, name string) bool {
 	return false
 }
 
-func isTraceHeader(h codec.Header) bool { return h.Name == "traceparent" || h.Name == "tracestate" }
+// isTraceHeader reports whether a header belongs to the trace context, which Debezium propagates in its own way.
+func isTraceHeader(h codec.Header) bool {
+	return h.Name == "traceparent" || h.Name == "tracestate" || h.Name == "baggage"
+}
 
 // Digest is the hash of a Content. A collision is as likely as one of two random UUIDs.
 // The quarantine stores digests, so their computation must not change.

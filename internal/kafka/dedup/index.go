@@ -89,6 +89,9 @@ func (x *Index) Has(d Digest) bool {
 	return known
 }
 
+// HasInAnyForm is Has for a digest that may be one without schema ids.
+func (x *Index) HasInAnyForm(d Digest) bool { return x != nil && (x.Has(d) || x.Has(x.aliases[d])) }
+
 // Take removes one copy of the event, and reports whether there was one.
 func (x *Index) Take(d Digest) bool {
 	if !x.Has(d) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Search is a set of events to look for in Kafka.
@@ -12,17 +14,21 @@ type Search struct {
 	index  *Index
 	topics map[string]bool
 	limit  int
+	ids    codec.SchemaIDs
 }
 
-// NewSearch returns a Search for at most limit events.
-func NewSearch(limit int) *Search {
-	return &Search{hasher: NewHasher(), index: NewIndex(), topics: make(map[string]bool), limit: limit}
+// NewSearch returns a Search for at most limit events, whose records have these schema ids.
+func NewSearch(limit int, ids codec.SchemaIDs) *Search {
+	return &Search{hasher: NewHasher(), index: NewIndex(), topics: make(map[string]bool), limit: limit, ids: ids}
 }
 
-// Add adds an event, and reports whether there was room for it.
-func (s *Search) Add(c Content) bool {
+// Add adds an event, and reports whether there was room for it. With anySchemaID, a record matches whatever its schema ids are.
+func (s *Search) Add(c Content, anySchemaID bool) bool {
 	if s.index.Len() >= s.limit {
 		return false
+	}
+	if anySchemaID {
+		c = s.hasher.withoutSchemaIDs(c, s.ids)
 	}
 	s.index.Add(s.hasher.Sum(c))
 	s.topics[c.Topic] = true
@@ -41,6 +47,6 @@ func (r *Reader) Find(ctx context.Context, s *Search, since time.Time) (found in
 		return 0, false
 	}
 	sought := s.Len()
-	tail, err := r.Survey(nil).ScanTail(ctx, offsets, TailOptions{sought: s.index})
+	tail, err := r.Survey(nil).ScanTail(ctx, offsets, TailOptions{sought: s.index, SchemaIDs: s.ids})
 	return sought - s.Len(), !partial && err == nil && len(tail.Skipped) == 0
 }

@@ -48,6 +48,9 @@ func (o *TailOptions) trusts(p Partition, producer int64) bool {
 
 // digests returns the digest of a scanned event, and its digest without schema ids or zero.
 func (o *TailOptions) digests(h *Hasher, c Content, own bool) (exact, alias Digest) {
+	if o.sought != nil && o.SchemaIDs != (codec.SchemaIDs{}) {
+		return h.Sum(c), h.SumWithout(c, o.SchemaIDs)
+	}
 	ignoreTraces := o.IgnoreTraces && !own
 	return h.sum(c, ignoreTraces), h.sumWithoutSchemaIDs(c, o.SchemaIDs, ignoreTraces)
 }
@@ -236,7 +239,8 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 func (t *Tail) addEvent(e entry, own bool) {
 	switch {
 	case t.opt.sought != nil:
-		t.opt.sought.Take(e.digest)
+		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
+		return
 	case t.Index.Len() == t.opt.MaxEvents:
 		t.full = true
 	case own:

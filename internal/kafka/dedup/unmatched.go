@@ -15,6 +15,7 @@ type OwnEvent struct {
 	codec.Record
 	At     Partition
 	Digest Digest
+	Stable Digest // without the schema ids that can vary
 }
 
 // maxEventsPerCall limits the events that are passed to a callback at once.
@@ -50,9 +51,9 @@ func (r *Reader) OwnEvents(ctx context.Context, t *Tail, topics func(string) boo
 	return nil
 }
 
-// OwnEventsSince yields the own producers' events in the partitions that since selects and that are not known. It returns
+// OwnEventsSince yields the events of own.Own in the partitions that since selects and that are not known. It returns
 // the topics that it cannot vouch for: they have records of other producers, or were not read completely.
-func (r *Reader) OwnEventsSince(ctx context.Context, since Since, known []Partition, own map[int64]bool, each func([]OwnEvent) error) ([]string, error) {
+func (r *Reader) OwnEventsSince(ctx context.Context, since Since, known []Partition, own TailOptions, each func([]OwnEvent) error) ([]string, error) {
 	s := r.BackgroundSurvey(r.NewBudget(r.Limits.Total))
 	starts, err := s.offsetsSince(ctx, since, math.MaxInt)
 	if err != nil {
@@ -66,7 +67,7 @@ func (r *Reader) OwnEventsSince(ctx context.Context, since Since, known []Partit
 	if err != nil {
 		return nil, err
 	}
-	t, limited := newTail(TailOptions{Own: own}), maps.Clone(starts)
+	t, limited := newTail(own), maps.Clone(starts)
 	t.shared = make(map[string]bool)
 	keepNewest(limited, ends, DefaultMaxEvents)
 	for p, start := range limited {
@@ -98,7 +99,7 @@ func (s *Survey) rereadPartition(ctx context.Context, t *Tail, p Partition, only
 		if d := hasher.Sum(ContentOf(p.Topic, r)); !onlyUnmatched || t.Index.Unmatched(d) {
 			withoutValue := *r
 			withoutValue.Value = nil
-			found = append(found, OwnEvent{Record: withoutValue.Clone(), At: p, Digest: d})
+			found = append(found, OwnEvent{Record: withoutValue.Clone(), At: p, Digest: d, Stable: hasher.SumWithout(ContentOf(p.Topic, r), t.opt.SchemaIDs)})
 		}
 		return nil
 	}

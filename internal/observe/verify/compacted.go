@@ -30,8 +30,8 @@ type topicKey struct {
 }
 
 // absentEntry encodes an absent event for suspects.byKey. newAbsentEvent decodes it.
-func absentEntry(row *rowEvidence, topic uint16, now time.Time) entry {
-	key := hashBytes([]byte(row.key))
+func absentEntry(opt *Options, row *rowEvidence, topic uint16, now time.Time) entry {
+	key := opt.hashKey([]byte(row.key))
 	e := entry{
 		id: key, key: keyInTable(key, topic, row.age.table), value: uint64(row.row), order: row.age.order,
 		at: place(max(row.timestamp.UnixMilli(), 0)), topic: topic, flags: absent,
@@ -113,7 +113,7 @@ func readLastRecords(ctx context.Context, opt *Options, topics *numbering[string
 			if header(rec, dedup.ReplayHeader) != nil {
 				continue // it may be an old event
 			}
-			key := topicKey{topics.number(rec.Topic), hashBytes(rec.Key)}
+			key := topicKey{topics.number(rec.Topic), opt.hashKey(rec.Key)}
 			if l, wanted := last[key]; wanted && rec.Time.UnixMilli() >= l.millis {
 				last[key] = lastRecord{retention.Hash(eventID(opt.Translator, rec)), rec.Time.UnixMilli()}
 			}

@@ -9,7 +9,7 @@ import (
 // entry is the fixed-size summary of a row or a record. A run sorts millions of them, so some fields have two uses.
 type entry struct {
 	id    uint64 // retention.Hash of the event id, as in the ledger
-	key   uint64 // hashBytes of the key
+	key   uint64 // hashKey of the key
 	value uint64 // hashValue of the id and the value
 	order int64  // a row's sequence number, or a record's aggregate version
 	at    place
@@ -106,8 +106,17 @@ func hashBytes(b []byte) uint64 {
 	return maphash.Comparable(seed, unsafe.String(unsafe.SliceData(b), len(b))) // maphash.Bytes takes only 128 bytes at a time
 }
 
+// hashKey hashes an event's key.
+func (o *Options) hashKey(key []byte) uint64 {
+	key, _ = o.ignoredIDs.Key.Cut(key)
+	return hashBytes(key)
+}
+
 // hashValue hashes an event's value. It includes the id, because the ledger's hash has no secret and can be forged.
-func hashValue(id, value []byte) uint64 { return hashBytes(value) + hashBytes(id)*hashMultiplier }
+func (o *Options) hashValue(id, value []byte) uint64 {
+	value, _ = o.ignoredIDs.Value.Cut(value)
+	return hashBytes(value) + hashBytes(id)*hashMultiplier
+}
 
 // inTopic makes a hash specific to a topic.
 func inTopic(hash uint64, topic uint16) uint64 { return hash + uint64(topic)*hashMultiplier }

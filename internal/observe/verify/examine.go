@@ -44,7 +44,7 @@ func applyToRow(ctx context.Context, g *gatherer, v verdict, e *rowEvidence, s *
 	case v.action == searchFurther:
 		s.sought.add(retention.Hash([]byte(e.id)), g.inv.topics.number(e.topic))
 	case v.action == checkCompaction:
-		return s.byKey.add(absentEntry(e, g.inv.topics.number(e.topic), time.Now()))
+		return s.byKey.add(absentEntry(g.opt, e, g.inv.topics.number(e.topic), time.Now()))
 	case v.action == reportUnproven:
 		t.apply(v, Finding{Partition: -1, Offset: -1, Time: t.From, Until: t.To, Deleted: 1})
 	case v.kind.Replays():

@@ -71,4 +71,6 @@ type Options struct {
 	SnapshotCondition func(context.Context, *slot.Definition) (string, error)
 	// Show reports progress. It may be nil.
 	Show func(what string, done, of int64)
+
+	ignoredIDs codec.SchemaIDs // the schema ids that keys and values are compared without
 }

@@ -67,7 +67,7 @@ func (x *quarantineIndex) load(ctx context.Context, opt *Options) error {
 		return err
 	}
 	slices.SortStableFunc(x.entries, func(a, b quarantineEntry) int { return cmp.Compare(a.id, b.id) })
-	if x.decisions, err = quarantine.ReadDecisions(ctx, checkpoint.DecisionReader{Conn: opt.Conn, Slot: opt.Slot}); err != nil {
+	if x.decisions, err = quarantine.ReadDecisions(ctx, checkpoint.DecisionReader{Conn: opt.Conn, Slot: opt.Slot}, opt.Translator); err != nil {
 		return pg.Describe(err)
 	}
 	x.loaded = true

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/socket"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -45,6 +46,7 @@ type rowLoader struct {
 	heapNumbers map[string]int // by OID
 	lastTopic   uint16         // of the previous row, which saves most look-ups
 	rowsRead    int64
+	lacksSchema bool // the registry lacks the schema of some row
 }
 
 // readRows summarizes the rows of the window and its margins.
@@ -61,6 +63,11 @@ func readRows(ctx context.Context, opt *Options, db *tableReader, w window, topi
 		}
 		if err != nil {
 			return nil, err
+		}
+		if all := route.SchemaIDsOf(opt.Translator).All; l.lacksSchema && opt.ignoredIDs != all { // start over without any id
+			entries.close()
+			opt.ignoredIDs = all
+			return readRows(ctx, opt, db, w, topics)
 		}
 	}
 	if err := l.loadReplacements(ctx); err != nil && !pg.IsMissingTable(err) { // there may be no quarantine
@@ -95,6 +102,7 @@ func (l *rowLoader) loadTable(ctx context.Context, db *tableReader, i int) error
 		if row.skipped {
 			return nil
 		}
+		l.lacksSchema = l.lacksSchema || route.LacksSchema(l.opt.Translator)
 		return l.add(row, number, l.isDue(row, started))
 	})
 }
@@ -162,8 +170,8 @@ func (l *rowLoader) add(row *outboxRow, heap int, due bool) error {
 		l.lastTopic = l.topics.number(row.record.Topic)
 	}
 	e.topic = l.lastTopic
-	e.key = hashBytes(row.record.Key)
-	e.value = hashValue(row.id, row.record.Value)
+	e.key = l.opt.hashKey(row.record.Key)
+	e.value = l.opt.hashValue(row.id, row.record.Value)
 	e.order = row.order
 	e.setIf(ordered, row.ordered)
 	e.setIf(pinned, row.record.Partition != sink.ByKey)
@@ -183,7 +191,7 @@ func (l *rowLoader) loadReplacements(ctx context.Context) error {
 		}
 		id := []byte(q.EventID)
 		e := entry{
-			id: retention.Hash(id), key: hashBytes(q.Key), value: hashValue(id, q.Value),
+			id: retention.Hash(id), key: l.opt.hashKey(q.Key), value: l.opt.hashValue(id, q.Value),
 			at: place(q.ID), origin: uint32(source), topic: l.topics.number(q.Topic), flags: replacement,
 		}
 		e.setIf(pinned, q.Partition != sink.ByKey)

@@ -41,8 +41,8 @@ func (z *summarizer) summarize(e *entry, rec *dedup.Record) bool {
 		}
 	}
 	e.id = retention.Hash(id)
-	e.key = hashBytes(rec.Key)
-	e.value = hashValue(id, rec.Value)
+	e.key = z.opt.hashKey(rec.Key)
+	e.value = z.opt.hashValue(id, rec.Value)
 	e.hour = hourOf(retention.SliceOf(id))
 	e.setIf(inWindow, z.window.contains(rec.Time))
 	e.setIf(keyed, rec.Key != nil && late == nil) // an event that was once discarded follows newer ones of its key

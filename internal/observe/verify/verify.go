@@ -16,6 +16,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 	if opt.Limit <= 0 {
 		opt.Limit = 20
 	}
+	opt.ignoredIDs = route.SchemaIDsOf(opt.Translator).Varying
 	defer route.BindRegistry(ctx, opt.Translator, nil)()
 	db := &tableReader{opt: &opt, publishedBefore: opt.PublishedBefore, restarted: make(map[int]bool)}
 	inv, err := read(ctx, &opt, db)

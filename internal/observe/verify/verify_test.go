@@ -409,7 +409,9 @@ type registryUser struct {
 	bound context.Context
 }
 
-func (*registryUser) SchemaIDs() codec.SchemaIDs { return codec.SchemaIDs{} }
+func (*registryUser) SchemaIDs() route.SchemaIDs { return route.SchemaIDs{} }
+
+func (*registryUser) LacksSchema() bool { return false }
 
 func (u *registryUser) BindRegistry(ctx context.Context, _ func(error) func()) func() {
 	u.bound = ctx

@@ -4,23 +4,48 @@ import (
 	"context"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/sink"
 )
 
 // RegistryUser is a Translator that may ask a schema registry while it builds a record.
 type RegistryUser interface {
 	// SchemaIDs returns where its records have the registry's ids.
-	SchemaIDs() codec.SchemaIDs
+	SchemaIDs() SchemaIDs
+	// LacksSchema reports whether the last record has the id 0, which only a comparing translator writes.
+	LacksSchema() bool
 	// BindRegistry makes ctx cancel the requests, until unbind is called. onSlow, if not nil, is called in the
 	// translator's goroutine when a response is overdue, and the function that it returns when that wait is over.
 	BindRegistry(ctx context.Context, onSlow func(why error) (over func())) (unbind func())
 }
 
-// SchemaIDs returns where the records of any translator have a schema registry's ids.
-func SchemaIDs(t Translator) codec.SchemaIDs {
+// SchemaIDs are the places in which a translator's records have a schema registry's ids.
+type SchemaIDs struct {
+	All         codec.SchemaIDs
+	Varying     codec.SchemaIDs // the ids that can differ between two sends of one event
+	Registering codec.SchemaIDs // the ids of converters that are configured to register schemas
+}
+
+// SchemaIDsOf is RegistryUser.SchemaIDs for any translator.
+func SchemaIDsOf(t Translator) SchemaIDs {
 	if t, ok := t.(RegistryUser); ok {
 		return t.SchemaIDs()
 	}
-	return codec.SchemaIDs{}
+	return SchemaIDs{}
+}
+
+// LacksSchema is RegistryUser.LacksSchema for any translator.
+func LacksSchema(t Translator) bool {
+	user, ok := t.(RegistryUser)
+	return ok && user.LacksSchema()
+}
+
+// Unreliable returns the ids that a comparison of the translator's last record with an earlier one must leave out.
+func (ids SchemaIDs) Unreliable(t Translator) codec.SchemaIDs {
+	if LacksSchema(t) {
+		return ids.All
+	}
+	return ids.Varying
 }
 
 // BindRegistry is RegistryUser.BindRegistry for any translator.
@@ -29,4 +54,9 @@ func BindRegistry(ctx context.Context, t Translator, onSlow func(why error) (ove
 		return t.BindRegistry(ctx, onSlow)
 	}
 	return func() {}
+}
+
+// ContentOf returns the part of a record that identifies it.
+func ContentOf(r *sink.Record) dedup.Content {
+	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)}
 }

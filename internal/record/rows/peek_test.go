@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
@@ -59,7 +58,9 @@ type registryUser struct {
 	bound context.Context
 }
 
-func (*registryUser) SchemaIDs() codec.SchemaIDs { return codec.SchemaIDs{} }
+func (*registryUser) SchemaIDs() route.SchemaIDs { return route.SchemaIDs{} }
+
+func (*registryUser) LacksSchema() bool { return false }
 
 func (u *registryUser) BindRegistry(ctx context.Context, _ func(error) func()) func() {
 	u.bound = ctx

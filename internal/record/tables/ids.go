@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -40,15 +41,16 @@ func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []sink.U
 	// A sequence gives an id once more that a lost event had.
 	made, err := o.digests(ctx, conn, translator, set, known)
 	for i, id := range ids {
-		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Digest))
+		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Stable))
 	}
 	return there, certain, err
 }
 
-// digests returns the digests of the records that the rows with these ids make. It leaves out events that are only
-// in quarantine, and rows that make no record.
+// digests returns the digests of the records that the rows with these ids make, without the schema ids that can vary.
+// It leaves out events that are only in quarantine, and rows that make no record.
 func (o *Outbox) digests(ctx context.Context, conn *pgx.Conn, translator route.Translator, set Set, known map[string]bool) (map[string][][16]byte, error) {
 	ids, digests := slices.Collect(maps.Keys(known)), make(map[string][][16]byte)
+	hasher, varying := dedup.NewHasher(), route.SchemaIDsOf(translator).Varying
 	for _, t := range set.In(Current, Replaced) {
 		c := o.idColumnIn(t.Definition)
 		_, ok := translator.Lookup(t.Name.Schema, t.Name.Name)
@@ -57,7 +59,9 @@ func (o *Outbox) digests(ctx context.Context, conn *pgx.Conn, translator route.T
 		}
 		// The connection may be pg.Pooled.
 		err := pg.InTransaction(ctx, conn, func() error {
-			return t.eachRecord(ctx, conn, translator, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
+			return t.eachRecord(ctx, conn, translator, *c, ids, func(id string, r *sink.Record) {
+				digests[id] = append(digests[id], hasher.SumWithout(route.ContentOf(r), varying))
+			})
 		})
 		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return nil, err

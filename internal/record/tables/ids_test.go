@@ -35,7 +35,7 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	var events []sink.Unmatched
 	must.OK(t, pg.InTransaction(t.Context(), conn, func() error {
 		return set[1].eachRecord(t.Context(), conn, translator, set[1].Definition.Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
-			events = append(events, sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Digest: sink.Digest(r)})
+			events = append(events, sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Stable: sink.Digest(r)})
 		})
 	}))
 	events = append(events,

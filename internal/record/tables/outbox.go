@@ -48,6 +48,9 @@ type Mapping interface {
 
 	// NewTranslator returns a translator of the adopted tables, for one goroutine.
 	NewTranslator() (route.Translator, error)
+	// NewComparingTranslator is NewTranslator for records that must not be published. It registers no schema, and makes
+	// a record even if the registry lacks its schema; see route.LacksSchema.
+	NewComparingTranslator() (route.Translator, error)
 	// StreamTranslator returns the translator of a relay's stream, and its heartbeat, which may be nil.
 	// The translator reads the catalog through lend.
 	StreamTranslator(lend pg.Lender) (route.Translator, *route.Heartbeat, error)
@@ -118,6 +121,14 @@ func (o *Outbox) Translator(ctx context.Context, conn *pgx.Conn) (route.Translat
 		return nil, err
 	}
 	return o.NewTranslator()
+}
+
+// ComparingTranslator is Translator with NewComparingTranslator.
+func (o *Outbox) ComparingTranslator(ctx context.Context, conn *pgx.Conn) (route.Translator, error) {
+	if err := o.adoptOnce(ctx, conn); err != nil {
+		return nil, err
+	}
+	return o.NewComparingTranslator()
 }
 
 // CheckTable is Fits for a table in the catalog.

@@ -153,6 +153,8 @@ func (m *ownMapping) Probe(rel *decoder.Relation, _ string) []route.Probe {
 	return rows.Probes(m.cfg, rel)
 }
 
+func (m *ownMapping) NewComparingTranslator() (route.Translator, error) { return m.NewTranslator() }
+
 func (m *ownMapping) NewTranslator() (route.Translator, error) {
 	router, err := route.New(rows.RouteOptions(m.cfg))
 	if err = cmp.Or(m.invalid, err); err != nil {

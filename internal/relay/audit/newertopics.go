@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -86,12 +87,14 @@ func (n *NewerTopics) compareAfter(ctx context.Context, k *KafkaOnly, c *Compari
 	}
 	lost := newLostEvents()
 	since := dedup.Since{Topics: n.Topics, Time: entry.Time.Add(-continuity.ClockDifference)}
-	others, err := reader.OwnEventsSince(ctx, since, point.Known, own, func(events []dedup.OwnEvent) error {
+	opt := dedup.TailOptions{Own: own, SchemaIDs: route.SchemaIDsOf(k.Translator).Varying}
+	others, err := reader.OwnEventsSince(ctx, since, point.Known, opt, func(events []dedup.OwnEvent) error {
 		var found []sink.Unmatched
 		for _, e := range events {
 			if e.Producer.ID != point.First.ID || e.Producer.Epoch < point.First.Epoch { // later events' rows may be deleted by now
 				found = append(found, sink.Unmatched{
 					Partition: sink.Partition(e.At), Offset: e.Offset, Time: e.Time, Key: e.Key, Headers: codec.CastHeaders[sink.Header](e.Headers), Digest: e.Digest,
+					Stable: e.Stable,
 				})
 			}
 		}

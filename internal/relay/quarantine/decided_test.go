@@ -30,7 +30,7 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
 		q.decisions = NewDecisions(&checkpoint.InQuarantine{
 			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(eventName(q.Index.translator, r, false).Table, []byte(id)): 7},
-		})
+		}, q.Index.translator)
 		publish, _, err := q.ApplyDecision(t.Context(), &decoder.Change{}, r, false)
 		if err != nil || !publish || string(r.Value) != want {
 			t.Errorf("polls=%t: publish=%t, value %q, %v; want %q", polls, publish, r.Value, err, want)

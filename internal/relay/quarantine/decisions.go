@@ -13,7 +13,9 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 )
@@ -24,22 +26,26 @@ import (
 // applies to a row with the same table and id if
 //
 //   - the row makes the same record as then;
-//   - a record was discarded, and the row has its payload, whatever topic and key it gets now;
+//   - a record was discarded, and the row has its payload, whatever topic and key it gets now, and whatever
+//     schema id, if that can vary;
 //   - a row that made no record was discarded, and this one has its values; or
 //   - the event was replaced, and its id is a UUID. A sequence may give a number to another event.
 type Decisions struct {
 	byDigest  map[[16]byte]int64             // the entry with the replacement, or 0 if nothing is to be published
 	discarded map[checkpoint.EventName]int64 // records
 	otherForm map[checkpoint.KeyName]int64   // entries that do not hold the row's record
+
+	translator route.Translator // makes the records that are passed to Row
+	schemaIDs  route.SchemaIDs
 }
 
 // NewDecisions indexes the decisions in what was read from the quarantine.
-func NewDecisions(in *checkpoint.InQuarantine) Decisions {
-	return Decisions{byDigest: in.Decided, discarded: in.Discarded, otherForm: in.Named}
+func NewDecisions(in *checkpoint.InQuarantine, t route.Translator) Decisions {
+	return Decisions{byDigest: in.Decided, discarded: in.Discarded, otherForm: in.Named, translator: t, schemaIDs: route.SchemaIDsOf(t)}
 }
 
 // ReadDecisions is NewDecisions for a command. A database without a quarantine has no decisions.
-func ReadDecisions(ctx context.Context, store checkpoint.DecisionReader) (Decisions, error) {
+func ReadDecisions(ctx context.Context, store checkpoint.DecisionReader, t route.Translator) (Decisions, error) {
 	in, err := store.Read(ctx)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return Decisions{}, nil
@@ -47,13 +53,14 @@ func ReadDecisions(ctx context.Context, store checkpoint.DecisionReader) (Decisi
 	if err != nil {
 		return Decisions{}, err
 	}
-	return NewDecisions(in), nil
+	return NewDecisions(in, t), nil
 }
 
 // DecisionStore reads the entries that a lookup compares a row with.
 type DecisionStore interface {
 	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
 	PayloadSum(ctx context.Context, id int64) ([]byte, error)
+	Payload(ctx context.Context, id int64) ([]byte, error)
 }
 
 // Empty reports whether there are no decisions.
@@ -80,16 +87,26 @@ type Row struct {
 	digest     [16]byte        // zero: not known
 	payloadSum []byte          // only if a record with this name was discarded
 	change     *decoder.Change // only if its values may be compared
+	ignored    codec.SchemaIDs // the schema ids that may differ from those of the decided event
+	bodySum    []byte          // payloadSum without such an id; only if the payload has one
 }
 
-// Row describes a row by the record that it makes.
+// Row describes a row by its record, which must be the translator's last.
 func (d Decisions) Row(name checkpoint.EventName, c *decoder.Change, r *sink.Record) Row {
 	row := d.RejectedRow(name, c, sink.Digest(r))
+	row.ignored = d.schemaIDs.Unreliable(d.translator)
 	if d.discarded[name] > 0 {
-		sum := sha256.Sum256(r.Value)
-		row.payloadSum = sum[:]
+		row.payloadSum = sumOf(r.Value)
+		if body, hasID := row.ignored.Value.Cut(r.Value); hasID {
+			row.bodySum = sumOf(body)
+		}
 	}
 	return row
+}
+
+func sumOf(data []byte) []byte {
+	sum := sha256.Sum256(data)
+	return sum[:]
 }
 
 // RejectedRow describes a row that makes no record, by the digest under which it would be quarantined. Only the
@@ -126,15 +143,49 @@ type Decision struct {
 // Applies reports whether an operator has decided on the row.
 func (d Decision) Applies() bool { return d.Dropped || d.Replacement != nil }
 
-// Lookup returns the decision on a row. An *event.Reject says that too little is kept of a discarded large row
+// Lookup returns the decision on a row. An *event.Reject says that too little is kept of a decided event
 // to tell whether this is the same one.
 func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
-	if row.payloadSum != nil {
-		sum, err := store.PayloadSum(ctx, d.discarded[row.name])
-		if err != nil || bytes.Equal(sum, row.payloadSum) {
-			return Decision{Dropped: err == nil}, err
-		}
+	same, known, err := d.hasDiscardedPayload(ctx, store, row)
+	if err != nil || same {
+		return Decision{Dropped: same}, err
 	}
+	decision, err := d.lookupEntry(ctx, store, row)
+	if err == nil && !decision.Applies() && !known {
+		return Decision{}, schemaIDDoubt(row)
+	}
+	return decision, err
+}
+
+// hasDiscardedPayload reports whether a row has the payload of a discarded record with its name. That is not known if
+// the payload has a schema id that may differ, and the quarantine has only the SHA-256 of the discarded one.
+func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore, row Row) (same, known bool, err error) {
+	if row.payloadSum == nil {
+		return false, true, nil
+	}
+	sum, err := store.PayloadSum(ctx, d.discarded[row.name])
+	same = bytes.Equal(sum, row.payloadSum)
+	if err != nil || same || row.bodySum == nil {
+		return same, true, err
+	}
+	payload, err := store.Payload(ctx, d.discarded[row.name])
+	body, _ := row.ignored.Value.Cut(payload)
+	return payload != nil && bytes.Equal(sumOf(body), row.bodySum), payload != nil, err
+}
+
+// schemaIDDoubt asks the operator about a row that may differ from a decided event in nothing but a schema id.
+func schemaIDDoubt(row Row) *event.Reject {
+	return &event.Reject{
+		EventID: row.name.ID, Table: row.name.Table, Fix: checkRowHint,
+		Text: "an operator has discarded or replaced an event with this id, and walpost cannot determine whether this is the same event with another schema id",
+	}
+}
+
+var checkRowHint = problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
+	Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`)
+
+// lookupEntry is Lookup by the row's digest, and then by the entries that do not hold its record.
+func (d Decisions) lookupEntry(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
 	id, found := d.byDigest[row.digest]
 	compare := false
 	switch named := d.otherFormOf(row.name); {
@@ -157,7 +208,11 @@ func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (De
 			}
 		}
 		if compare {
-			if same, err := sameEvent(entry, row.change); err != nil || !same {
+			same, err := sameEvent(entry, row.change)
+			if !same && entry != nil && !entry.Row && row.ignored != (codec.SchemaIDs{}) { // the digest may differ in an id alone
+				err = schemaIDDoubt(row)
+			}
+			if err != nil || !same {
 				return Decision{}, err
 			}
 		}
@@ -215,7 +270,6 @@ func sameEvent(entry *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	return false, &event.Reject{
 		EventID: entry.EventID, Table: entry.Table, LSN: c.LSN,
 		Text: "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
-		Fix: problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
-			Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`),
+		Fix:  checkRowHint,
 	}
 }

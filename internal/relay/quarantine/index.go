@@ -24,20 +24,23 @@ type Index struct {
 
 	commitTimes      map[checkpoint.Position][]time.Time // of the entries at each position
 	decisions        Decisions
-	fromTable        map[[16]byte]bool          // digests of decided events that have no position
-	lostReplacements map[string][]sink.Replaced // by event id; see TakeReplaced
-	repairedTook     time.Duration              // see repairedBudget
+	fromTable        map[[16]byte]bool           // digests of decided events that have no position
+	namedFromTable   map[checkpoint.KeyName]bool // the same events by table and id
+	lostReplacements map[string][]sink.Replaced  // by event id; see TakeReplaced
+	repairedTook     time.Duration               // see repairedBudget
 }
 
 func (x *Index) loadDecisions(entries *checkpoint.InQuarantine) {
-	x.decisions = NewDecisions(entries)
+	x.decisions = NewDecisions(entries, x.translator)
 	x.fromTable = entries.FromTable
+	x.namedFromTable = entries.NamedFromTable
 }
 
 // ReplayOver drops what only the replay needs.
 func (x *Index) ReplayOver() {
 	x.lostReplacements = nil
 	x.fromTable = nil
+	x.namedFromTable = nil
 	x.tableRead.Store(false)
 }
 
@@ -56,10 +59,14 @@ func (x *Index) Handled(t *decoder.Transaction, ordinal uint32) bool {
 	return false
 }
 
-// DecidedFromTable reports whether an operator has decided on this event after a snapshot or backfill brought
+// DecidedFromTable reports whether an operator may have decided on this event after a snapshot or backfill brought
 // it. The quarantine does not know such an event's position. isRow means that r is a row that yielded no record.
 func (x *Index) DecidedFromTable(r *sink.Record, isRow bool) bool {
-	return len(x.fromTable) > 0 && x.fromTable[digest(r, isRow)]
+	if len(x.fromTable) == 0 {
+		return false
+	}
+	name := eventName(x.translator, r, isRow)
+	return x.fromTable[digest(r, isRow)] || x.idsVary() && x.namedFromTable[checkpoint.NameOf(name.Table, []byte(name.ID))]
 }
 
 // ApplyDecision applies an operator's decision to a row's event. r becomes what was published in its place, and publish
@@ -103,4 +110,8 @@ func (s timedStore) Changed(ctx context.Context, id int64) (*checkpoint.Quaranti
 
 func (s timedStore) PayloadSum(ctx context.Context, id int64) ([]byte, error) {
 	return queryStore(ctx, s.store.PayloadSum, id)
+}
+
+func (s timedStore) Payload(ctx context.Context, id int64) ([]byte, error) {
+	return queryStore(ctx, s.store.Payload, id)
 }

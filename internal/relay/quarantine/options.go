@@ -34,6 +34,7 @@ type Store interface {
 	Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
 	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
 	PayloadSum(ctx context.Context, id int64) ([]byte, error)
+	Payload(ctx context.Context, id int64) ([]byte, error)
 	Keep(context.Context, []checkpoint.Quarantined) error
 	Due(context.Context) ([]checkpoint.Group, error)
 	HeldKeys(ctx context.Context, topic string) ([]checkpoint.Group, error)

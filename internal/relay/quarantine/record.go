@@ -7,6 +7,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -69,6 +71,17 @@ func digest(r *sink.Record, isRow bool) [16]byte {
 	}
 	return sink.Digest(r)
 }
+
+// stableDigest returns the digest that a record shares with the other sends of its event. As in the deduplication
+// scan, a schema id that can vary is left out if the event's id is a UUID.
+func (e env) stableDigest(r *sink.Record) [16]byte {
+	if c := route.ContentOf(r); e.idsVary() && c.HasUUID() {
+		return dedup.NewHasher().SumWithout(c, e.varying)
+	}
+	return sink.Digest(r)
+}
+
+func (e env) idsVary() bool { return e.varying != codec.SchemaIDs{} }
 
 // eventName returns the table and the id of a record, or of a row that yielded none.
 func eventName(translator route.Translator, r *sink.Record, isRow bool) (name checkpoint.EventName) {

@@ -75,7 +75,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 			t.Errorf("released with dated=%t where undated=%t: %v", made.Dated, undated, err)
 		}
 		row := &sink.Record{Topic: "t", Value: []byte("x"), Time: committed.Add(time.Hour)}
-		q.decisions = NewDecisions(&checkpoint.InQuarantine{Decided: map[[16]byte]int64{digest(row, false): 1}})
+		q.decisions = NewDecisions(&checkpoint.InQuarantine{Decided: map[[16]byte]int64{digest(row, false): 1}}, nil)
 		if _, replaced, err := q.ApplyDecision(t.Context(), nil, row, false); err != nil || !replaced || row.Dated == undated {
 			t.Errorf("from the table with dated=%t where undated=%t: %v", row.Dated, undated, err)
 		}

@@ -15,6 +15,7 @@ import (
 
 // A row that was written while its table was unfit yields no record in the stream, but does when a backfill reads it
 // from the repaired table. The two have different digests, so the row is compared by the record that a retry would send.
+// A quarantined record whose schema id can vary has the same problem, and is compared by its stable digest.
 
 // repairedBudget bounds the time that one term spends on such comparisons, because all events wait meanwhile (I10).
 const repairedBudget = 10 * time.Second
@@ -46,18 +47,20 @@ func (x *Index) remakeRow(ctx context.Context, entry *checkpoint.Quarantined) *s
 	return nil
 }
 
-// repairedDigests returns, by entry id, the digests of the records that quarantined rows yield at present.
+// repairedDigests returns, by entry id, the stable digests of the entries that a backfill can bring in another form.
 func (x *Index) repairedDigests(ctx context.Context, open []checkpoint.Unpublished) (map[int64][16]byte, error) {
 	digests := make(map[int64][16]byte)
 	for _, o := range open {
-		if !o.Remade || !x.comparesRepaired() {
+		if !o.Remade && !x.idsVary() || !x.comparesRepaired() {
 			continue
 		}
 		began := x.now()
 		err := continuity.CallStore(ctx, func(ctx context.Context) error {
 			entry, err := x.opt.Store.Waiting(ctx, o.ID)
 			if r := x.remakeRow(ctx, entry); r != nil {
-				digests[o.ID] = sink.Digest(r)
+				digests[o.ID] = x.stableDigest(r)
+			} else if entry != nil && !o.Remade && !entry.LacksValue() {
+				digests[o.ID] = x.stableDigest(RecordOf(entry))
 			}
 			return err
 		})
@@ -84,7 +87,7 @@ func (x *Index) TakeBackfilled(ctx context.Context, row *sink.Record, cause erro
 	if r == nil {
 		return false
 	}
-	sum := sink.Digest(r)
+	sum := x.stableDigest(r)
 	_, quarantined := x.arrivals.snapshot().openAtStart[sum]
 	if !quarantined && !x.sink.HasDigest(sum) {
 		return false

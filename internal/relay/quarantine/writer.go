@@ -137,6 +137,9 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 		if entry.EventID != "" {
 			entry.There = b.order.openAtStart[entry.Digest]
 		}
+		if entry.There == 0 && !e.Row && w.idsVary() {
+			entry.There = b.order.openAtStart[w.stableDigest(e.Record)]
+		}
 		b.hasNew = true
 		b.size.add(len(e.Value))
 	}

@@ -80,7 +80,7 @@ func (c *Checks) coming(ctx context.Context, wanted map[string]bool) (map[string
 	if complete() {
 		return topics, nil
 	}
-	translator, err := c.Outbox.NewTranslator()
+	translator, err := c.Outbox.NewComparingTranslator()
 	if err != nil {
 		return nil, err
 	}

@@ -79,10 +79,10 @@ type failingOnce struct {
 	failed bool
 }
 
-func (m *failingOnce) NewTranslator() (route.Translator, error) {
+func (m *failingOnce) NewComparingTranslator() (route.Translator, error) {
 	if !m.failed {
 		m.failed = true
 		return nil, io.ErrUnexpectedEOF
 	}
-	return m.Mapping.NewTranslator()
+	return m.Mapping.NewComparingTranslator()
 }
