@@ -1,6 +1,7 @@
 package kafkaserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (c *Cluster) format() error {
 		if err := os.RemoveAll(b.data); err != nil {
 			return err
 		}
-		if err := c.install.format(b.data, cluster, b.id); err != nil {
+		if err := c.install.format(b.data, cmp.Or(c.opts.ClusterID, cluster), b.id); err != nil {
 			return err
 		}
 	}

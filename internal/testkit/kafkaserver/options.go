@@ -21,6 +21,8 @@ type Options struct {
 	Release string
 	// Brokers is how many; 0 means 1.
 	Brokers int
+	// ClusterID is the cluster's id; "" means a random one. It is not for releases that need ZooKeeper.
+	ClusterID string
 	// Settings are added to each broker's properties and win over our own.
 	Settings map[string]string
 	// JVM are further options of each broker's JVM, such as system properties.

@@ -16,6 +16,7 @@ type link struct {
 	broken         bool          // guarded by proxy.mu
 	held           [2]bool       // stalled by StallOpen; guarded by proxy.mu
 	done           chan struct{} // closed when broken is set
+	watch          func([]byte)  // receives what the client sends; may be nil
 }
 
 // reset closes both ends with a TCP reset; the caller holds proxy.mu.
@@ -104,6 +105,9 @@ func (l *link) read(d Direction, from *net.TCPConn, line chan<- chunk) {
 			buf = make([]byte, size)
 		}
 		n, err := from.Read(buf)
+		if n > 0 && d == ToServer && l.watch != nil {
+			l.watch(buf[:n])
+		}
 		if n > 0 {
 			select {
 			case line <- chunk{data: bytes.Clone(buf[:n]), due: time.Now().Add(l.delay(d))}:

@@ -33,6 +33,7 @@ type Proxy struct {
 	accepted int
 	route    func(n int) string // nil: all connections go to target
 	routed   int
+	watch    func() func([]byte) // see Watch
 	links    map[*link]struct{}
 	dials    [2]dials
 }
@@ -211,6 +212,14 @@ func (p *Proxy) Route(route func(n int) string) {
 	p.route, p.routed = route, 0
 }
 
+// Watch shows what clients send on new connections. It calls open for each connection, and passes
+// the client's bytes in order to the function that open returns.
+func (p *Proxy) Watch(open func() func([]byte)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.watch = open
+}
+
 func (p *Proxy) next() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -232,6 +241,9 @@ func (p *Proxy) serve(client *net.TCPConn) {
 	l := &link{proxy: p, client: client, server: server.(*net.TCPConn), done: make(chan struct{})}
 	p.mu.Lock()
 	p.accepted++
+	if p.watch != nil {
+		l.watch = p.watch()
+	}
 	p.links[l] = struct{}{}
 	if p.closed {
 		l.reset()
