@@ -31,7 +31,10 @@ type clientRef = client.Ref
 
 // forClient returns the options that say how to connect.
 func (o *Options) forClient() client.Options {
-	return client.Options{Brokers: o.Brokers, ClientID: o.ClientID, Security: o.Security.forClient(), RequestTimeout: o.RequestTimeout, Log: o.Log, Dial: o.Dial}
+	return client.Options{
+		Brokers: o.Brokers, ClientID: o.ClientID, Security: o.Security.forClient(), RequestTimeout: o.RequestTimeout, Log: o.Log, Dial: o.Dial,
+		NoFence: o.NoFence,
+	}
 }
 
 // String names the brokers; it holds no credentials.

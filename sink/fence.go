@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ type fence struct {
 // raise gives a producer in any case: without a fence it has no transactional id.
 func (f *fence) raise(ctx context.Context, offsets map[Partition]int64) (producer, error) {
 	if f.id == "" {
-		f.off = "no transactional id"
+		f.off = cmp.Or(f.off, "no transactional id")
 		return f.plain(ctx)
 	}
 	session, err := f.take(ctx, offsets)

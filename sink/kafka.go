@@ -54,6 +54,9 @@ type Options struct {
 	LateAfter time.Duration
 	// AwaitRecovery makes the sink send nothing before Recover was called.
 	AwaitRecovery bool
+	// NoFence makes the sink an ordinary idempotent producer: it ignores Recovery.TransactionalID, and sends no
+	// transactional request. On Redpanda, which it recognizes by the cluster's id, it always is one.
+	NoFence bool
 
 	// Acked is told of settled records, from several goroutines. The slice is
 	// the sink's again when the call returns. Required.

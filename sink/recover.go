@@ -97,7 +97,8 @@ type Protection struct {
 // With Options.AwaitRecovery it must be called before the first Submit, while Run
 // is running; and again, with nothing in flight, after another relay may have
 // written. It waits for Kafka as long as it takes; its error is ctx's, that of r.Quarantine, or fatal. What
-// only protects against repeats is given up after a while, see Protection.
+// only protects against repeats is given up after a while, see Protection. Call ClusterID first, so that
+// the sink knows whether it may use the fence; see Options.NoFence.
 func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	defer k.disconnect()
 	if r.MaxIDs <= 0 {
@@ -120,7 +121,11 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if err != nil {
 		return err
 	}
-	f := &fence{session: &k.session, id: r.TransactionalID, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
+	noFence := k.client.WhyNoFence()
+	if noFence != "" {
+		r.TransactionalID = ""
+	}
+	f := &fence{session: &k.session, id: r.TransactionalID, off: noFence, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
 	session, err := f.raise(ctx, rekey[Partition](led))
 	if err != nil {
 		return err

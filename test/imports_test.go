@@ -204,7 +204,7 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin": {"checkpoint", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
+	"internal/observe/admin": {"checkpoint", "internal/kafka/client", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
 	"internal/observe/diagnosis": {
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
 		"internal/relay/guard", "internal/relay/health", "internal/relay/retention", "sink", "slot",

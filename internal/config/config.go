@@ -140,6 +140,7 @@ type Kafka struct {
 	MaxInFlight     int
 	RequestTimeout  time.Duration
 	OnLostRecords   string // LostWait or LostContinue
+	Fence           bool
 	TLS             TLS
 	SASL            SASL
 }

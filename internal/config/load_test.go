@@ -60,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Kafka: Kafka{
 			ClientID: "walpost-walpost", Compression: "none", Partitioner: "murmur2",
-			MaxBatchBytes: 1e6, MaxRequestBytes: 1e6, MaxInFlight: 5, RequestTimeout: 10 * time.Second, OnLostRecords: LostWait,
+			MaxBatchBytes: 1e6, MaxRequestBytes: 1e6, MaxInFlight: 5, RequestTimeout: 10 * time.Second, OnLostRecords: LostWait, Fence: true,
 		},
 		Topic:      "outbox.event.<aggregate_type>",
 		Topics:     Topics{OnChange: ChangeReport, CreateLimit: 1000, Partitions: -1, ReplicationFactor: -1},

@@ -159,6 +159,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Kafka.OnLostRecords },
 		},
 		{
+			Name: "kafka.fence", Flag: "kafka-fence", Group: groupKafka, Default: "true",
+			Help: "fence earlier relays with a transactional id, except on Redpanda; turn it off for other brokers that are not Apache Kafka",
+			at:   func(c *Config) any { return &c.Kafka.Fence },
+		},
+		{
 			Name: "kafka.tls.enabled", Flag: "kafka-tls", Group: groupKafka, Default: "false",
 			Help: "connect to the brokers with TLS",
 			at:   func(c *Config) any { return &c.Kafka.TLS.Enabled },

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -48,6 +49,11 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 			sum.Uncertain += e.Events
 		}
 	}
+	if reason == "" {
+		if err := warnOfNoFence(ctx, s); err != nil {
+			return err
+		}
+	}
 	uncompared := diagnosis.NotCompared(list)
 	switch {
 	case len(list) > 0 && list[0].Topic == "":
@@ -72,6 +78,20 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 		})
 	}
 	return printKafkaOnly(s.App, sum, list)
+}
+
+// warnOfNoFence warns that the list can be incomplete. Without a fence each relay has its own producer id, and a
+// restored checkpoint lacks the newer ones.
+func warnOfNoFence(ctx context.Context, s *command.Session) error {
+	saved, err := checkpoint.Read(ctx, s.Conn, s.Config.Postgres.Slot)
+	if err := command.OptionalStore(err); err != nil || saved == nil {
+		return err
+	}
+	if why := client.WhyNoFence(!s.Config.Kafka.Fence, saved.KafkaCluster); why != "" {
+		s.Warn(why+", so this command knows only the events of relays that started before the restored point",
+			problem.Do(`run %q, which reports the other lost events as "unknown"`, walpost.VerifyNow))
+	}
+	return nil
 }
 
 // compareKafkaOnly takes out what the database has after all, if this role may look.

@@ -33,6 +33,7 @@ must have.`,
 	}
 	cmd.Flags().StringVar(&reason, "close", "", "mark the events as resolved, for this `reason`")
 	cmd.Flags().BoolVar(&plan, "plan", false, "with --close: show what would happen without changing anything")
+	command.AddRelayFlags(cmd)
 	return cmd
 }
 

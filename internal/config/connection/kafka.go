@@ -21,7 +21,7 @@ func KafkaClient(cfg *config.Config, readFile func(path string) ([]byte, error),
 	}
 	s := opt.Security
 	return client.New(client.Options{
-		Brokers: opt.Brokers, ClientID: opt.ClientID, RequestTimeout: opt.RequestTimeout,
+		Brokers: opt.Brokers, ClientID: opt.ClientID, RequestTimeout: opt.RequestTimeout, NoFence: opt.NoFence,
 		Security: client.Security{
 			TLS: s.TLS, Mechanism: s.Mechanism, Username: s.Username, Password: s.Password,
 			Reread: s.Reread, RereadTLS: s.RereadTLS, OAuth: (*client.OAuth)(s.OAuth),
@@ -48,6 +48,7 @@ func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error))
 		RefuseOversize:  cfg.IsSet("kafka.max_request_bytes"),
 		MaxInFlight:     cfg.Kafka.MaxInFlight,
 		RequestTimeout:  cfg.Kafka.RequestTimeout,
+		NoFence:         !cfg.Kafka.Fence,
 		Topics: sink.TopicPolicy{
 			Create: cfg.Topics.Create, Most: cfg.Topics.CreateLimit, Partitions: cfg.Topics.Partitions,
 			ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,

@@ -37,6 +37,7 @@ kafka:
   max_in_flight: 2
   request_timeout: 1m30s
   on_lost_records: continue
+  fence: false
   tls:
     enabled: true
     server_name: kafka.internal

@@ -23,6 +23,8 @@ type Options struct {
 	RequestTimeout time.Duration
 	Timing         *Timing // default DefaultTiming
 	Log            *zap.Logger
+	// NoFence is set for kafka.fence: false; see WhyNoFence.
+	NoFence bool
 	// Dial replaces the TCP dialer, for tests.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Freezes returns how often the process has been frozen. A connection fails once the number changes.

@@ -63,6 +63,9 @@ func (c *Client) GroupMembers(ctx context.Context, group string, giveUp func() b
 func (c *Client) wakeTransactionCoordinator(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Allowed())
 	defer cancel()
+	if _, err := c.Metadata(ctx, []string{}); err != nil || c.WhyNoFence() != "" {
+		return
+	}
 	_, _ = c.API.EndTxn(ctx, &kafka.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1, Committed: true})
 }
 

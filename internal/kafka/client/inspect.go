@@ -98,6 +98,7 @@ type inspected struct {
 	client    *Client
 	transport *kafka.Transport
 	brokers   []metadata.ResponseBroker // those that it advertises
+	noFence   string                    // see WhyNoFence
 }
 
 // connect goes through the stages one by one, so that a failure names its stage.
@@ -124,6 +125,7 @@ func (b *inspected) connect(ctx context.Context) {
 	}
 	response := answer.(*metadata.Response)
 	b.Reached, b.ClusterID, b.brokers = kafkafacts.Connected, clusterID(response), response.Brokers
+	b.noFence = WhyNoFence(b.client.opt.NoFence, response.ClusterID)
 }
 
 func (b *inspected) dial(ctx context.Context) error {

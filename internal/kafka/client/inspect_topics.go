@@ -41,6 +41,7 @@ func inspectCluster(ctx context.Context, connected []*inspected, wanted kafkafac
 	if !slices.ContainsFunc(answer.(*apiversions.Response).ApiKeys, func(key apiversions.ApiKeyResponse) bool { return key.ApiKey == int16(protocol.InitProducerId) }) {
 		return ErrNoProducers
 	}
+	cluster.NoFence = first.noFence
 	names := wanted.Topics
 	if cluster.Matched = len(names) == 0 && wanted.Matches != nil; cluster.Matched {
 		if names, err = first.matching(ctx, wanted.Matches); err != nil {
@@ -65,7 +66,9 @@ func inspectCluster(ctx context.Context, connected []*inspected, wanted kafkafac
 			}
 			// A broker checks the ACL first. It then refuses both requests, because there is no such producer or member.
 			// Some services do not implement them, and the ACL stays unknown.
-			r.transactional, _ = b.ask(ctx, &endtxn.Request{TransactionalID: wanted.TransactionalID, ProducerID: -1, ProducerEpoch: -1, Committed: true})
+			if cluster.NoFence == "" {
+				r.transactional, _ = b.ask(ctx, &endtxn.Request{TransactionalID: wanted.TransactionalID, ProducerID: -1, ProducerEpoch: -1, Committed: true})
+			}
 			r.group, _ = b.ask(ctx, &heartbeat.Request{GroupID: wanted.Group, MemberID: "walpost-check", GenerationID: -1})
 		})
 	}

@@ -43,9 +43,13 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*metadata.Respo
 	if len(cluster.Brokers) == 0 {
 		return nil, errNoBrokers
 	}
+	reported := cluster.ClusterID
 	cluster.ClusterID = clusterID(cluster)
 	if err := c.checkCluster(ctx, cluster.ClusterID); err != nil {
 		return nil, err
+	}
+	if reported != "" {
+		c.identity.reported.Store(&reported)
 	}
 	for _, name := range topics {
 		if !slices.ContainsFunc(cluster.Topics, func(t metadata.ResponseTopic) bool { return t.Name == name }) {

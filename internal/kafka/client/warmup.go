@@ -57,9 +57,11 @@ func (c *Client) WarmUp(ctx context.Context, group, transactionalID string) {
 			_, _ = uncached{c.conns}.RoundTrip(ctx, nil, addressed{&metadata.Request{TopicNames: []string{}}, broker})
 		})
 	}
-	of = coordinated{kafka.CoordinatorKeyTypeTransaction, transactionalID}
-	if broker, _ := c.conns.findCoordinator(ctx, of); broker != anyBroker {
-		results.coordinators[of] = broker
+	if WhyNoFence(c.opt.NoFence, cluster.ClusterID) == "" {
+		of = coordinated{kafka.CoordinatorKeyTypeTransaction, transactionalID}
+		if broker, _ := c.conns.findCoordinator(ctx, of); broker != anyBroker {
+			results.coordinators[of] = broker
+		}
 	}
 	results.topicIDs, _ = c.supportsTopicIDs(ctx)
 	results.expires = time.Now().Add(warmLifetime)

@@ -84,6 +84,7 @@ type Cluster struct {
 	Topics     []Topic
 	Matched    bool   // Topics come from Wanted.Matches
 	AutoCreate string // auto.create.topics.enable; empty if the broker does not show it
+	NoFence    string // why the relay uses no fence, so that TransactionalID was not queried; empty if it uses one
 
 	TransactionalID, Group Access
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -13,7 +14,7 @@ func values(s health.Snapshot) metrics.Values {
 		LastEvent: s.LastEventCommit, LastServerMessage: s.LastServerMessage,
 		InFlightEvents: s.Sink.InFlightRecords, InFlightBytes: s.Sink.InFlightBytes, InFlightLimitBytes: s.Sink.LimitBytes,
 		Held: s.Sink.HoldCount, DeletedTopics: len(s.Sink.Deleted), Gaps: len(s.Gaps), Maintenance: s.Maintenance != nil, MaintenanceKnown: s.MaintenanceKnown, KafkaOnly: s.KafkaOnly.Events, Poison: s.Poison != nil,
-		FenceOff: s.Sink.Protection.Fence != "", TailOff: s.Sink.Protection.Tail != "", CheckpointOff: s.CheckpointOff != nil, CopyOff: s.CopyOff != "",
+		FenceOff: client.IsFenceFault(s.Sink.Protection.Fence), TailOff: s.Sink.Protection.Tail != "", CheckpointOff: s.CheckpointOff != nil, CopyOff: s.CopyOff != "",
 		Received: uint64(s.Received), LowWater: uint64(s.LowWater),
 		Slot: s.Slot, PollSuccess: s.SlotErr == nil, PollTook: s.SlotTook, PollAt: s.SlotAt,
 		PublicationOK: s.PublicationOK,

@@ -75,8 +75,12 @@ func CheckKafka(f CheckKafkaFacts) CheckReport {
 		cluster.problem(health.Fail, f.Err)
 	default:
 		cluster.pass("cluster %q advertises %s and supports idempotent producers", c.connected[0].ClusterID, words.Plural(c.advertised, "broker"))
-		c.optionalACL("transactional_id_acl", f.Cluster.TransactionalID, "Write", "transactional ID "+f.TransactionalID, "--transactional-id",
-			"a crash duplicates the events in flight")
+		if f.NoFence != "" {
+			c.item("transactional_id_acl", "").pass("not needed: %s, so a frozen or killed relay can repeat events", f.NoFence)
+		} else {
+			c.optionalACL("transactional_id_acl", f.Cluster.TransactionalID, "Write", "transactional ID "+f.TransactionalID, "--transactional-id",
+				"a crash duplicates the events in flight")
+		}
 		c.optionalACL("group_acl", f.Cluster.Group, "Read", "group "+f.Group, "--group", "the relay of a database clone can take over the topics")
 		c.topics()
 		return c.CheckReport

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -13,6 +14,9 @@ import (
 func Running(f *Facts) []health.Finding {
 	l := append(f.current(), f.Notes...)
 	p := f.Relay.Protection
+	if !client.IsFenceFault(deref(p.Fence)) {
+		p.Fence = nil
+	}
 	if why := cmp.Or(p.Checkpoint, p.Fence, p.Tail, p.Copy); why != nil {
 		l.add(health.NewFinding(health.ProtectionOff, *why, ""))
 	}
