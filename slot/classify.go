@@ -26,6 +26,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	}
 	slot := s.opt.Slot
 	switch {
+	case strings.HasPrefix(pe.File, "pool_"): // a source file of Pgpool-II, which opens the stream but drops the client's confirmations
+		return &pg.Error{Text: "the connection pooler Pgpool-II has ended the replication stream: " + pe.Message, Fix: pg.UseDirectEndpoint, SQLState: pe.Code, Err: pe}
 	case pe.Code == pgerrcode.ObjectInUse:
 		return s.inUse(ctx, pe)
 	case pe.Code == pgerrcode.UndefinedObject && pe.Routine == "ReplicationSlotAcquire":

@@ -52,6 +52,16 @@ func TestAnotherLanguage(t *testing.T) {
 	}
 }
 
+func TestPgpoolIsNotTakenForDamagedWAL(t *testing.T) {
+	t.Parallel()
+	for file, pooler := range map[string]bool{"pool_stream.c": true, "logical.c": false} {
+		err := (&Stream{}).typedError(t.Context(), &pgconn.PgError{Code: "XX000", Message: "unable to read data", File: file})
+		if direct := pg.Describe(err).Fix == pg.UseDirectEndpoint; direct != pooler {
+			t.Errorf("%s: %s", file, twoLines(err))
+		}
+	}
+}
+
 // TestNoticeOfAMissingPublication ends the stream, in any language; another
 // notice does not.
 func TestNoticeOfAMissingPublication(t *testing.T) {

@@ -20,6 +20,9 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
+// UseDirectEndpoint is the remedy for a pooler in front of a replication connection.
+var UseDirectEndpoint = problem.Do("use the direct endpoint of the server in --dsn: poolers do not forward replication connections")
+
 // Describe turns the error of a connection attempt, or of a connection that
 // broke, into one that says what to do. An *Error is returned as it is.
 func Describe(err error) *Error {
@@ -60,7 +63,7 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 		if ok {
 			what += ": " + pe.Message
 		}
-		e.Fix = problem.Do("use the direct endpoint of the server in --dsn: poolers do not forward replication connections")
+		e.Fix = UseDirectEndpoint
 	case ok:
 		what, e.Fix = describeServer(pe, cfg)
 		if refusedByPooler(err) {
