@@ -87,7 +87,8 @@ func (g Gap) Remedy() *problem.Remedy {
 	case g.Problem != "":
 		return cmp.Or(g.storedRemedy(), problem.Do("fix the cause, then run %q", fill).Append(g.waitHint()))
 	case g.Reason == AnotherKafka:
-		return wrongCluster.Else("Otherwise %q backfills the events that this cluster lacks (preview it with --plan)", fill).
+		return wrongCluster("run %q", fill).
+			Else("On the right cluster, %q backfills the events that it lacks (preview it with --plan)", fill).
 			Or("to continue without them, see docs/high-availability.md#another-kafka-cluster").Append(g.waitHint())
 	case g.Reason == KafkaLost:
 		return problem.Do("%q backfills the events that these topics lack, which consumers may already have seen; preview it with --plan", fill).
@@ -100,7 +101,10 @@ func (g Gap) Remedy() *problem.Remedy {
 	return hint
 }
 
-var wrongCluster = problem.If("this is the wrong cluster", "correct kafka.brokers and restart the relay")
+// wrongCluster returns the way back to the right Kafka cluster. The gap stays open there, so the last step closes it.
+func wrongCluster(lastStep string, command walpost.Command) *problem.Remedy {
+	return problem.If("this is the wrong cluster", "correct kafka.brokers, restart the relay, and then "+lastStep, command)
+}
 
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
 // name the gap.
@@ -167,7 +171,7 @@ func (g Gap) polledHint() *problem.Remedy {
 		hint = problem.Do("%s, possibly as early as the oldest event in quarantine", hint)
 	}
 	if g.Reason == AnotherKafka {
-		hint = wrongCluster.Else("otherwise %s", hint)
+		hint = wrongCluster("run %q, after republishing any events that went to the wrong cluster", walpost.GiveUpPolled.ForGap(g.ID)).Else("otherwise %s", hint)
 	}
 	return hint.Warn("These events arrive after newer events of their aggregates").
 		Append(g.check()).

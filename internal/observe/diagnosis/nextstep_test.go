@@ -19,6 +19,9 @@ func TestAnotherKafkaKeepsBothBranches(t *testing.T) {
 		if step.If == "" || !slices.ContainsFunc(step.Else, func(p problem.Part) bool { return p.Command != nil && p.Command.Name() == backfill }) {
 			t.Errorf("the next step lacks its condition or %s: %s", backfill, step.Text())
 		}
+		if !slices.ContainsFunc(step.Do, func(p problem.Part) bool { return p.Command != nil && p.Command.Name() == "recover" }) {
+			t.Errorf("the way back from the wrong cluster leaves the gap open: %s", step.Do)
+		}
 	}
 }
 
