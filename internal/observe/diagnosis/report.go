@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
 )
 
 // Report answers the questions of an incident. Findings is never nil, and begins with the one that the verdict names.
@@ -115,7 +116,7 @@ func (f *Facts) verdict(found, notes []health.Finding) Verdict {
 			v.Headline, v.Severity = "Publishing status unknown", health.Fail
 		case first.Impact == health.Stops:
 			v.Headline = "Not publishing" + f.since(first.Since)
-		case first.Impact == health.Delays:
+		case first.Impact == health.Delays, f.waitsForLostRecords():
 			v.Headline = "Events are waiting" + f.since(first.Since)
 		default:
 			v.Headline = "Publishing, but needs attention"
@@ -135,6 +136,13 @@ func (f *Facts) verdict(found, notes []health.Finding) Verdict {
 	}
 	v.Text = v.Headline + ": " + v.Cause
 	return v
+}
+
+// waitsForLostRecords reports whether all topics wait on another cluster, or events wait because their topic has lost records.
+func (f *Facts) waitsForLostRecords() bool {
+	holdsAll := func(g checkpoint.Gap) bool { return g.Reason == checkpoint.AnotherKafka && g.HoldsTopics() }
+	return f.WaitsOnLoss && slices.ContainsFunc(f.Gaps, holdsAll) ||
+		f.Quarantine != nil && slices.ContainsFunc(f.Quarantine.Reasons, func(r checkpoint.QuarantineReason) bool { return r.Reason == sink.RecordsLost })
 }
 
 // mayBeStandby reports whether another instance may be publishing, as far as the local one last knew.

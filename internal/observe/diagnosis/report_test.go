@@ -66,6 +66,10 @@ func (f *Facts) losesSlot() {
 	f.Exposed = map[int64]Exposure{3: {40, earlier.Add(-time.Hour), noon}}
 }
 
+func (f *Facts) replacesKafka() {
+	f.Gaps = []checkpoint.Gap{{ID: 3, To: 0x100, Reason: checkpoint.AnotherKafka, Detail: "the cluster has changed", NotedAt: earlier}}
+}
+
 // probeError is the same failure as a command's client reports it.
 func probeError(e *sink.DeliveryError) error {
 	return &client.Error{Partition: -1, Verdict: client.Verdict{Class: client.Class(e.Class), Reason: e.Reason, Hint: problem.Plain(e.HintText)}}
@@ -154,6 +158,12 @@ func TestDiagnose(t *testing.T) {
 		{"late, from another machine", "lagging", func(f *Facts) { f.Relay, f.WaitingSince = nil, noon.Add(-time.Hour) }},
 		{"another program", "another_program", func(f *Facts) { f.Relay, f.Slot.HolderApplication = nil, "pg_recvlogical" }},
 		{"another Kafka", "other_kafka", func(f *Facts) { f.Kafka.Cluster = "other" }},
+		{"Kafka was replaced", "gap", func(f *Facts) { f.replacesKafka(); f.WaitsOnLoss = true }},
+		{"Kafka was replaced, and topics continue", "gap", (*Facts).replacesKafka},
+		{"Kafka was replaced, seen without the relay's settings", "gap quarantined", func(f *Facts) {
+			f.replacesKafka()
+			f.Quarantine = &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Reason: sink.RecordsLost, Topic: "orders", Events: 1, Oldest: earlier, WholeTopic: true}}}
+		}},
 		{"Kafka has moved", "kafka_moved", func(f *Facts) {
 			f.Kafka.Cluster, f.Relay.Reason, f.Relay.Detail, f.Relay.Hint = "other", new(health.KafkaMoved.String()), new("kafka.brokers leads elsewhere"), problem.Plain("restart the relay")
 		}},
