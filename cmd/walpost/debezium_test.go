@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -270,6 +271,19 @@ debezium:
 	must.OK(t, os.WriteFile(file, []byte(got.stdout), 0o600))
 	if got := execute(t, nil, "config", "validate", "--config", file); got.code != 0 {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestConvertKeepsAnEmptyEndpointIdentification(t *testing.T) {
+	t.Parallel()
+	files, err := certs.Write(t.TempDir(), "relay")
+	must.OK(t, err)
+	worker := stringConverters + "producer.security.protocol=SSL\nproducer.ssl.endpoint.identification.algorithm=\n"
+	for truststore, want := range map[string]bool{"": false, "producer.ssl.truststore.location=" + files.CA: true} {
+		got := execute(t, []string{"DB_PASSWORD=hunter2"}, "debezium", "convert", connectorFile(t), "--worker", workerFile(t, worker+truststore))
+		if got.code != 0 || strings.Contains(got.stdout, "skip_hostname_verify: true") != want {
+			t.Errorf("with %q: got %+v", truststore, got)
+		}
 	}
 }
 

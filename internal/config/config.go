@@ -164,6 +164,7 @@ type TLS struct {
 	KeyFile            string
 	KeyPassword        string // of KeyFile, where it is encrypted or a store
 	ServerName         string
+	SkipHostnameVerify bool
 	InsecureSkipVerify bool
 }
 

@@ -199,6 +199,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Kafka.TLS.ServerName },
 		},
 		{
+			Name: "kafka.tls.skip_hostname_verify", Flag: "kafka-tls-skip-hostname-verify", Group: groupKafka, Default: "false",
+			Help: "accept any broker certificate that a CA in kafka.tls.ca_file has issued, whichever host it names",
+			at:   func(c *Config) any { return &c.Kafka.TLS.SkipHostnameVerify },
+		},
+		{
 			Name: "kafka.tls.insecure_skip_verify", Flag: "kafka-tls-insecure-skip-verify", Group: groupKafka, Default: "false",
 			Help: "accept any broker certificate; for testing only",
 			at:   func(c *Config) any { return &c.Kafka.TLS.InsecureSkipVerify },

@@ -30,6 +30,9 @@ func (t *TLS) ClientConfig(readFile func(string) ([]byte, error)) (*tls.Config, 
 			return nil, err
 		}
 		c.RootCAs = pool
+		if t.SkipHostnameVerify && !t.InsecureSkipVerify {
+			keystore.SkipHostname(c)
+		}
 	}
 	if t.CertFile != "" {
 		own := *t
@@ -102,6 +105,7 @@ func (l *loader) checkTLS() {
 	if l.bad["kafka.tls.enabled"] {
 		return
 	}
+	l.checkSkipHostname(t)
 	if !t.Enabled {
 		l.checkTLSUnused(t)
 		return
@@ -125,6 +129,21 @@ func (l *loader) checkTLS() {
 			l.failAt("kafka.tls.cert_file", fileFault(err), keystore.HintOr(err, place(t.KeyFile),
 				"put the client certificate and then its chain in cert_file, and its private key in key_file; use PEM, or a Java keystore with kafka.tls.key_password"))
 		}
+	}
+}
+
+// checkSkipHostname refuses kafka.tls.skip_hostname_verify where it cannot apply. A connector's value yields to walpost's own settings.
+func (l *loader) checkSkipHostname(t *TLS) {
+	const name = "kafka.tls.skip_hostname_verify"
+	switch {
+	case !t.SkipHostnameVerify, t.CAFile != "" && t.ServerName == "":
+	case l.cfg.origins[name].layer == layerConnector:
+		t.SkipHostnameVerify = false
+		l.cfg.origins[name] = Origin{Text: fromDefault}
+	case t.CAFile == "":
+		l.failAt(name, "set, but kafka.tls.ca_file is not, so anyone with a public certificate could pose as a broker", "set kafka.tls.ca_file to the brokers' private CA")
+	default:
+		l.failAt(name, "set together with kafka.tls.server_name, which would not be verified", "remove one of them")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/keystore"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
@@ -200,6 +201,9 @@ func describeNetwork(err error) (what string, hint *problem.Remedy) {
 			return what, problem.Do("set sslcert and sslkey to a client certificate from a CA in the server's ssl_ca_file")
 		case strings.Contains(err.Error(), "verify-ca without a root certificate"): // pgx has no type for it
 			return what, problem.Do("set sslrootcert (or PGSSLROOTCERT) to the file of the CA certificate: without one, verify-ca also checks the host name")
+		case keystore.LacksHostnames(err):
+			return what, problem.Do("the server's certificate has no subject alternative names: set sslmode=verify-ca, with the server's CA in sslrootcert").
+				Or("or reissue the certificate with such names")
 		case what != "":
 			return what, problem.Do("set sslrootcert (or PGSSLROOTCERT) to the CA certificate, and use a host name that matches the server's certificate")
 		}

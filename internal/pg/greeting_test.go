@@ -3,6 +3,7 @@ package pg
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"runtime"
 	"strings"
@@ -104,6 +105,16 @@ func TestPasswordGoesToNobody(t *testing.T) {
 				t.Errorf("error %q, hint %q, passing %v", e.Text, e.Hint(), IsPassing(err))
 			}
 		})
+	}
+}
+
+func TestCertificateWithoutNamesGetsItsOwnHint(t *testing.T) {
+	t.Parallel()
+	for nameless, certificate := range map[bool]*x509.Certificate{true: {}, false: {DNSNames: []string{"other"}}} {
+		hint := Describe(&tls.CertificateVerificationError{Err: x509.HostnameError{Certificate: certificate, Host: "db"}}).Hint()
+		if strings.Contains(hint, "sslmode=verify-ca") != nameless {
+			t.Errorf("names %q: %s", certificate.DNSNames, hint)
+		}
 	}
 }
 

@@ -48,17 +48,7 @@ func securityRules() []rule {
 		{key: "ssl.keystore.certificate.chain", own: true, decide: decideKeystoreText("kafka.tls.cert_file", "CERTIFICATE", "ssl.keystore.key", "client certificate")},
 		{key: "ssl.keystore.key", own: true, decide: decideKeystoreText("kafka.tls.key_file", "PRIVATE KEY", "ssl.keystore.certificate.chain", "client key")},
 		{key: "ssl.key.password", own: true, decide: decideKeyPassword},
-		{key: "ssl.endpoint.identification.algorithm", own: true, decide: func(r *reading, s *setting) verdict {
-			switch v := strings.TrimSpace(s.value); {
-			case strings.EqualFold(v, "https"):
-				return same("broker host names are verified")
-			case v == "":
-				return differs(Ignored, "broker host names are verified", "Debezium skips host name verification",
-					"set kafka.tls.server_name if the certificates do not match the broker host names")
-			default:
-				return malformed(s, "use https")
-			}
-		}},
+		{key: "ssl.endpoint.identification.algorithm", own: true, decide: decideHostnames},
 		{key: "ssl.protocol", decide: ignore(goTLS)},
 		{key: "ssl.enabled.protocols", decide: ignore(goTLS)},
 		{key: "ssl.cipher.suites", decide: ignore(goTLS)},
@@ -194,6 +184,25 @@ func decideTruststore(r *reading, s *setting) verdict {
 	file := strings.TrimSpace(s.value)
 	r.over("kafka.tls.ca_file", file, s)
 	return r.honour("ssl.truststore.location", s, "certificate authorities")
+}
+
+// decideHostnames follows an empty algorithm only with a truststore: the system's CAs issue certificates to anyone.
+func decideHostnames(r *reading, s *setting) verdict {
+	const verified = "broker host names are verified"
+	tls, _ := r.secure()
+	switch v := strings.TrimSpace(s.value); {
+	case strings.EqualFold(v, "https"):
+		return same(verified)
+	case v != "":
+		return malformed(s, "use https")
+	case !tls:
+		return ignored("security.protocol does not use TLS")
+	case r.producerValue("ssl.truststore.location", "") == "" && r.producer("ssl.truststore.certificates") == nil:
+		return differs(Ignored, verified+", because no truststore is set", "Debezium skips host name verification",
+			"set kafka.tls.ca_file and kafka.tls.skip_hostname_verify if the certificates do not match the broker host names")
+	}
+	r.over("kafka.tls.skip_hostname_verify", "true", s)
+	return noted("turns on kafka.tls.skip_hostname_verify unless kafka.tls.server_name is set: the brokers' CA is verified, but not their host names", "")
 }
 
 func decideKeystore(r *reading, s *setting) verdict {

@@ -47,7 +47,7 @@ func (r *reader) tls(prefixes ...string) *tls.Config {
 		t.Certificates = []tls.Certificate{pair}
 	}
 	if !t.InsecureSkipVerify && (!r.flag(option("verify-host"), true) || r.anyHost(prefixes)) {
-		t.InsecureSkipVerify, t.VerifyConnection = true, verifyChain(t.RootCAs)
+		keystore.SkipHostname(t)
 	}
 	if t.RootCAs == nil && t.Certificates == nil && !t.InsecureSkipVerify {
 		return nil
@@ -64,18 +64,6 @@ func (r *reader) anyHost(prefixes []string) bool {
 		}
 	}
 	return false
-}
-
-// verifyChain verifies a server's certificate, but not its host name.
-func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
-	return func(s tls.ConnectionState) error {
-		options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-		for _, c := range s.PeerCertificates[1:] {
-			options.Intermediates.AddCert(c)
-		}
-		_, err := s.PeerCertificates[0].Verify(options)
-		return err
-	}
 }
 
 // pem reads an option that has PEM text or names a file. Apicurio's tls.certificates

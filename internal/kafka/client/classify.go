@@ -14,6 +14,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/base/keystore"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
@@ -123,6 +124,10 @@ func Classify(err error) Verdict {
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
 			Hint: problem.Do("renew the broker's certificate, or the CA in kafka.tls.ca_file").
 				Or("if both are valid, correct this machine's clock")}
+	case keystore.LacksHostnames(err):
+		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
+			Hint: problem.Do("the broker's certificate has no subject alternative names: set kafka.tls.skip_hostname_verify, " +
+				"with the brokers' CA in kafka.tls.ca_file and without kafka.tls.server_name").Or("or reissue the certificate with such names")}
 	case isTLS(err):
 		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
 			Hint: problem.Do("check kafka.tls: the CA, the server name and the listener's port").

@@ -112,6 +112,16 @@ func TestClassifyTransport(t *testing.T) {
 	}
 }
 
+func TestCertificateWithoutNamesGetsItsOwnHint(t *testing.T) {
+	t.Parallel()
+	for nameless, certificate := range map[bool]*x509.Certificate{true: {}, false: {DNSNames: []string{"other"}}} {
+		hint := Classify(&tls.CertificateVerificationError{Err: x509.HostnameError{Certificate: certificate, Host: "k"}}).Hint.String()
+		if strings.Contains(hint, "kafka.tls.skip_hostname_verify") != nameless {
+			t.Errorf("names %q: %s", certificate.DNSNames, hint)
+		}
+	}
+}
+
 func TestCodesHaveReasons(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]int16)
