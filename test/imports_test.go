@@ -69,8 +69,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/checkcmd": {"internal/command", "internal/config", "internal/diagnose/check", "internal/observe/diagnosis", "internal/relay/health"},
 	"internal/command/cleanupcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/relay/retention",
-		"internal/source/cleanup",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/record/route",
+		"internal/relay/retention", "internal/source/cleanup",
 	},
 	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},

@@ -22,7 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/source/cleanup"
 )
 
-// "walpost cleanup" deletes published rows, or forgets a topic that was deleted on purpose.
+// "walpost cleanup" deletes published rows, or forgets a retired topic.
 
 // Options are the options of cleanup.
 type Options struct {
@@ -141,16 +141,17 @@ func noteRowTimes(s *command.Session, tables []retention.Table) {
 	}
 }
 
-// forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
+// forgetTopic lets cleanup and upgrades go on after an operator has deleted a topic, or excluded it from topics.allow.
 func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 	slot := s.Config.Postgres.Slot
-	had, err := isDeleted(ctx, s, f.Forget)
+	had, err := isRetired(ctx, s, f.Forget)
 	if err != nil {
 		return pg.Describe(err)
 	}
 	if !had {
-		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": no relay has found it missing, or it had no records",
-			problem.Do("%q shows the topic for which rows are kept; use the same --admin-listen for both commands", walpost.CleanupPlan))
+		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": it is neither missing nor excluded by topics.allow, or it had no records",
+			problem.Do("%q shows the topic for which rows are kept; use the same --admin-listen for both commands", walpost.CleanupPlan).
+				Or("To retire a topic that stays in Kafka, pass a --topics-allow that excludes it"))
 	}
 	op := command.Operation{Reason: f.Reason, GivesUp: true, Plan: []string{
 		"forget that topic " + f.Forget + " had records: cleanup then deletes its rows, which may be the last copy of its events",

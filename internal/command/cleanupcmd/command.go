@@ -36,11 +36,12 @@ at once unless you pass --plan.`,
 	flags.BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")
 	flags.BoolVar(&f.Yes, "yes", false, "delete rows even when run on a terminal")
 	flags.DurationVar(&f.Wait, "wait", 10*time.Second, "how long to wait for the database's other slots to confirm current commits")
-	flags.StringVar(&f.Forget, "forget-topic", "", "stop keeping rows for this `topic`, which was deleted on purpose")
-	flags.StringVar(&f.Reason, "reason", "", "with --forget-topic: why the topic was deleted")
+	flags.StringVar(&f.Forget, "forget-topic", "", "retire this `topic`, which was deleted on purpose or which topics.allow excludes")
+	flags.StringVar(&f.Reason, "reason", "", "with --forget-topic: why the topic is retired")
 	config.AddFlags(flags, func(o *config.Option) bool {
-		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen"
+		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen" || o.Name == "topics.allow"
 	})
+	flags.Lookup("topics-allow").Hidden = true // only --forget-topic uses it, so the short help omits it
 	return cmd
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/cleanup"
 )
@@ -40,10 +41,14 @@ func askingRelayOrKafka(ctx context.Context, s *command.Session) func() retentio
 	}
 }
 
-// isDeleted reports whether a topic of the checkpoint is missing in Kafka. A running relay notices that only after a
-// while, so Kafka is asked too.
-func isDeleted(ctx context.Context, s *command.Session, topic string) (bool, error) {
+// isRetired reports whether a topic of the checkpoint is excluded by topics.allow, or missing in Kafka. A running relay
+// notices a missing topic only after a while, so Kafka is asked too.
+func isRetired(ctx context.Context, s *command.Session, topic string) (bool, error) {
 	slot := s.Config.Postgres.Slot
+	if allow, err := route.NewAllow(s.Config.Topics.Allow); err == nil && !allow.Has(topic) { // Load has checked the patterns
+		written, err := checkpoint.WrittenTopics(ctx, s.Conn, slot)
+		return slices.Contains(written, topic), err
+	}
 	deleted, err := retention.HadRecords(ctx, s.Conn, slot, topic, cleanup.LiveOf(status.AskInstance(ctx, s.Config.Admin.Listen, slot)))
 	if deleted || err != nil {
 		return deleted, err

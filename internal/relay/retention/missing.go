@@ -108,7 +108,7 @@ func HadRecords(ctx context.Context, conn *pgx.Conn, slot, topic string, live Li
 	return partitions > 0, err
 }
 
-// ForgetTopic deletes the offsets of a topic that an operator has deleted on purpose. Cleanup keeps no rows for it any more.
+// ForgetTopic deletes the offsets of a topic that an operator has retired. Cleanup keeps no rows for it any more.
 func ForgetTopic(ctx context.Context, conn *pgx.Conn, slot, topic string) error {
 	_, err := conn.Exec(ctx, "delete from walpost.checkpoint_offset where slot = $1 and topic = $2", slot, topic)
 	return err
