@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -74,9 +76,56 @@ func TestCheckBeforeUpgradeJudgesTopicsInUse(t *testing.T) {
 	o.createTopic("coupon")
 	r = o.start()
 	o.awaitConfirmed()
+	if _, stderr, code := o.run("cleanup", "--forget-topic", order, "--reason", "retired", "--topics-allow", order); code != 2 {
+		t.Errorf("forgetting an allowed topic that exists: exit %d\n%s", code, stderr)
+	}
 	o.deleteTopic("cart")
 	expect("topic "+cart, health.Fail)
 	o.must("cleanup", "--forget-topic", cart, "--reason", "retired", "--admin-listen", r.Admin()) // before the relay has noticed
 	r.stop()
 	o.must("check", "--before-upgrade")
+
+	expect("topics_in_use", health.Fail, "--topics-allow", coupon)
+	o.must("cleanup", "--forget-topic", order, "--reason", "moved", "--topics-allow", coupon)
+	o.must("check", "--before-upgrade", "--topics-allow", coupon)
+}
+
+// TestCheckBeforeUpgradeJudgesTheCluster checks that another Kafka cluster blocks an upgrade only while a relay runs, and
+// never blocks the way back.
+func TestCheckBeforeUpgradeJudgesTheCluster(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	wrong := privateKafka(t, kafkaserver.Options{}).Addr()
+	for _, source := range []string{"slot", "poll"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			o := outboxOf(t, source)
+			other := *o
+			other.brokers = wrong
+			o.createTopic("order")
+			other.createTopic("order")
+			expect := func(upgraded *outbox, want health.Severity) {
+				t.Helper()
+				c := &checker{outbox: upgraded, args: append(upgraded.flags(), "--before-upgrade")}
+				if lines, _ := c.lines(); lines["cluster_in_use"].Severity != want {
+					t.Errorf("with %s: got %+v, want %q", upgraded.brokers, lines["cluster_in_use"], want)
+				}
+			}
+			r := o.start()
+			o.insertMany("order", 1, 3, 1)
+			o.must("drain")
+			expect(o, "")
+			expect(&other, health.Fail)
+			r.stop()
+			expect(&other, "")
+
+			right := query[string](o, "select kafka_cluster from walpost.checkpoint")
+			r = other.start()
+			testkit.Await(t, "the wrong cluster in the checkpoint", func() bool {
+				return query[string](o, "select kafka_cluster from walpost.checkpoint") != right
+			})
+			expect(o, health.Warn)
+			r.stop()
+		})
+	}
 }

@@ -26,7 +26,7 @@ type Options struct {
 	ReadFile func(path string) ([]byte, error)
 	// Connector is how a relay would start the Debezium configuration; nil without one. Run adds the connection.
 	Connector *debezium.Options
-	// BeforeUpgrade adds the topics in use, and makes warnings of the faults that an upgrade does not cause.
+	// BeforeUpgrade adds the topics and the Kafka cluster in use, and makes warnings of the faults that an upgrade does not cause.
 	BeforeUpgrade bool
 }
 

@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 
@@ -27,6 +29,10 @@ select distinct topic, reason from walpost.quarantine q
 
 const hasQuarantinedSQL = `select exists (select from walpost.quarantine where slot = any($1) and reason = $2)`
 
+const clusterInUseSQL = `
+select coalesce(max(kafka_cluster), ''), exists (select from walpost.gap where slot = any($1) and reason = $2 and closed_at is null)
+  from walpost.checkpoint where slot = any($1) and slot in (%s)`
+
 // relayCannotRouteEither reports whether the running relay has the same topic template, and has quarantined unroutable rows.
 func (d *database) relayCannotRouteEither(ctx context.Context, shares []string) bool {
 	last, _ := checkpoint.LastTopic(ctx, d.conn, d.firstShare())
@@ -35,7 +41,7 @@ func (d *database) relayCannotRouteEither(ctx context.Context, shares []string) 
 	return err == nil && quarantined && last == d.cfg.Routing()
 }
 
-// compareWithRelay adds the topics in use before an upgrade, and gathers the facts that excuse faults. Rows without a legal
+// compareWithRelay adds the topics and the cluster in use before an upgrade, and gathers the facts that excuse faults. Rows without a legal
 // topic only warn, unless a new mapping routes no row.
 func (d *database) compareWithRelay(ctx context.Context) {
 	if !d.beforeUpgrade {
@@ -43,7 +49,7 @@ func (d *database) compareWithRelay(ctx context.Context) {
 	}
 	shares, routesRows := checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares), len(d.topics.names) > 0
 	if d.facts.OwnTables.OK() {
-		if err := d.readTopicsInUse(ctx, shares); err != nil {
+		if err := cmp.Or(d.readTopicsInUse(ctx, shares), d.readClusterInUse(ctx, shares)); err != nil {
 			d.facts.OwnTables.CheckOutcome = d.unlessDenied(pg.Describe(err))
 		}
 	}
@@ -76,4 +82,13 @@ func (d *database) readTopicsInUse(ctx context.Context, shares []string) error {
 		return nil
 	})
 	return err
+}
+
+// readClusterInUse notes the Kafka cluster of the running relay, and whether any share has a gap from a change of cluster.
+func (d *database) readClusterInUse(ctx context.Context, shares []string) error {
+	running := "select slot_name::text from pg_replication_slots where active"
+	if checkpoint.IsCursor(shares[0]) {
+		running = "select source from walpost.poll_cursor where " + checkpoint.Leased
+	}
+	return d.conn.QueryRow(ctx, fmt.Sprintf(clusterInUseSQL, running), shares, checkpoint.AnotherKafka).Scan(&d.upgrade.Cluster, &d.upgrade.ClusterChanged)
 }

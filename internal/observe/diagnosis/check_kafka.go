@@ -75,6 +75,7 @@ func CheckKafka(f CheckKafkaFacts) CheckReport {
 		cluster.problem(health.Fail, f.Err)
 	default:
 		cluster.pass("cluster %q advertises %s and supports idempotent producers", c.connected[0].ClusterID, words.Plural(c.advertised, "broker"))
+		f.Upgrade.reportCluster(c.item("cluster_in_use", ""), c.connected[0].ClusterID)
 		if f.NoFence != "" {
 			c.item("transactional_id_acl", "").pass("not needed: %s, so a frozen or killed relay can repeat events", f.NoFence)
 		} else {

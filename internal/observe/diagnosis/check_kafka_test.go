@@ -26,6 +26,33 @@ func TestCheckAcceptsLossyTopics(t *testing.T) {
 	}
 }
 
+func TestCheckBeforeUpgradeComparesClusters(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		upgrade    CheckUpgradeFacts
+		configured string
+		want       health.Severity
+	}{
+		"no relay is running":    {CheckUpgradeFacts{}, "b", ""},
+		"same cluster":           {CheckUpgradeFacts{Cluster: "a"}, "a", ""},
+		"cluster without an id":  {CheckUpgradeFacts{Cluster: "a"}, "", ""},
+		"another cluster":        {CheckUpgradeFacts{Cluster: "a"}, "b", health.Fail},
+		"back from a wrong one":  {CheckUpgradeFacts{Cluster: "b", ClusterChanged: true}, "a", health.Warn},
+		"staying after a change": {CheckUpgradeFacts{Cluster: "b", ClusterChanged: true}, "b", ""},
+	} {
+		brokers := []kafkafacts.Broker{{Address: "a:9092", Reached: kafkafacts.Connected, ClusterID: c.configured}}
+		var got health.Severity
+		for _, line := range CheckKafka(CheckKafkaFacts{Cluster: kafkafacts.Cluster{Brokers: brokers}, Upgrade: c.upgrade}).Lines {
+			if line.Code == "cluster_in_use" {
+				got = line.Severity
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestCheckBeforeUpgradeExcusesTopics(t *testing.T) {
 	t.Parallel()
 	denied := kafkafacts.Topic{Name: "t", Hidden: true, Write: kafkafacts.Access{Denied: []string{"a:9092"}}}

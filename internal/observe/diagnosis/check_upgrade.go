@@ -14,6 +14,9 @@ type CheckUpgradeFacts struct {
 	InUse       []string            // the checkpoint's topics that the new routing can produce
 	Quarantined map[string][]string // the reasons of quarantined events, by topic
 	SameRouting bool                // a topic is in use, and the routing is unchanged
+
+	Cluster        string // the Kafka cluster in the checkpoint; empty if no relay is running
+	ClusterChanged bool   // an another_kafka gap is open
 }
 
 // excuses reports whether a topic's fault only warns. fault is its quarantine reason.
@@ -32,6 +35,21 @@ func (u CheckUpgradeFacts) reportInUse(item checkItem, failed []string) {
 	failed = slices.DeleteFunc(failed, func(topic string) bool { return !slices.Contains(u.InUse, topic) })
 	if len(failed) > 0 {
 		item.advise(health.Fail, "the relay has used "+words.FirstNames(failed)+", and the new configuration can still route events there",
-			problem.Do("fix the failures above").Or("To retire a topic, delete it in Kafka and run %q", walpost.ForgetTopic.With(failed[0])))
+			problem.Do("fix the failures above").
+				Or("If a topic gets no more events, retire it: exclude it from topics.allow unless it is already deleted, and run %q with that setting",
+					walpost.ForgetTopic.With(failed[0])))
+	}
+}
+
+// reportCluster blocks an upgrade that would move a running relay to another Kafka cluster. After such a move it only
+// warns, because the upgrade may be the correction.
+func (u CheckUpgradeFacts) reportCluster(item checkItem, configured string) {
+	switch text := "the running relay uses Kafka cluster " + u.Cluster + ", but kafka.brokers leads to " + configured; {
+	case u.Cluster == "", configured == "", u.Cluster == configured:
+	case u.ClusterChanged:
+		item.advise(health.Warn, text, problem.Do("after the upgrade, run %q: the gap from an earlier change of cluster stays open", walpost.Status))
+	default:
+		item.advise(health.Fail, text, problem.Do("correct kafka.brokers").
+			Or("If the move is intended, stop the relays before the upgrade, as in docs/high-availability.md#another-kafka-cluster"))
 	}
 }
