@@ -28,13 +28,15 @@ func TestRebuiltRecordsWithSchemaIDs(t *testing.T) {
 			keyOption + "auto-register", "true", keyOption + "headers.enabled", "false",
 		},
 	} {
-		t.Run(name, func(t *testing.T) { compareWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
+		t.Run(name+" in reports", func(t *testing.T) { reportWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
+		t.Run(name+" in a backfill", func(t *testing.T) { backfillWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
 	}
 }
 
-// compareWithTwoTopics lets a relay meet the topic order first. Every later reader of the table meets customer first.
-func compareWithTwoTopics(o *registryOutbox) {
-	r := o.relay()
+// publishOrderFirst gives the topic customer a published, a discarded and a quarantined event, with the schema id of the
+// topic order. Every later reader of the table meets only customer.
+func (o *registryOutbox) publishOrderFirst() {
+	o.t.Helper()
 	o.emit("order", `{"a": "deleted"}`)
 	o.emit("customer", `{"a": "small"}`)
 	o.exec(`insert into out (aggregatetype, aggregateid, payload)
@@ -42,7 +44,12 @@ func compareWithTwoTopics(o *registryOutbox) {
 	o.awaitQuarantined("refused", 2)
 	o.command(0, "quarantine", "discard", "1", "--reason", "must not be published")
 	o.wantCount("customer", 1)
+	o.exec(`delete from out where aggregatetype = 'order'`)
+}
 
+func reportWithTwoTopics(o *registryOutbox) {
+	r := o.relay()
+	o.publishOrderFirst()
 	var replay struct {
 		Events int
 		Left   map[string]int `json:"left_out"`
@@ -52,25 +59,35 @@ func compareWithTwoTopics(o *registryOutbox) {
 	if replay.Events != 1 || replay.There != 1 || replay.Left["discarded"] != 1 || replay.Left["quarantined"] != 1 {
 		o.t.Errorf("the replay's plan is %+v", replay)
 	}
-	o.exec(`delete from out where aggregatetype = 'order'`)
 	o.command(0, "verify", "--settle", "0s", "--shared")
 	r.stop()
+	o.emit("customer", `{"a": "in the slot"}`)
+	o.command(0, "peek")
+	o.wantNothingRegistered("customer")
+}
 
+func backfillWithTwoTopics(o *registryOutbox) {
+	r := o.relay()
+	r.awaitReady()
+	older := testkit.Connect(o.t, o.dsn)
+	testkit.ExecOn(o.t, older, "begin; select pg_current_xact_id()") // so that the backfill reads all later rows
+	o.publishOrderFirst()
+	r.stop()
+	testkit.ExecOn(o.t, older, "rollback")
 	testkit.Await(o.t, "a free slot", func() bool {
 		return query[bool](o.outbox, `select not active from pg_replication_slots where slot_name = $1`, o.slot)
 	})
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 	o.emit("customer", `{"a": "missing"}`)
+
 	var recovery struct{ Cost struct{ Events, Again int } }
 	o.report(&recovery, "recover", "--plan")
 	if cost := recovery.Cost; cost.Events != 2 || cost.Again != 0 { // the missing event and the quarantined one
 		o.t.Errorf("the recovery's plan is %+v", cost)
 	}
-	if o.hasArtifact(o.topic("customer") + "-value") {
-		o.t.Error("a command that only reads has registered a schema")
-	}
+	o.wantNothingRegistered("customer")
 
-	_, _, _ = o.runPlain(slices.Concat([]string{"recover", "--offline"}, o.files)...) // the quarantine decides its exit code
+	_, _, _ = o.runPlain(slices.Concat([]string{"recover", "--offline"}, o.files)...) // the deleted row leaves the gap unproven
 	if records := o.read("customer"); len(records) != 2 {
 		o.t.Errorf("the topic has %d records after the backfill, want 2", len(records))
 	}
@@ -89,12 +106,16 @@ func (o *registryOutbox) report(into any, args ...string) {
 	must.OK(o.t, json.Unmarshal([]byte(stdout), into))
 }
 
-func (o *registryOutbox) hasArtifact(name string) bool {
+// wantNothingRegistered checks that the registry has no schema for the values of a topic.
+func (o *registryOutbox) wantNothingRegistered(aggregateType string) {
 	o.t.Helper()
+	name := o.topic(aggregateType) + "-value"
 	request, err := http.NewRequestWithContext(o.t.Context(), http.MethodGet, o.registry+"/apis/registry/v2/groups/default/artifacts/"+name, nil)
 	must.OK(o.t, err)
 	response, err := http.DefaultClient.Do(request)
 	must.OK(o.t, err)
 	must.OK(o.t, response.Body.Close())
-	return response.StatusCode != http.StatusNotFound
+	if response.StatusCode != http.StatusNotFound {
+		o.t.Errorf("artifact %s: %s", name, response.Status)
+	}
 }

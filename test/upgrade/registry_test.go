@@ -45,6 +45,7 @@ func TestFromBinariesWithSchemaIDs(t *testing.T) {
 	for direction, binary := range versionChanges(t, lastRelease) {
 		t.Run(direction, func(t *testing.T) {
 			s := newSite(t, false)
+			s.connector = true
 			testkit.CreateTopic(t, s.brokers, s.invoiceTopic(), 1)
 			file := filepath.Join(t.TempDir(), "connector.properties")
 			must.OK(t, os.WriteFile(file, []byte(s.fill(apicurioConnector)+"value.converter.apicurio.registry.url="+registry+"/apis/registry/v2\n"), 0o600))

@@ -29,6 +29,7 @@ type site struct {
 	brokers []string
 	// The DSNs of the superuser, and those that the owner, the relay and the application use.
 	admin, owner, relay, app string
+	connector                bool // a connector's file names the topics
 }
 
 // newSite creates an empty one. Unless least is set, everybody connects as the superuser.
@@ -73,8 +74,12 @@ func (s *site) holds(condition string) (yes bool) {
 }
 
 func (s *site) env(dsn string) []string {
-	return append(os.Environ(), "WALPOST_DSN="+dsn, "WALPOST_SLOT="+s.name, "WALPOST_PUBLICATION="+s.name, "WALPOST_TOPIC="+s.name,
+	env := append(os.Environ(), "WALPOST_DSN="+dsn, "WALPOST_SLOT="+s.name, "WALPOST_PUBLICATION="+s.name,
 		"WALPOST_BROKERS="+strings.Join(s.brokers, ","), "WALPOST_ADMIN_LISTEN=127.0.0.1:0", "WALPOST_LOG_FORMAT=json")
+	if s.connector {
+		return env
+	}
+	return append(env, "WALPOST_TOPIC="+s.name)
 }
 
 // must runs a program to its end, and returns its output.
