@@ -100,8 +100,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/kafka/codec", "internal/observe/admin",
-		"internal/observe/diagnosis", "internal/record/event", "internal/record/route", "internal/record/rows", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis",
+		"internal/record/event", "internal/record/rows", "sink", "slot",
 	},
 	"internal/command/probecmd": {"internal/command", "internal/config"},
 	"internal/command/quarantinecmd": {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/catalog"
+	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
@@ -132,11 +133,17 @@ func (c *connector) NewTranslator() (route.Translator, error) {
 	return newTranslator(c.opt, c.adopted, false)
 }
 
-func (c *connector) NewComparingTranslator() (route.Translator, error) { return c.comparing() }
+func (c *connector) NewComparingTranslator() (route.Translator, error) {
+	return c.readOnly(registry.NewComparing)
+}
 
-func (c *connector) comparing() (*Translator, error) {
+func (c *connector) NewPlanningTranslator() (route.Translator, error) {
+	return c.readOnly(registry.NewPlanning)
+}
+
+func (c *connector) readOnly(newConverter converterFunc) (*Translator, error) {
 	opt := c.opt
-	opt.compares = true
+	opt.newConverter = newConverter
 	opt.Log = zap.NewNop()
 	return newTranslator(opt, c.adopted, false)
 }
@@ -170,7 +177,7 @@ func (c *connector) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.comparing() // the made-up rows must not name the stream's envelopes, or register schemas
+	t, err := c.readOnly(registry.NewComparing) // the made-up rows must not name the stream's envelopes, or register schemas
 	if err != nil {
 		return nil, err
 	}

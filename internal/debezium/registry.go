@@ -12,23 +12,23 @@ import (
 // SchemaIDs implements route.RegistryUser.
 func (t *Translator) SchemaIDs() route.SchemaIDs {
 	return route.SchemaIDs{
-		All:         t.router.SchemaIDs(func(kafkaconnect.Registered) bool { return true }),
-		Varying:     t.router.SchemaIDs(t.idVaries),
-		Registering: t.router.SchemaIDs(kafkaconnect.Registered.Registers),
+		All:     t.router.SchemaIDs(func(kafkaconnect.Registered, string) bool { return true }),
+		Varying: t.router.SchemaIDs(t.idVaries),
 	}
 }
 
 // idVaries reports whether two sends of one event can differ in a converter's schema id. This is the only place that
 // decides it. Bytes that the application has serialized are the same in every send, including their id.
-func (t *Translator) idVaries(c kafkaconnect.Registered) bool {
-	return c.IDVaries() && (!kafkaconnect.PassesBytes(c) || !t.hasBytesColumn())
+func (t *Translator) idVaries(c kafkaconnect.Registered, column string) bool {
+	return c.IDVaries() && (!kafkaconnect.PassesBytes(c) || !t.hasBytesColumn(column))
 }
 
-// hasBytesColumn reports whether an outbox table has a bytea column, which a transform could make the key or the value.
-func (t *adoptedTables) hasBytesColumn() bool {
+// hasBytesColumn reports whether an outbox table has a bytea column of that name, or of any name if it is empty.
+func (t *adoptedTables) hasBytesColumn(name string) bool {
+	matches := func(c column.Info) bool { return column.IsBytes(c) && (name == "" || c.Name == name) }
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.ContainsFunc(t.known, func(columns []column.Info) bool { return slices.ContainsFunc(columns, column.IsBytes) })
+	return slices.ContainsFunc(t.known, func(columns []column.Info) bool { return slices.ContainsFunc(columns, matches) })
 }
 
 // LacksSchema implements route.RegistryUser.

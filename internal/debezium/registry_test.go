@@ -60,7 +60,7 @@ func TestI11WhereSchemaIDsVary(t *testing.T) {
 			Header: connectorconfig.ConverterSpec{Class: kafkaconnect.ClassSimpleHeader},
 		}
 		spec.Router.TopicPrefix = "app"
-		adopted := &adoptedTables{known: [][]column.Info{{{Name: "payload", Type: column.TypeInfo{OID: test.payload}}}}}
+		adopted := &adoptedTables{known: [][]column.Info{{{Name: "payload", Type: column.TypeInfo{OID: test.payload}}, {Name: "checksum", Type: column.TypeInfo{OID: oidBytea}}}}}
 		tr, err := newTranslator(Options{Config: &pgx.ConnConfig{}, Spec: spec, Log: zap.NewNop()}, adopted, false)
 		must.OK(t, err)
 		if ids := tr.SchemaIDs(); ids.All == (codec.SchemaIDs{}) || (ids.Varying == ids.All) != test.varies {

@@ -48,8 +48,10 @@ type Options struct {
 	PublishedOlder func(context.Context) (published, known bool, why string)
 	Log            *zap.Logger
 
-	compares bool // see connector.NewComparingTranslator
+	newConverter converterFunc // replaces registry.New, unless it is nil
 }
+
+type converterFunc = func(string, kafkaconnect.Role, map[string]string, kafkaconnect.Options) (kafkaconnect.Converter, error)
 
 // Translator makes the records that Debezium would make. One goroutine uses it; others may ask
 // for its tables.
@@ -115,8 +117,8 @@ func newRouter(opt Options, caller *kafkaconnect.Caller) (*router.Router, error)
 	if opt.Spec.RegistersNothing {
 		converters.Other = registry.NewReadOnly
 	}
-	if opt.compares {
-		converters.Other = registry.NewComparing
+	if opt.newConverter != nil {
+		converters.Other = opt.newConverter
 	}
 	var err error
 	for _, c := range []struct {

@@ -55,7 +55,7 @@ func (w *wiring) useOutbox() {
 	cfg := w.opt.Config
 	id := route.SchemaIDsOf(w.translator).Varying.Value
 	rebuildable := id.Prefix == 0 && !id.JSON // a row must yield the same value again
-	w.store.UseOutbox(w.outbox.Values(), cfg.Quarantine.ByReference && rebuildable, func(err error) {
+	w.store.UseOutbox(w.outbox.Values(w.outbox.Translator), cfg.Quarantine.ByReference && rebuildable, func(err error) {
 		w.opt.Log.Warn("cannot read the payloads of quarantined events from the outbox", zap.Error(err),
 			zap.String("hint", "quarantine.by_reference needs SELECT on the outbox table, and an index on the event's id"))
 	})

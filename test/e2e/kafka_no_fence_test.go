@@ -54,12 +54,13 @@ func TestNoFence(t *testing.T) {
 			third.stop()
 
 			checkNumbers(t, o.read("order"), written)
-			transactional, producers := requests.seen()
-			if len(transactional) > 0 {
-				t.Errorf("transactional requests: %v", transactional)
-			}
-			if len(producers) != 3 {
+			if _, producers := requests.seen(); len(producers) != 3 {
 				t.Errorf("three relays wrote with the producer ids %v", producers)
+			}
+			o.createTopic("again")
+			o.must(append([]string{"replay", "--from", "1h", "--to-topic", o.topic("again"), "--reason", "test"}, test.flags...)...)
+			if transactional, _ := requests.seen(); len(transactional) > 0 {
+				t.Errorf("transactional requests: %v", transactional)
 			}
 		})
 	}

@@ -66,6 +66,24 @@ func reportWithTwoTopics(o *registryOutbox) {
 	o.wantNothingRegistered("customer")
 }
 
+// TestSharedIDWithSchemaIDs checks that verify tells two events of one id apart, although their Avro bodies are equal.
+func TestSharedIDWithSchemaIDs(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := newRegistryOutbox(t, apicurio.Start(t), apicurioOption+"headers.enabled", "false")
+	r := o.relay()
+	o.exec(`insert into out (id, aggregatetype, aggregateid, payload)
+		select md5('1')::uuid, 'order', '1', json_build_object(member, true) from unnest('{paid,shipped}'::text[]) member`)
+	o.wantCount("order", 2)
+	stdout, _, _ := o.runPlain(slices.Concat([]string{"verify", "--settle", "0s", "-o", "json"}, o.files)...)
+	var report struct{ Counts map[string]int }
+	must.OK(t, json.Unmarshal([]byte(stdout), &report))
+	if report.Counts["shared_id"] == 0 {
+		t.Errorf("verify counts %v", report.Counts)
+	}
+	r.stop()
+}
+
 func backfillWithTwoTopics(o *registryOutbox) {
 	r := o.relay()
 	r.awaitReady()

@@ -13,11 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -150,10 +148,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 func (p *peeking) slot(ctx context.Context) error {
 	reading, cancel := context.WithTimeout(ctx, p.flags.Wait)
 	defer cancel()
-	translator, err := p.Outbox.Translator(reading, p.SlotConn)
-	if err == nil && route.SchemaIDsOf(translator).Registering != (codec.SchemaIDs{}) { // otherwise an unknown schema is worth reporting
-		translator, err = p.Outbox.NewComparingTranslator()
-	}
+	translator, err := p.Outbox.PlanningTranslator(reading, p.SlotConn)
 	if err != nil {
 		return err
 	}

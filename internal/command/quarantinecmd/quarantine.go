@@ -282,7 +282,7 @@ func (r *Selected) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]by
 		return q.Value, nil
 	}
 	if r.values == nil {
-		r.values = r.Outbox.Values()
+		r.values = r.Outbox.Values(r.Outbox.PlanningTranslator)
 	}
 	list := []checkpoint.Quarantined{*q}
 	err := r.values.Fill(ctx, r.Conn, list)

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
@@ -87,9 +88,13 @@ func warnOfNoFence(ctx context.Context, s *command.Session) error {
 	if err := command.OptionalStore(err); err != nil || saved == nil {
 		return err
 	}
-	if why := client.WhyNoFence(!s.Config.Kafka.Fence, saved.KafkaCluster); why != "" {
+	why := client.WhyNoFence(!s.Config.Kafka.Fence, saved.KafkaCluster)
+	if relay := status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot); relay != nil && relay.Protection.Fence != nil {
+		why = "the relay has no fence (" + *relay.Protection.Fence + ")"
+	}
+	if why != "" {
 		s.Warn(why+", so this command knows only the events of relays that started before the restored point",
-			problem.Do(`run %q, which reports the other lost events as "unknown"`, walpost.VerifyNow))
+			problem.Do(`run %q, which reports the other lost events as "unknown"; raise its --limit to list them all`, walpost.VerifyNow))
 	}
 	return nil
 }

@@ -219,7 +219,7 @@ func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps
 	for i := range gaps {
 		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
 	}
-	if e.Translator, err = e.Outbox.ComparingTranslator(ctx, e.Conn); err != nil {
+	if e.Translator, err = e.Outbox.PlanningTranslator(ctx, e.Conn); err != nil {
 		return cost, err
 	}
 	if e.Outbox.NoID {

@@ -320,7 +320,7 @@ func (r *replaying) steps() []string {
 		text string
 	}{
 		{LeftDiscarded, "skip %d events that were discarded in quarantine"},
-		{LeftReplaced, "skip %d events that were replaced in quarantine: their replacements are not stored"},
+		{LeftReplaced, "skip %d events that were replaced in quarantine: their replacements are not stored, or cannot be matched to their rows"},
 		{LeftQuarantined, "skip %d events of aggregates that have events in quarantine"},
 		{LeftUnmade, "skip %d events that are in quarantine because their rows are not valid events"},
 	} {

@@ -237,7 +237,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 	}
 	newTranslator := r.Outbox.NewTranslator
 	if r.flags.Plan {
-		newTranslator = r.Outbox.NewComparingTranslator
+		newTranslator = r.Outbox.NewPlanningTranslator
 	}
 	if r.source.Translator, err = newTranslator(); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 )
 
-const debeziumTraces = "Debezium adds traceparent and tracestate, and from 3.8 on baggage, if OpenTelemetry is on its class path"
+const debeziumTraces = "Debezium adds traceparent and tracestate if OpenTelemetry is on its class path"
 
 // decideTracing judges a key or a transform that asks for OpenTelemetry's headers. prefix is that of its transform.
 func (r *reading) decideTracing(prefix string) verdict {

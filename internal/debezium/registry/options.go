@@ -68,15 +68,23 @@ func New(class string, role kafkaconnect.Role, options map[string]string, o kafk
 func NewReadOnly(class string, role kafkaconnect.Role, options map[string]string, o kafkaconnect.Options) (kafkaconnect.Converter, error) {
 	created, err := New(class, role, options, o)
 	if c, ok := created.(*converter); ok {
-		switch s := c.store.(type) {
-		case *confluent:
-			s.register = false
-		case *apicurio:
-			s.exactFirst = s.exactFirst || s.register && !s.canonical // as a registration compares
-			s.register = false
-		}
+		c.stopRegistering()
 	}
 	return created, err
+}
+
+// stopRegistering makes the converter look schemas up, and reports whether it would have registered them.
+func (c *converter) stopRegistering() (registered bool) {
+	switch s := c.store.(type) {
+	case *confluent:
+		registered = s.register
+		s.register = false
+	case *apicurio:
+		registered = s.register
+		s.exactFirst = s.exactFirst || s.register && !s.canonical // as a registration compares
+		s.register = false
+	}
+	return registered
 }
 
 // NewComparing is NewReadOnly for records that are only compared or counted, and must never be published. If the
@@ -85,6 +93,15 @@ func NewComparing(class string, role kafkaconnect.Role, options map[string]strin
 	created, err := NewReadOnly(class, role, options, o)
 	if c, ok := created.(*converter); ok {
 		c.compares = true
+	}
+	return created, err
+}
+
+// NewPlanning is NewComparing for a converter that registers schemas. Any other fails for an unknown schema, as New's does.
+func NewPlanning(class string, role kafkaconnect.Role, options map[string]string, o kafkaconnect.Options) (kafkaconnect.Converter, error) {
+	created, err := New(class, role, options, o)
+	if c, ok := created.(*converter); ok {
+		c.compares = c.stopRegistering()
 	}
 	return created, err
 }

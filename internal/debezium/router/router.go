@@ -243,12 +243,17 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 	return list, nil
 }
 
-// SchemaIDs returns where the selected converters put a schema registry's ids.
-func (r *Router) SchemaIDs(selects func(kafkaconnect.Registered) bool) (ids codec.SchemaIDs) {
-	if c, ok := r.opt.Key.(kafkaconnect.Registered); ok && selects(c) {
+// SchemaIDs returns where the selected converters put a schema registry's ids. selects also gets the column that the
+// converter reads, or "" if a transform could give it any.
+func (r *Router) SchemaIDs(selects func(c kafkaconnect.Registered, column string) bool) (ids codec.SchemaIDs) {
+	key, payload := r.opt.FieldEventKey, r.opt.FieldEventPayload
+	if r.after != nil {
+		key, payload = "", ""
+	}
+	if c, ok := r.opt.Key.(kafkaconnect.Registered); ok && selects(c, key) {
 		ids.Key = c.SchemaID()
 	}
-	if c, ok := r.opt.Value.(kafkaconnect.Registered); ok && selects(c) {
+	if c, ok := r.opt.Value.(kafkaconnect.Registered); ok && selects(c, payload) {
 		ids.Value = c.SchemaID()
 	}
 	return ids

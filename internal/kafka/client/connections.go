@@ -27,10 +27,13 @@ type connections struct {
 	freezes    func() int
 	mechanism  sasl.Mechanism
 	oauth      *OAuth // nil unless the login uses a token
+	noFence    bool   // see Options.NoFence
 
 	warm    atomic.Pointer[warmResults]
 	current atomic.Pointer[transport]
 	cluster atomic.Pointer[string] // id of the accepted cluster; nil before the first contact
+	// reported is the id as that cluster last sent it. Unlike cluster, it shows a Redpanda that is initializing.
+	reported atomic.Pointer[string]
 
 	mu         sync.Mutex    // guards the fields below, and is held while current is replaced
 	advertised []string      // the brokers' addresses according to the latest metadata
@@ -50,6 +53,7 @@ func newConnections(opt Options) (*connections, error) {
 		return nil, err
 	}
 	c := &connections{
+		noFence:  opt.NoFence,
 		clientID: opt.ClientID, configured: opt.Brokers, dial: newDialer(opt), freezes: opt.freezes,
 		mechanism: mechanism, oauth: opt.Security.OAuth, timeout: opt.RequestTimeout,
 	}

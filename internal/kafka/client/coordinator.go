@@ -28,15 +28,15 @@ func (c *Coordinator) Pin(ctx context.Context) context.Context {
 // Forget makes the next request look the coordinator up. Call it after a failure.
 func (c *Coordinator) Forget() { c.known, c.failed = false, true }
 
-// routePinned addresses a transactional request to the context's Coordinator, if there is one. A request without
-// a transactional id goes to any advertised broker, because kafka-go would look up a transaction coordinator even for that.
+// routePinned addresses a transactional request to the context's Coordinator, if there is one. Without the fence,
+// InitProducerId goes to a bootstrap connection, because kafka-go would look up a transaction coordinator even for that.
 func (c *connections) routePinned(ctx context.Context, request kafka.Request) (kafka.Request, error) {
 	pinned, _ := ctx.Value(coordinatorKey{}).(*Coordinator)
 	message, ok := request.(protocol.TransactionalMessage)
-	if ok && message.Transaction() == "" {
-		return toAdvertised{addressed{Message: request}}, nil
+	if ok && c.whyNoFence() != "" {
+		return addressed{request, anyBroker}, nil
 	}
-	if pinned == nil || !ok {
+	if pinned == nil || !ok || message.Transaction() == "" {
 		return request, nil
 	}
 	of := coordinated{kafka.CoordinatorKeyTypeTransaction, message.Transaction()}
@@ -90,16 +90,4 @@ func (addressed) Required(map[protocol.ApiKey]int16) bool { return true }
 // RawExchange implements protocol.RawExchanger.
 func (r addressed) RawExchange(rw io.ReadWriter) (protocol.Message, error) {
 	return rw.(*protocol.Conn).RoundTrip(r.Message)
-}
-
-// toAdvertised sends a request to a broker that is chosen anew for each attempt. Unlike a bootstrap connection,
-// that shows at startup when the advertised addresses are unreachable.
-type toAdvertised struct{ addressed }
-
-// Broker implements protocol.BrokerMessage.
-func (toAdvertised) Broker(cluster protocol.Cluster) (protocol.Broker, error) {
-	for _, b := range cluster.Brokers {
-		return b, nil
-	}
-	return protocol.Broker{}, kafka.BrokerNotAvailable
 }

@@ -27,10 +27,12 @@ func IsFenceFault(why string) bool {
 }
 
 // WhyNoFence applies the function of that name to the cluster that last responded to Metadata.
-func (c *Client) WhyNoFence() string {
+func (c *Client) WhyNoFence() string { return c.conns.whyNoFence() }
+
+func (c *connections) whyNoFence() string {
 	var id string
-	if reported := c.identity.reported.Load(); reported != nil {
+	if reported := c.reported.Load(); reported != nil {
 		id = *reported
 	}
-	return WhyNoFence(c.opt.NoFence, id)
+	return WhyNoFence(c.noFence, id)
 }

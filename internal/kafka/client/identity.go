@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -20,9 +19,6 @@ type identity struct {
 	mu           sync.Mutex // is held while connections.cluster changes, and during Options.OnCluster
 	foreignSince time.Time  // since when only another cluster responds; zero while ours does
 	warned       time.Time  // when findOwnBrokers last logged a warning
-
-	// reported is the id as the accepted cluster last sent it. Unlike clusterID, it shows a Redpanda that is initializing.
-	reported atomic.Pointer[string]
 }
 
 // foreignError reports a response from another cluster than the accepted one.

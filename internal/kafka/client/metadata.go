@@ -49,7 +49,7 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*metadata.Respo
 		return nil, err
 	}
 	if reported != "" {
-		c.identity.reported.Store(&reported)
+		c.conns.reported.Store(&reported)
 	}
 	for _, name := range topics {
 		if !slices.ContainsFunc(cluster.Topics, func(t metadata.ResponseTopic) bool { return t.Name == name }) {

@@ -13,7 +13,7 @@ type entry struct {
 	value uint64 // hashValue of the id and the value
 	order int64  // a row's sequence number, or a record's aggregate version
 	at    place
-	hour  uint32 // a record's line in the ledger; 0 if its id holds no time
+	hour  uint32 // a record's line in the ledger, or 0 if its id holds no time; for a row, the hash of its ignored schema id
 	// origin separates entries that would otherwise be confused. It is a row's write time (0 if the id is a UUID), the
 	// hash of a record's aggregate type, or a replacement's source. In suspects.byKey, it is the row's table plus 1.
 	origin uint32

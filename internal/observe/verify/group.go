@@ -127,7 +127,7 @@ func (g *group) hasOtherEvent(row *entry, heaps heapList) bool {
 		case e.topic != row.topic:
 			return heaps.of(&e).table == heaps.of(row).table
 		}
-		return !row.sameContent(e)
+		return !row.sameContent(e) || row.hour != e.hour
 	})
 }
 

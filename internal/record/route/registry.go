@@ -12,7 +12,7 @@ import (
 type RegistryUser interface {
 	// SchemaIDs returns where its records have the registry's ids.
 	SchemaIDs() SchemaIDs
-	// LacksSchema reports whether the last record has the id 0, which only a comparing translator writes.
+	// LacksSchema reports whether the last record has the id 0, which only a translator for comparisons or plans writes.
 	LacksSchema() bool
 	// BindRegistry makes ctx cancel the requests, until unbind is called. onSlow, if not nil, is called in the
 	// translator's goroutine when a response is overdue, and the function that it returns when that wait is over.
@@ -21,9 +21,8 @@ type RegistryUser interface {
 
 // SchemaIDs are the places in which a translator's records have a schema registry's ids.
 type SchemaIDs struct {
-	All         codec.SchemaIDs
-	Varying     codec.SchemaIDs // the ids that can differ between two sends of one event
-	Registering codec.SchemaIDs // the ids of converters that are configured to register schemas
+	All     codec.SchemaIDs
+	Varying codec.SchemaIDs // the ids that can differ between two sends of one event
 }
 
 // SchemaIDsOf is RegistryUser.SchemaIDs for any translator.

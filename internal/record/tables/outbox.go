@@ -51,6 +51,8 @@ type Mapping interface {
 	// NewComparingTranslator is NewTranslator for records that must not be published. It registers no schema, and makes
 	// a record even if the registry lacks its schema; see route.LacksSchema.
 	NewComparingTranslator() (route.Translator, error)
+	// NewPlanningTranslator is the same, except that it fails for a lacking schema that NewTranslator would not register.
+	NewPlanningTranslator() (route.Translator, error)
 	// StreamTranslator returns the translator of a relay's stream, and its heartbeat, which may be nil.
 	// The translator reads the catalog through lend.
 	StreamTranslator(lend pg.Lender) (route.Translator, *route.Heartbeat, error)
@@ -123,12 +125,12 @@ func (o *Outbox) Translator(ctx context.Context, conn *pgx.Conn) (route.Translat
 	return o.NewTranslator()
 }
 
-// ComparingTranslator is Translator with NewComparingTranslator.
-func (o *Outbox) ComparingTranslator(ctx context.Context, conn *pgx.Conn) (route.Translator, error) {
+// PlanningTranslator is Translator with NewPlanningTranslator.
+func (o *Outbox) PlanningTranslator(ctx context.Context, conn *pgx.Conn) (route.Translator, error) {
 	if err := o.adoptOnce(ctx, conn); err != nil {
 		return nil, err
 	}
-	return o.NewComparingTranslator()
+	return o.NewPlanningTranslator()
 }
 
 // CheckTable is Fits for a table in the catalog.

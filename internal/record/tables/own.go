@@ -155,6 +155,8 @@ func (m *ownMapping) Probe(rel *decoder.Relation, _ string) []route.Probe {
 
 func (m *ownMapping) NewComparingTranslator() (route.Translator, error) { return m.NewTranslator() }
 
+func (m *ownMapping) NewPlanningTranslator() (route.Translator, error) { return m.NewTranslator() }
+
 func (m *ownMapping) NewTranslator() (route.Translator, error) {
 	router, err := route.New(rows.RouteOptions(m.cfg))
 	if err = cmp.Or(m.invalid, err); err != nil {

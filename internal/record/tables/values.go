@@ -19,8 +19,8 @@ import (
 )
 
 // Values returns a reader of record values from the outbox, for events that the quarantine keeps by reference. It
-// is not safe for concurrent use.
-func (o *Outbox) Values() checkpoint.Values {
+// is not safe for concurrent use. newTranslator is Translator, or PlanningTranslator for a command that only reads.
+func (o *Outbox) Values(newTranslator func(context.Context, *pgx.Conn) (route.Translator, error)) checkpoint.Values {
 	var translator route.Translator
 	return func(ctx context.Context, conn *pgx.Conn, ids []string, each func(string, []byte)) (err error) {
 		defer func() {
@@ -29,7 +29,7 @@ func (o *Outbox) Values() checkpoint.Values {
 			}
 		}()
 		if translator == nil {
-			if translator, err = o.Translator(ctx, conn); err != nil {
+			if translator, err = newTranslator(ctx, conn); err != nil {
 				return err
 			}
 		}

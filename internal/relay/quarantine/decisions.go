@@ -26,8 +26,8 @@ import (
 // applies to a row with the same table and id if
 //
 //   - the row makes the same record as then;
-//   - a record was discarded, and the row has its payload, whatever topic and key it gets now, and whatever
-//     schema id, if that can vary;
+//   - a record was discarded, and the row has its payload, whatever topic and key it gets now. If its id is a
+//     UUID, a schema id that can vary may differ too;
 //   - a row that made no record was discarded, and this one has its values; or
 //   - the event was replaced, and its id is a UUID. A sequence may give a number to another event.
 type Decisions struct {
@@ -89,6 +89,7 @@ type Row struct {
 	change     *decoder.Change // only if its values may be compared
 	ignored    codec.SchemaIDs // the schema ids that may differ from those of the decided event
 	bodySum    []byte          // payloadSum without such an id; only if the payload has one
+	hasUUID    bool            // only with bodySum
 }
 
 // Row describes a row by its record, which must be the translator's last.
@@ -99,6 +100,7 @@ func (d Decisions) Row(name checkpoint.EventName, c *decoder.Change, r *sink.Rec
 		row.payloadSum = sumOf(r.Value)
 		if body, hasID := row.ignored.Value.Cut(r.Value); hasID {
 			row.bodySum = sumOf(body)
+			row.hasUUID = route.ContentOf(r).HasUUID()
 		}
 	}
 	return row
@@ -157,8 +159,8 @@ func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (De
 	return decision, err
 }
 
-// hasDiscardedPayload reports whether a row has the payload of a discarded record with its name. That is not known if
-// the payload has a schema id that may differ, and the quarantine has only the SHA-256 of the discarded one.
+// hasDiscardedPayload reports whether a row has the payload of a discarded record with its name. If the payload has a
+// schema id that may differ, that is not known of a discard that is stored as a SHA-256, or of an id that is no UUID.
 func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore, row Row) (same, known bool, err error) {
 	if row.payloadSum == nil {
 		return false, true, nil
@@ -170,19 +172,22 @@ func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore,
 	}
 	payload, err := store.Payload(ctx, d.discarded[row.name])
 	body, _ := row.ignored.Value.Cut(payload)
-	return payload != nil && bytes.Equal(sumOf(body), row.bodySum), payload != nil, err
+	if payload != nil && !bytes.Equal(sumOf(body), row.bodySum) {
+		return false, true, err
+	}
+	known = payload != nil && row.hasUUID
+	return known, known, err
 }
 
 // schemaIDDoubt asks the operator about a row that may differ from a decided event in nothing but a schema id.
 func schemaIDDoubt(row Row) *event.Reject {
 	return &event.Reject{
-		EventID: row.name.ID, Table: row.name.Table, Fix: checkRowHint,
+		EventID: row.name.ID, Table: row.name.Table,
 		Text: "an operator has discarded or replaced an event with this id, and walpost cannot determine whether this is the same event with another schema id",
+		Fix: problem.If("the application has written this event id only once", "run %q, since the earlier decision is about this row", walpost.Discard).
+			Else("Otherwise compare the row with that decision's entry in walpost.quarantine, and publish it with %q only if it is a new event", walpost.RetryEvent),
 	}
 }
-
-var checkRowHint = problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
-	Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`)
 
 // lookupEntry is Lookup by the row's digest, and then by the entries that do not hold its record.
 func (d Decisions) lookupEntry(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
@@ -270,6 +275,7 @@ func sameEvent(entry *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	return false, &event.Reject{
 		EventID: entry.EventID, Table: entry.Table, LSN: c.LSN,
 		Text: "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
-		Fix:  checkRowHint,
+		Fix: problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
+			Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`),
 	}
 }

@@ -40,10 +40,11 @@ func TestDecisionsWithVaryingSchemaIDs(t *testing.T) {
 		in             *checkpoint.InQuarantine
 		store          DecisionStore
 		value          string
-		varies         bool
+		varies, reused bool // reused: the event's id is no UUID
 		dropped, doubt bool
 	}{
 		"another id":              {in: discarded, store: discardedPayload{value: stored}, value: otherID, varies: true, dropped: true},
+		"another id and no UUID":  {in: discarded, store: discardedPayload{value: stored}, value: otherID, varies: true, reused: true, doubt: true},
 		"another schema":          {in: discarded, store: discardedPayload{value: stored}, value: otherID},
 		"another body":            {in: discarded, store: discardedPayload{value: stored}, value: otherBody, varies: true},
 		"a hash and the same id":  {in: discarded, store: discardedPayload{value: stored, byReference: true}, value: stored, varies: true, dropped: true},
@@ -55,7 +56,11 @@ func TestDecisionsWithVaryingSchemaIDs(t *testing.T) {
 		if test.varies {
 			d.schemaIDs.Varying.Value = codec.SchemaID{Prefix: 5}
 		}
-		decision, err := d.Lookup(t.Context(), test.store, d.Row(name, &decoder.Change{}, &sink.Record{Value: []byte(test.value)}))
+		r := &sink.Record{Value: []byte(test.value)}
+		if !test.reused {
+			r.Headers = []sink.Header{{Name: "id", Value: []byte("4c55df18-b104-476a-a8ef-fee08ab7a99a")}}
+		}
+		decision, err := d.Lookup(t.Context(), test.store, d.Row(name, &decoder.Change{}, r))
 		_, doubt := errors.AsType[*event.Reject](err)
 		if decision.Applies() != test.dropped || doubt != test.doubt {
 			t.Errorf("%s: %+v, %v", title, decision, err)
