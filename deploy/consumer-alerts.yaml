@@ -30,8 +30,8 @@ groups:
           summary: Consumer {{ $labels.consumer }} may have missed records.
           description: >-
             Its log names the cause. If "records were removed before they were read", publish them again with "walpost replay".
-            If "the database has no copy of the group's offset", reset the offsets after a restore, and do nothing after a move
-            to another database. This alert ends after an hour in every case.
+            If "the database has no copy of the group's offset", reset the offsets after a restore; after a move
+            to another database, check for parked events in the old one. This alert ends after an hour in every case.
 
       # A topic is often created with its first event, so this does not page.
       - alert: WalpostConsumerMissingTopics

@@ -41,7 +41,7 @@ const (
 	// a new aggregate whose first event reuses an id from DeriveID, that event is a Duplicate.
 	FirstAny FirstPolicy = iota
 	// FirstOne requires version 1, so that a late or lost first event is a version gap, and a reused id is
-	// noticed. It suits a group whose topics still have the first event of each aggregate.
+	// noticed. It suits only a group that will read the first event of each aggregate.
 	FirstOne
 )
 

@@ -55,7 +55,8 @@ func (f *fetcher) rewind(ctx context.Context, start, end int64) (batch, error) {
 		return batch{}, fmt.Errorf("the partition seems to have lost records, but the coordinator may be out of date: commit: %w", err)
 	}
 	f.log.ErrorContext(ctx, "the topic was recreated or lost records; reading from the start", "offset", f.next, "start", start, "end", end,
-		"hint", "events that were already applied are deduplicated; replay from the outbox table any that only the old topic had")
+		"hint", "only events that this consumer has handled are deduplicated, so check for repeated effects of events from before its first start; "+
+			"replay from the outbox table any that only the old topic had")
 	return batch{next: start, sample: noSample, rewound: true}, nil
 }
 

@@ -9,8 +9,8 @@
 //		Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne},
 //	})
 //
-// [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. Omit FirstOne if
-// the topics no longer have the first event of each aggregate.
+// [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. Use FirstOne only if the
+// group will read each aggregate's first event: not if that has expired, with kafka.LastOffset, or after another client.
 //
 // The handler gets each aggregate's events in order, with a transaction that also records the event as applied.
 // An offset is committed only after its event is applied, skipped or parked, so crashes and rebalances neither lose
@@ -43,7 +43,8 @@
 //   - The database is restored, or fails over to a lagging standby. The runner returns to the offsets that
 //     it has stored there, and applies the lost events again. For a partition without a stored offset, it only
 //     logs and counts the possible loss. docs/reference/go-runner.md has the steps and the limits.
-//   - A topic is recreated. The runner logs that, finishes what it has fetched, and reads the new topic from its start.
+//   - A topic is recreated or truncated. The runner logs that, finishes what it has fetched, and reads the partition
+//     from its start. It can then repeat the effect of an event that the group's earlier client handled.
 //   - The consumer's tables grow. Set Options.Sweep.
 //
 // Consumer.SharedName turns off the crash guard, and the copy of the offsets in the database that reveals
@@ -52,7 +53,8 @@
 // # Monitoring
 //
 // Create the runner with [New] or [NewSQL]. A health check should fail when Progress().Blocked exceeds a minute, as in
-// the example of [Runner.Consumer]. [Runner.Partitions] shows each partition's error. Package outboxprom exports
+// the example of [Runner.Consumer]. Do not use it as a liveness or readiness probe, because one failing event
+// fails it. [Runner.Partitions] shows each partition's error. Package outboxprom exports
 // the lag, the blocked time, missing topics, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
 //
 // # Kafka clients

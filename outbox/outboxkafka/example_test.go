@@ -84,6 +84,7 @@ func ExampleOptions_security() {
 
 // A health check: a consumer that is blocked for a minute needs an operator.
 func ExampleRunner_Consumer() {
+	// Alert on this check. It is no liveness or readiness probe, because one failing event fails it.
 	healthy := func(runner *outboxkafka.Runner) bool {
 		progress, _ := runner.Consumer().Progress()
 		return progress.Blocked < time.Minute

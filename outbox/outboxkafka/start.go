@@ -67,7 +67,8 @@ func (a *assignment) reportMissingBookmark(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const hint = "after a move to another database, do nothing; after a restore, stop the group and reset this partition's offset, but replay nothing"
+	const hint = "after a restore, stop the group and reset this partition's offset, but replay nothing; a move to another database must copy the consumer's tables " +
+		"in the same dump as the service's own, or parked events are lost: see docs/reference/go-runner.md#moving-to-another-database"
 	if from >= to {
 		a.log.WarnContext(ctx, "the database has no copy of the group's offset", "offset", to, "hint", hint)
 		return nil

@@ -13,7 +13,7 @@ import (
 )
 
 const lostHelp = "Records that expired unread (replay them), or that the database has no bookmark for " +
-	"(after a restore, reset the offsets; after a move, do nothing). The log names the cause."
+	"(after a restore, reset the offsets; after a move, check for parked events in the old database). The log names the cause."
 
 // Metrics of one or more consumers. It is safe for concurrent use.
 type Metrics struct {
