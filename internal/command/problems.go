@@ -24,6 +24,9 @@ func ProblemsOf(found []health.Finding) (list Problems) {
 	return list
 }
 
+// EarlierEffect warns before a step that applies an event of which the consumer's tables have no trace.
+const EarlierEffect = "an event from before the consumer's first start may have had its effect through an earlier client, so check the consumer's own data"
+
 // GapProblem describes an open gap.
 func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Remedy()) }
 

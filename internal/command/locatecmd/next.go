@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -98,7 +99,10 @@ func (f *facts) unconsumedStep(e *event) *problem.Remedy {
 	if e.republish == nil {
 		return step.Or("if it has passed the record, see docs/reference/consumer-repairs.md")
 	}
-	return step.Or("if it has caught up without the event: %s", e.republish)
+	release := f.inSchema(fmt.Sprintf("select continue_at_first(%s)", pg.QuoteLiteral(f.Consumer.Name)))
+	return step.Or("if it has caught up without the event: %s", command.EarlierEffect).
+		Then("If the effect exists and later versions wait for it, restart the consumer without FirstOne, let it catch up, and run %q", release).
+		Then("Only if the effect is missing: %s", e.republish)
 }
 
 func staleStep(e *event) *problem.Remedy {
@@ -109,7 +113,7 @@ func staleStep(e *event) *problem.Remedy {
 	if e.republish == nil {
 		return step
 	}
-	return step.Then("to apply the event out of order, let the consumer ignore versions, then: %s", e.republish)
+	return step.Then(command.EarlierEffect).Then("To apply a missing event out of order, let the consumer ignore versions, then: %s", e.republish)
 }
 
 // retrySQL does the work of retry_events in tables that lack that function.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -102,6 +103,17 @@ func TestVerdict(t *testing.T) {
 		}
 		if states != c.states || !strings.Contains(next, c.next) || c.next == "" && r.Next != nil {
 			t.Errorf("%s: got %s and %q, want %s and %q", c.name, states, next, c.states, c.next)
+		}
+	}
+}
+
+func TestReplayFollowsAWarningOfEarlierEffects(t *testing.T) {
+	t.Parallel()
+	for state, r := range map[State]receipt{unconsumed: {}, stale: {Position: 3}} {
+		steps := factsOf([]event{{inKafka: true, receipt: r}}).report().Next.String()
+		before, _, replays := strings.Cut(steps, "replay 01")
+		if !replays || !strings.Contains(before, command.EarlierEffect) || strings.Contains(before, "continue_at_first('billing')") != (state == unconsumed) {
+			t.Errorf("%s: %s", state, steps)
 		}
 	}
 }

@@ -43,9 +43,12 @@ var consumerFindings = []struct {
 	kind       verify.Kind
 	text, mend string
 }{
-	{verify.Unprocessed, "are not processed", "check --name, and let the consumer run; if its group has passed this offset, reset the group to it"},
+	{verify.Unprocessed, "are not processed", "check --name, and let the consumer run. If its group has passed these events: " + command.EarlierEffect +
+		". Reset the group only to an offset from which on no unprocessed event has had its effect. " +
+		"If later versions wait for events that have had theirs, see continue_at_first in docs/reference/consumer-repairs.md"},
 	{verify.Parked, "are parked", "the columns reason and error of parked_events show why the event is parked"},
-	{verify.Stale, "had no effect, because their aggregates were at newer versions", "apply the event manually if it is needed; for a consumer that stores no ids, add --by-version"},
+	{verify.Stale, "had no effect, because their aggregates were at newer versions", command.EarlierEffect +
+		", and apply a missing effect manually; for a consumer that stores no ids, add --by-version"},
 	{verify.Unproven, "are older than the ids that the consumer retains", "check a later period with --from"},
 }
 
