@@ -7,11 +7,15 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/sink"
 )
 
 // afterInit gives a database in which "walpost init" has made the tables, and the environment that leads a command there.
@@ -106,8 +110,32 @@ func TestMendLeavesTheTopic(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"INVALID_RECORD", "no_such_partition"} {
 		got := diagnosis.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
-		if strings.Contains(got.String(), "cleanup.policy") || strings.Contains(got.String(), "-2147483648") || !strings.Contains(got.String(), `with "walpost quarantine replace ID --key KEY --reason WHY"; or`) {
+		if strings.Contains(got.String(), "cleanup.policy") || strings.Contains(got.String(), "-2147483648") || !strings.Contains(got.String(), `with "walpost quarantine replace ID --key KEY --reason WHY"; `) {
 			t.Errorf("%s: %s", reason, got)
+		}
+	}
+}
+
+// TestAdviceFollowsTheRefusal covers the reasons whose cause and remedy depend on the stored detail.
+func TestAdviceFollowsTheRefusal(t *testing.T) {
+	t.Parallel()
+	const message = "the value does not fit the schema"
+	row := func(size int64) string { return stored.Explain(rowchange.TooLarge(&decoder.Change{Long: size}, nil)) }
+	for _, c := range []struct {
+		reason, detail string
+		want           []string
+		unwanted       string
+	}{
+		{sink.InvalidRecord, message + "; an earlier build's hint", []string{message, "--key", "--payload"}, "earlier build"},
+		{sink.RowTooLarge, row(20 << 20), []string{"relay.max_event_bytes to 20MiB", "retry --code row_too_large --in-topic t"}, "replace"},
+		{sink.RowTooLarge, row(120 << 20), []string{"quarantine replace"}, "max_event_bytes"},
+	} {
+		why, hint := diagnosis.ExplainReason(checkpoint.QuarantineReason{Reason: c.reason, Topic: "t", Detail: c.detail})
+		got := why + "\n" + hint.Next().String()
+		for _, want := range c.want {
+			if !strings.Contains(got, want) || strings.Contains(got, c.unwanted) {
+				t.Errorf("want %q and no %q in:\n%s", want, c.unwanted, got)
+			}
 		}
 	}
 }
@@ -170,7 +198,7 @@ func TestQuarantineNamesTheNextStep(t *testing.T) {
 		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, key::bytea, 'x', false, '[]', now()
 		  from (values (1, 'refused', 'INVALID_RECORD', 'b'), (2, 'refused', 'MESSAGE_TOO_LARGE', 'a'), (3, 'behind', '', 'a'), (4, 'behind', '', 'a')) v (n, state, reason, key) order by v.n`)
 	for command, want := range map[string]string{
-		"quarantine show 1":         "give each event a key",
+		"quarantine show 1":         "replace ID --key KEY",
 		"quarantine show 2 -o json": "--code MESSAGE_TOO_LARGE --in-topic order",
 		"quarantine show 4":         "event 4 is blocked by event 2",
 		"quarantine retry 4":        "event 4 is blocked by event 2",

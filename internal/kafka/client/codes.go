@@ -88,7 +88,7 @@ var codes = map[int16]Verdict{
 	78:  Verdict{Class: Passing, Reason: "OFFSET_NOT_AVAILABLE"}.ifLasting(fmt.Sprintf(tooFewReplicas, anyFollowers)).aboutFollowers(unlessItLasts + tooFewReplicas), // a new leader has not heard from its followers yet
 	80:  {Class: Passing, Reason: "PREFERRED_LEADER_NOT_AVAILABLE", StaleMetadata: true, Hint: problem.Do("start the broker that leads the partition")},
 	83:  {Class: Passing, Reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", StaleMetadata: true, Hint: problem.Do("start the brokers that host the partition")},
-	87:  {Class: Poison, Reason: "INVALID_RECORD", Hint: problem.Do("a compacted topic refuses records without a key: give each event an aggregate id")},
+	87:  {Class: Poison, Reason: "INVALID_RECORD", Hint: problem.Do("see the broker's message: a compacted topic needs a key, and a topic that validates records needs a payload that fits its schema")},
 	89:  {Class: Passing, Reason: "THROTTLING_QUOTA_EXCEEDED", Hint: problem.Do("raise the quota controller_mutation_rate, or wait")},
 	90:  {Class: Fenced, Reason: "PRODUCER_FENCED", Hint: problem.Do("another relay of the same slot has taken over")},
 	100: {Class: Passing, Reason: "UNKNOWN_TOPIC_ID", StaleMetadata: true, Hint: problem.Do("no action is needed: the topic was recreated")},

@@ -172,7 +172,6 @@ var meanings = map[string]string{
 	sink.RecordListTooLarge: "they are larger than a segment of the topic",
 	sink.RequestTooLarge:    "they are larger than the broker's request limit or kafka.max_request_bytes",
 	sink.InvalidTimestamp:   "their timestamps are outside the range that the topic allows",
-	sink.InvalidRecord:      "a compacted topic refuses events without a key",
 	sink.TopicDenied:        "walpost's principal has no ACL to write to the topic",
 	sink.NoSuchPartition:    "their partition does not exist",
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and can no longer be found there",
@@ -242,8 +241,9 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 			"(brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead), then run %q", side, topic, retry)
 	case sink.InvalidRecord:
 		// Kafka would delete the last events of all keys if the topic were not compacted.
-		return problem.Do("give each event a key with %q", walpost.ReplaceKey).
-			Or("or publish them to a topic that is not compacted: %q", walpost.ReplaceTopicOfCode.With(r.Reason, r.Topic))
+		return problem.If("the broker's message says that a key is missing", "set one with %q", walpost.ReplaceKey).
+			Else("if it is about a schema, correct the payload with %q, or correct the topic's schema and run %q", walpost.ReplacePayload, retry).
+			Or("or publish them to a topic that is neither compacted nor validated: %q", walpost.ReplaceTopicOfCode.With(r.Reason, r.Topic))
 	case sink.TopicDenied:
 		return problem.Do("grant WRITE and DESCRIBE on topic %s to walpost's principal, then run %q", topic, retry)
 	case sink.NoSuchPartition:
@@ -254,8 +254,13 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 		return checkpoint.ErrRowMissing.Remedy()
 	case checkpoint.NewerInKafka:
 		return checkpoint.ErrNewerInKafka.Remedy()
-	case sink.RowTooLarge:
-		return problem.Do("raise relay.max_event_bytes, raise walpost's memory by five times the increase, and restart, then run %q", retry).OrElse(replace)
+	case sink.RowTooLarge: // only the stored hint fits the row's size
+		return detail.Refusal.Remedy().With(func(c walpost.Command) walpost.Command {
+			if c.Extends(walpost.Retry) {
+				return retry
+			}
+			return c
+		})
 	case stored.TableUnfit:
 		hint := problem.Do("give the table its mapped columns again, and fill an added column in the existing rows, then run %q", retry)
 		if r.Topic == "" {
