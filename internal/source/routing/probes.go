@@ -82,7 +82,14 @@ func (w *Watcher) compareProbes(recorded routing, tables []*decoder.Relation, wr
 	current = w.probeTables(tables)
 	probed := slices.ContainsFunc(slices.Collect(maps.Keys(current)), func(name string) bool { return before[name] != "" })
 	w.probeMap(before, current, tables, written)
-	if changes = current.changesFrom(before); len(changes) > 1 {
+	changes = current.changesFrom(before)
+	from, _ := stored.ParseRouting(before["topic"])
+	to, _ := stored.ParseRouting(settings["topic"])
+	if last := len(changes) - 1; last >= 0 && strings.HasPrefix(changes[last], topicOf) && from != to && strings.Contains(from+to, "|") {
+		// A filter leaves the invented value in the probe, so the templates are shown.
+		changes[last] = fmt.Sprintf("the topic template from %s to %s", cmp.Or(from, "a connector's"), cmp.Or(to, "a connector's"))
+	}
+	if len(changes) > 1 {
 		changes = []string{fmt.Sprintf("%s (one of %d differences)", changes[len(changes)-1], len(changes))} // topics sort last
 	}
 	if changes = append(changes, settings.unprobed().changesFrom(before)...); !probed {
