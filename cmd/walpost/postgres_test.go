@@ -119,7 +119,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "status before init", args: []string{"status"},
 			want: result{
-				3, "Not publishing: the replication slot is missing\nMissing: unknown\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
+				3, "Not publishing: the replication slot is missing\nMissing events: unknown\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
 					"postgres  failing  version N, primary\n" +
 					"relay  not running  no instance responded at :8642\n" +
 					"kafka  not checked  no brokers are configured here\n" +
@@ -179,7 +179,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "not active", args: []string{"status", "--admin-listen=off"},
 			want: result{
-				3, "Not publishing: no relay is running\nMissing: none detected\nWAL limit: none is set, so an outage can fill the disk\nNext: walpost run  (as walpost operator)\n\n" +
+				3, "Not publishing: no relay is running\nMissing events: none detected\nWAL limit: none is set, so an outage can fill the disk\nNext: walpost run  (as walpost operator)\n\n" +
 					"postgres  ok  version N, primary\n" +
 					"relay  not running  admin.listen is off\n" +
 					"kafka  not checked  no brokers are configured here\n" +

@@ -360,7 +360,7 @@ func (o *outbox) shows(r *relay, want situation, flags ...string) (output string
 		if strings.Count(stdout+stderr, f.Text) > 1 {
 			t.Errorf("said more than once: %s", f.Text)
 		}
-		if strings.Contains(stdout, "Next: "+f.Next.String()) && strings.Contains(stderr, "hint: "+f.Next.String()) {
+		if strings.Contains(stdout, "Next: "+f.Next.String()) && strings.Contains(stderr, "hint: "+f.Next.String()+"\n") {
 			t.Errorf("the next step is repeated as a hint: %s", f.Next)
 		}
 	}

@@ -38,7 +38,7 @@ func TestI9QuarantineLost(t *testing.T) {
 		o.exec(`drop schema walpost cascade`)
 		alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "20000000")
 		r.await("no checkpoint", func(s admin.Status) bool { return s.Protection.Checkpoint != nil })
-		if stdout, stderr, code := o.run("status"); code != 3 || !strings.Contains(stdout, "Missing: unknown") || !strings.Contains(stdout, "walpost init") {
+		if stdout, stderr, code := o.run("status"); code != 3 || !strings.Contains(stdout, "Missing events: unknown") || !strings.Contains(stdout, "walpost init") {
 			t.Errorf("status: exit %d\n%s%s", code, stdout, stderr)
 		}
 		if _, stderr, code := o.run("init"); code != 0 || !strings.Contains(stderr, "may be missing in Kafka") {

@@ -72,7 +72,7 @@ func TestTenSituations(t *testing.T) {
 			r := o.start("--stay-alive")
 			r.awaitSaid("waiting for an operator")
 			said := o.shows(r, situation{health.SlotLost, "slot is lost", health.SlotLost})
-			if !regexp.MustCompile(`Missing: gap \d+: up to \d+ events written from \S+ to `).MatchString(said) || strings.Count(said, "is lost, because") != 1 {
+			if !regexp.MustCompile(`Missing events: gap \d+: up to \d+ events written from \S+ to `).MatchString(said) || strings.Count(said, "is lost, because") != 1 {
 				t.Error("status must give the gap's count and times, and its cause once")
 			}
 			if code, _ := r.code("/livez"); code != 200 || r.metric(`walpost_ready{slot="`+o.slot+`"}`) != 0 {

@@ -104,6 +104,9 @@ func checkText(report diagnosis.CheckReport) string {
 			} else if l.Next != nil {
 				line("        fix: %s", cli.OneLine(l.Next.String()))
 			}
+			if remark := l.Hint.After(l.Next); remark != nil {
+				line("        note: %s", cli.OneLine(remark.String()))
+			}
 		}
 		var skipped []string
 		for _, s := range report.NotChecked {

@@ -106,12 +106,12 @@ func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnos
 	return &r, statusExit(a, f, &r)
 }
 
-// unprintedHint returns a hint without the step that the text output has printed after "Next:".
+// unprintedHint returns a hint, or nil if the text output has printed all of it after "Next:".
 func unprintedHint(a *command.App, r *diagnosis.Report, hint *problem.Remedy) *problem.Remedy {
 	if a.JSON() {
 		return hint
 	}
-	return hint.After(r.First().Next)
+	return hint.Unless(r.First().Next)
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.

@@ -21,7 +21,7 @@ func printStatusText(a *command.App, cfg *config.Config, f *diagnosis.Facts, r *
 			next = a.WithFlags(first.Next) + "  (as " + first.Role + ")"
 		}
 	}
-	for _, line := range []string{r.Verdict.Text, "Missing: " + r.Missing, "WAL limit: " + r.WAL, "Next: " + next, ""} {
+	for _, line := range []string{r.Verdict.Text, "Missing events: " + r.Missing, "WAL limit: " + r.WAL, "Next: " + next, ""} {
 		if _, err := fmt.Fprintln(a.Stdout, cli.Cut(cli.OneLine(line))); err != nil {
 			return err
 		}
@@ -49,7 +49,7 @@ func printStatusText(a *command.App, cfg *config.Config, f *diagnosis.Facts, r *
 	storeRows(t, f)
 	for _, n := range r.Notes {
 		t.Row("note", n.Code.String(), n.Text)
-		if hint := n.Hint.After(r.First().Next); hint != nil {
+		if hint := n.Hint.Unless(r.First().Next); hint != nil {
 			t.Row("", "", a.WithFlags(hint))
 		}
 	}

@@ -99,7 +99,7 @@ func printFixes(a *command.App, fixes []fix, firstIsNext bool) error {
 		rest := f.remedy
 		if i == 0 && firstIsNext {
 			b.WriteString("Next: " + line(rest.Next()))
-			rest = rest.After(rest.Next())
+			rest = rest.Unless(rest.Next())
 		}
 		if rest != nil {
 			b.WriteString("hint (" + f.subject + "): " + line(rest))

@@ -50,7 +50,7 @@ func (v *view) document() g.Node {
 }
 
 func (v *view) verdict() g.Node {
-	answers := g.Group{term("Missing", scrubbed(v.Missing)), term("WAL limit", scrubbed(v.WAL))}
+	answers := g.Group{term("Missing events", scrubbed(v.Missing)), term("WAL limit", scrubbed(v.WAL))}
 	if len(v.Findings) > 0 && v.Findings[0].Next != nil {
 		f := v.Findings[0]
 		answers = append(answers, term("Next", v.hint(f.Next), aside(g.Text("as "+f.Role))))
@@ -92,7 +92,7 @@ func (v *view) flow() g.Node {
 }
 
 func (v *view) finding(f health.Finding) g.Node {
-	hint := f.Hint.After(v.Findings[0].Next)
+	hint := f.Hint.Unless(v.Findings[0].Next)
 	return item(f.Severity,
 		h.P(h.B(labelled(f.Code.String()), g.Text(":")), g.Text(" "), scrubbed(f.Text)),
 		g.If(hint != nil, h.P(h.Class("hint"), v.hint(hint))),

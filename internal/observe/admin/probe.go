@@ -99,7 +99,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 }
 
 var notLocal = map[string]any{
-	"error": "this endpoint is served only to local clients",
+	"error": "the status page is off while admin.listen is open to the network, and is never served to remote clients",
 	"hint":  "run walpost status on the relay's machine or in its pod, or bind to loopback with admin.listen=127.0.0.1:8642; for kubectl port-forward, set admin.trust_loopback",
 }
 

@@ -85,7 +85,7 @@ func (i checkItem) add(severity health.Severity, text, next string) {
 	i.advise(severity, text, problem.Plain(next))
 }
 
-// advise writes the line. Its next step is the whole remedy, since a line has no hint.
+// advise writes the line. Its next step is the whole remedy.
 func (i checkItem) advise(severity health.Severity, text string, next *problem.Remedy) {
 	f := health.Finding{Severity: severity, Part: i.to.part, Text: text, Next: next}
 	if next != nil {
@@ -107,11 +107,11 @@ func (i checkItem) problem(severity health.Severity, err error) {
 	text, next := err.Error(), problem.RemedyOr(err, "fix the cause, and run the check again")
 	first := next.First()
 	remark := problem.Plain(strings.TrimPrefix(first.Warning.String(), ", ")).Append(next.After(next.Next()))
-	if first.SQL != "" && remark != nil { // the statement stands alone, so that it can be pasted
-		text += " (about the fix: " + remark.String() + ")"
-		next = problem.SQL(first.SQL)
-	}
 	i.advise(severity, text, next)
+	if line := &i.to.Lines[len(i.to.Lines)-1]; first.SQL != "" && remark != nil { // the statement stands alone, so that it can be pasted
+		line.Next = problem.SQL(first.SQL)
+		line.Hint = line.Next.Append(remark)
+	}
 }
 
 // certificateNotice is how long before its expiry a certificate gets a warning.

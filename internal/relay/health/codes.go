@@ -68,7 +68,7 @@ var (
 		"The schema registry of a Debezium connector is unreachable, has not responded for five seconds, or refuses the relay's login.",
 		problem.Do("Restore the registry, or the relay's access to it").Then("The relay keeps retrying")})
 	Gap = define("gap", Kind{Relay, Loses, Page, false, ByRelay, "a gap is open, so events may be missing",
-		"Events are flowing, but a range of earlier events may be missing from Kafka. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
+		"Earlier events may be missing from Kafka. If Kafka has lost records or is another cluster, new events wait too. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
 		problem.Do("Run %q, then %q", walpost.RecoverPlan, walpost.Recover).Then("After an exit, restart the relay")})
 	GapUnproven = define("gap_unproven", Kind{Relay, Attention, Ticket, false, ByRelay, "a gap is backfilled, but not proven complete",
 		"Events are flowing, and all rows of a gap are backfilled. PostgreSQL's statistics cannot show whether rows were deleted before that.",
@@ -95,7 +95,7 @@ var (
 		"The relay is connected, but has received nothing for 30 s.",
 		problem.Do("Check the server and the network").Then("The relay reconnects")})
 	PostgresRefuses = define("postgres_refuses", Kind{Postgres, Stops, Page, false, ByDBA, "PostgreSQL returns an error",
-		"PostgreSQL returned a persistent error, such as unreadable WAL or a failed write to walpost's tables.",
+		"PostgreSQL returned a persistent error, such as a refused login, unreadable WAL or a failed write to walpost's tables.",
 		problem.Do("Follow the hint, and check the server log")})
 	DiskFull = define("disk_full", Kind{Postgres, Stops, Page, false, ByDBA, "PostgreSQL's disk is full",
 		"PostgreSQL cannot write because its [disk is full](../troubleshooting.md#the-disk-is-full).",
@@ -113,7 +113,7 @@ var (
 		"PostgreSQL has reached `max_connections`, `max_wal_senders`, or the limit of the role or database.",
 		problem.Do("Raise the limit, or close connections").Then("The relay keeps retrying")})
 	NotPermitted = define("not_permitted", Kind{Postgres, Stops, Page, false, ByDBA, "PostgreSQL refuses the role (wrong password or missing privilege)",
-		"Authentication failed, or the role lacks a privilege.",
+		"Authentication failed, or the role lacks a privilege. A login that is refused at the relay's start is reported as [`postgres_refuses`](#postgres_refuses).",
 		problem.Do("Fix the credentials, or grant the privilege in the hint")})
 	CheckpointDenied = define("checkpoint_denied", Kind{Postgres, Attention, Ticket, false, ByOwner, "the role cannot read walpost's tables",
 		"Events are flowing, but the role cannot read walpost's tables and so cannot detect gaps.",
@@ -128,7 +128,7 @@ var (
 		"An outbox table is missing or lacks a required column.",
 		problem.Do("Fix the table or its mapping").Then("The relay resumes automatically")})
 	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, ByOwner, "a selected table is not published",
-		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
+		"A [pattern](table-patterns.md) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
 		problem.Do("Follow the hint as the table's owner, or exclude the table")})
 	TableRefused = define("table_refused", Kind{Postgres, Attention, NoAlert, false, ByOwner, "walpost does not read a selected table",
 		"A published table that a pattern or a connector's lists select could run another role's code. Its new events are streamed, but backfills, cleanup, `verify` and `replay` leave it out. Only `status` and the page check this.",

@@ -54,7 +54,7 @@ type Finding struct {
 	// Role is who can take that step, such as "table owner".
 	Role string `json:"role,omitempty"`
 
-	// The rest is set for "walpost status".
+	// The rest is set for "walpost status", and Hint also for a statement with a remark in "walpost check".
 
 	// Cause is Text in a few words, for the verdict.
 	Cause string `json:"cause,omitempty"`
