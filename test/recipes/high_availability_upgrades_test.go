@@ -78,6 +78,15 @@ func TestUpgradeByLogicalReplication(t *testing.T) {
 	s.awaitFlow()
 
 	s.drainAndStop(page.Step(1))
+	s.switchOverTo(&green)
+	s.sh(relayRole, page.Row("Logical").Inline("walpost recover"))
+	s.resumeAfterUpgrade()
+}
+
+// switchOverTo lets the subscription "upgrade" catch up, drops it, sets the sequences, and directs later commands to
+// the subscriber. The writers must be stopped.
+func (s *shop) switchOverTo(green *shop) {
+	s.t.Helper()
 	end := s.psql(adminRole, `select pg_current_wal_lsn()`)
 	green.awaitTrue(adminRole, `select exists (select from pg_stat_subscription where latest_end_lsn >= $1::pg_lsn)`, end)
 	green.psql(adminRole, `drop subscription upgrade`)
@@ -85,8 +94,6 @@ func TestUpgradeByLogicalReplication(t *testing.T) {
 		select format('select setval(''%I.%I'', %s);', schemaname, sequencename, last_value)
 		from pg_sequences where last_value is not null`))
 	s.server = green.server
-	s.sh(relayRole, page.Row("Logical").Inline("walpost recover"))
-	s.resumeAfterUpgrade()
 }
 
 // resumeAfterUpgrade starts the relay and the writers, and checks that the guard has moved too.
