@@ -126,7 +126,7 @@ func TestInitAndStatus(t *testing.T) {
 					"slot  walpost  does not exist\n" +
 					"publication  walpost  missing or misconfigured: see below\n",
 				"error: slot \"walpost\" does not exist\n" +
-					`hint: if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
+					`hint: for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
 					"error: publication \"walpost\" does not exist\n" +
 					`hint: run "walpost init" to create or recreate the publication; rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first` + "\n",
 			},
@@ -187,7 +187,7 @@ func TestInitAndStatus(t *testing.T) {
 					"confirmed  0/N  lag N, retained WAL N of unlimited\n" +
 					"publication  walpost  publishes public.outbox_events\n",
 				"error: slot \"walpost\" is not active: no events are streamed, and its retained WAL is growing\n" +
-					"hint: if a relay is already running, its log shows why it is not streaming\n",
+					"hint: start \"walpost run\"; if a relay is already running, its log shows why it is not streaming\n",
 			},
 		},
 		{

@@ -141,14 +141,6 @@ func (r *Remedy) After(next *Remedy) *Remedy {
 	return nil
 }
 
-// Unless returns the whole remedy, or nil if it adds nothing to a next step that is already shown.
-func (r *Remedy) Unless(shown *Remedy) *Remedy {
-	if r.After(shown) == nil {
-		return nil
-	}
-	return r
-}
-
 // With returns the remedy with completed commands. flags may be nil.
 func (r *Remedy) With(flags Flags) *Remedy {
 	if r == nil || flags == nil {

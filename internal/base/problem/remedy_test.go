@@ -49,8 +49,6 @@ func TestAfterOmitsOnlyADescriptionOfTheShownCommand(t *testing.T) {
 	described := Describe("%q backfills", walpost.Recover)
 	wantText(t, described.Or("or wait").After(Run(walpost.RecoverOffline)), "or wait")
 	wantText(t, described.After(Run(walpost.Run)), described.String())
-	wantText(t, described.Or("or wait").Unless(Run(walpost.RecoverOffline)), described.Or("or wait").String())
-	wantText(t, described.Unless(Run(walpost.RecoverOffline)), "")
 	for _, r := range []*Remedy{nil, described.Warn("it repeats events"), Do("fix it, then run %q", walpost.Recover), Run(walpost.Recover.ForGap(4))} {
 		wantText(t, r.After(Run(walpost.Recover.ForGap(41))), r.String())
 	}

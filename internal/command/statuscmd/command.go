@@ -108,10 +108,10 @@ func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnos
 
 // unprintedHint returns a hint, or nil if the text output has printed all of it after "Next:".
 func unprintedHint(a *command.App, r *diagnosis.Report, hint *problem.Remedy) *problem.Remedy {
-	if a.JSON() {
-		return hint
+	if !a.JSON() && hint.After(r.First().Next) == nil {
+		return nil
 	}
-	return hint.Unless(r.First().Next)
+	return hint
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.

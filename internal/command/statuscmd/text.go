@@ -49,8 +49,8 @@ func printStatusText(a *command.App, cfg *config.Config, f *diagnosis.Facts, r *
 	storeRows(t, f)
 	for _, n := range r.Notes {
 		t.Row("note", n.Code.String(), n.Text)
-		if hint := n.Hint.Unless(r.First().Next); hint != nil {
-			t.Row("", "", a.WithFlags(hint))
+		if n.Hint.After(r.First().Next) != nil {
+			t.Row("", "", a.WithFlags(n.Hint))
 		}
 	}
 	return t.Flush()

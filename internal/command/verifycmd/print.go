@@ -96,13 +96,12 @@ func printFixes(a *command.App, fixes []fix, firstIsNext bool) error {
 			continue
 		}
 		printed[f.remedy.String()] = true
-		rest := f.remedy
-		if i == 0 && firstIsNext {
-			b.WriteString("Next: " + line(rest.Next()))
-			rest = rest.Unless(rest.Next())
+		isNext := i == 0 && firstIsNext
+		if isNext {
+			b.WriteString("Next: " + line(f.remedy.Next()))
 		}
-		if rest != nil {
-			b.WriteString("hint (" + f.subject + "): " + line(rest))
+		if f.remedy != nil && (!isNext || f.remedy.After(f.remedy.Next()) != nil) {
+			b.WriteString("hint (" + f.subject + "): " + line(f.remedy))
 		}
 	}
 	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), b.String())

@@ -92,10 +92,9 @@ func (v *view) flow() g.Node {
 }
 
 func (v *view) finding(f health.Finding) g.Node {
-	hint := f.Hint.Unless(v.Findings[0].Next)
 	return item(f.Severity,
 		h.P(h.B(labelled(f.Code.String()), g.Text(":")), g.Text(" "), scrubbed(f.Text)),
-		g.If(hint != nil, h.P(h.Class("hint"), v.hint(hint))),
+		g.If(f.Hint.After(v.Findings[0].Next) != nil, h.P(h.Class("hint"), v.hint(f.Hint))),
 	)
 }
 

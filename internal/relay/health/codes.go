@@ -68,7 +68,7 @@ var (
 		"The schema registry of a Debezium connector is unreachable, has not responded for five seconds, or refuses the relay's login.",
 		problem.Do("Restore the registry, or the relay's access to it").Then("The relay keeps retrying")})
 	Gap = define("gap", Kind{Relay, Loses, Page, false, ByRelay, "a gap is open, so events may be missing",
-		"Earlier events may be missing from Kafka. If Kafka has lost records or is another cluster, new events wait too. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
+		"Earlier events may be missing from Kafka. If Kafka has lost records, new events wait too. If `state` is `stopped`, PostgreSQL sent an incomplete transaction and the relay exits with 4.",
 		problem.Do("Run %q, then %q", walpost.RecoverPlan, walpost.Recover).Then("After an exit, restart the relay")})
 	GapUnproven = define("gap_unproven", Kind{Relay, Attention, Ticket, false, ByRelay, "a gap is backfilled, but not proven complete",
 		"Events are flowing, and all rows of a gap are backfilled. PostgreSQL's statistics cannot show whether rows were deleted before that.",
