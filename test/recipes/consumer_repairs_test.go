@@ -2,8 +2,11 @@ package recipes
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
@@ -41,7 +44,7 @@ func TestRepairingVersions(t *testing.T) {
 	s.awaitParked(second)
 	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
 	s.consumer.start()
-	s.psql(consumerRole, page.Inline("continue_at_first"))
+	s.psql(consumerRole, manual.Read(t, "reference/consumer-repairs.md", earlierEvents).Step(2).Inline("continue_at_first"))
 	s.awaitEffectOf(second)
 
 	t.Log("version 1 arrives after all, and is stale")
@@ -95,4 +98,52 @@ func TestRepairingReusedID(t *testing.T) {
 func (s *shop) awaitParked(id string) {
 	s.t.Helper()
 	s.awaitTrue(consumerRole, `select exists (select from parked_events where event_id::text = $1)`, id)
+}
+
+const earlierEvents = "Events from before the consumer's first start"
+
+// newShopAfterAnotherClient returns a shop whose group is past some events of order 42 that the consumer's tables
+// do not know. Their effects exist. The relay is running, and the consumer has never started.
+func newShopAfterAnotherClient(t *testing.T) *shop {
+	t.Helper()
+	s := newEmptyShop(t, options{})
+	s.install()
+	s.createOrders()
+	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
+	s.startRelay()
+	s.awaitReady()
+	for version := 1; version <= 2; version++ {
+		event := s.app.write("42", `{}`)
+		s.awaitRecordOf(s.topic, event)
+		s.psql(consumerRole, fmt.Sprintf(`insert into effects (event_id, order_id, version) values ('%s', '42', %d)`, event, version))
+	}
+	reset := manual.Read(t, "recipes.md", "Resetting a group's offsets").Block("--reset-offsets")
+	s.sh(ownerRole, manual.Fill(t, reset, "OPTIONS", "--group billing --topic outbox.event.order --to-latest"))
+	return s
+}
+
+// TestContinuingAfterAnotherClient starts with FirstOne, so that the next version waits for events that have had their effects.
+func TestContinuingAfterAnotherClient(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, "reference/consumer-repairs.md", earlierEvents)
+	s := newShopAfterAnotherClient(t)
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
+	s.consumer.start()
+	s.awaitParked(s.app.write("42", `{}`))
+	release := page.Step(2).Inline("continue_at_first")
+	for command, want := range map[string]string{
+		"walpost locate --aggregate order/42 --consumer billing --consumer-dsn ":                  release,
+		"walpost verify consumer --name billing --in-topic outbox.event.order --settle 0s --dsn ": "continue_at_first",
+	} {
+		if advice := s.shExit(3, relayRole, command+shell.Quote(s.consumer.dsn)).Stdout; !strings.Contains(advice, want) {
+			t.Errorf("%s does not name %s:\n%s", command, want, advice)
+		}
+	}
+
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
+	s.consumer.start()
+	s.psql(consumerRole, release)
+	s.app.start()
+	s.finish(outcome{})
 }
