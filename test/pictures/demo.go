@@ -31,7 +31,12 @@ func demo(ctx context.Context) (*picture, error) {
 	lines, began := []line{{0, "$ go run ./cmd/demo --events 5000"}}, time.Now()
 	run, err := proc.Start(proc.Spec{
 		Path: "/bin/sh", Args: []string{"-c", `exec "$0" --events 5000 >&2`, binary}, Env: os.Environ(), User: proc.Self(), DeathSignal: syscall.SIGTERM,
-		Line: func(text string) { lines = append(lines, line{time.Since(began), text}) },
+		Line: func(text string) {
+			// The demo's duration and progress show the writer's rate, which would be read as the relay's.
+			if !strings.HasPrefix(text, "took ") && !strings.HasSuffix(text, " delivered") {
+				lines = append(lines, line{time.Since(began), text})
+			}
+		},
 	})
 	if err != nil {
 		return nil, err
