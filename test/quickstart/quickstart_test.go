@@ -71,7 +71,7 @@ func followOn(t *testing.T, dsn string, brokers []string) {
 	testkit.DeleteTopic(t, brokers, "outbox.event.order")
 }
 
-// follow does what a page says, except in some terminals, with dir for /tmp.
+// follow does what a page says, except in some terminals, with dir for /tmp and a free admin port.
 func follow(t *testing.T, file, dir string, without []string) {
 	testkit.DependOn(t, "../..", "docs/examples/go", "outbox")
 	terminals := map[string]*terminal{}
@@ -86,7 +86,7 @@ func follow(t *testing.T, file, dir string, without []string) {
 				m = openTerminal(t, b.terminal)
 				terminals[b.terminal] = m
 			}
-			b.text = strings.ReplaceAll(b.text, "/tmp/", dir+"/")
+			b.text = strings.NewReplacer("/tmp/", dir+"/", "127.0.0.1:8642", "127.0.0.1:0").Replace(b.text)
 			m.run(b)
 			// What shows something may go on; what shows nothing ends.
 			if shows := i+1 < len(blocks) && blocks[i+1].kind == "text" && blocks[i+1].terminal == b.terminal; !shows {
