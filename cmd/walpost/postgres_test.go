@@ -119,14 +119,14 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "status before init", args: []string{"status"},
 			want: result{
-				3, "Not publishing: the replication slot is missing\nMissing: unknown\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
+				3, "Not publishing: the replication slot is missing\nMissing events: unknown\nWAL limit: the slot retains no WAL\nNext: walpost init  (as table owner)\n\n" +
 					"postgres  failing  version N, primary\n" +
 					"relay  not running  no instance responded at :8642\n" +
 					"kafka  not checked  no brokers are configured here\n" +
 					"slot  walpost  does not exist\n" +
 					"publication  walpost  missing or misconfigured: see below\n",
 				"error: slot \"walpost\" does not exist\n" +
-					`hint: if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
+					`hint: for a first setup, run "walpost init"; if the slot was dropped or is missing on this server, "walpost recover" recreates it and backfills the missing events from the table` + "\n" +
 					"error: publication \"walpost\" does not exist\n" +
 					`hint: run "walpost init" to create or recreate the publication; rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first` + "\n",
 			},
@@ -179,7 +179,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "not active", args: []string{"status", "--admin-listen=off"},
 			want: result{
-				3, "Not publishing: no relay is running\nMissing: none detected\nWAL limit: none is set, so an outage can fill the disk\nNext: walpost run  (as walpost operator)\n\n" +
+				3, "Not publishing: no relay is running\nMissing events: none detected\nWAL limit: none is set, so an outage can fill the disk\nNext: walpost run  (as walpost operator)\n\n" +
 					"postgres  ok  version N, primary\n" +
 					"relay  not running  admin.listen is off\n" +
 					"kafka  not checked  no brokers are configured here\n" +
@@ -187,7 +187,7 @@ func TestInitAndStatus(t *testing.T) {
 					"confirmed  0/N  lag N, retained WAL N of unlimited\n" +
 					"publication  walpost  publishes public.outbox_events\n",
 				"error: slot \"walpost\" is not active: no events are streamed, and its retained WAL is growing\n" +
-					"hint: if a relay is already running, its log shows why it is not streaming\n",
+					"hint: start \"walpost run\"; if a relay is already running, its log shows why it is not streaming\n",
 			},
 		},
 		{
