@@ -58,7 +58,7 @@ func TestNoFence(t *testing.T) {
 				t.Errorf("three relays wrote with the producer ids %v", producers)
 			}
 			o.createTopic("again")
-			o.must(append([]string{"replay", "--from", "1h", "--to-topic", o.topic("again"), "--reason", "test"}, test.flags...)...)
+			o.must(append([]string{"replay", "--from", "1h", "--to-topic", o.topic("again")}, test.flags...)...)
 			if transactional, _ := requests.seen(); len(transactional) > 0 {
 				t.Errorf("transactional requests: %v", transactional)
 			}
