@@ -526,3 +526,39 @@ func TestWrittenWithoutAWait(t *testing.T) {
 		})
 	}
 }
+
+// beforeStream is a Begin that calls a function after the slot was found free, and before it is acquired.
+type beforeStream func()
+
+func (beforeStream) Before() error { return nil }
+
+func (f beforeStream) At(found Found) (pglogrepl.LSN, bool, error) {
+	f()
+	return found.Slot, false, nil
+}
+
+// TestBackfillBeginsWhileTheSlotIsAcquired checks that two instances which both find the slot free do not both go on.
+func TestBackfillBeginsWhileTheSlotIsAcquired(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := database(t, srv, "app")
+		exec(t, conn, "create table events (id int)", "create publication p for table events with (publish = 'insert')")
+		_, err := Create(t.Context(), conn, CreateOptions{Name: "s"})
+		must.OK(t, err)
+		cfg, err := pg.ParseDSN(srv.DSN("app"))
+		must.OK(t, err)
+		s, err := Open(t.Context(), StreamOptions{
+			Config: cfg, Slot: "s", Publication: "p", Tables: []Table{{"public", "events"}}, Application: "walpost/standby",
+			Begin: beforeStream(func() {
+				_, err := snapshotOf(t, srv.DSN("app"), func(o *SnapshotOptions) { o.Existing = true }, "events")
+				must.OK(t, err)
+			}),
+		})
+		if err == nil {
+			s.Abort()
+		}
+		if !errors.Is(err, ErrInUse) {
+			t.Errorf("got %v, want %v", err, ErrInUse)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -285,14 +286,19 @@ select active_pid, confirmed_flush_lsn::text,
 // recheckSlot reads the slot's position and the end of the WAL again, now that no other
 // instance can move the slot or is sent anything from it. Between the first look and
 // START_REPLICATION one may have gone on and stopped: where to begin was then decided
-// by a position that is not the slot's any more.
+// by a position that is not the slot's any more. Or one may have begun a backfill. That
+// takes its lock and then checks the slot, so at least one of the two sees the other.
 func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	var active *int32
 	var confirmed, current string
-	if err := pg.InquireRow(ctx, side, recheckSQL, s.opt.Slot).Scan(&active, &confirmed, &current); err != nil {
+	var held error
+	var b pg.Batch
+	b.Add(recheckSQL, []any{s.opt.Slot}, []any{&active, &confirmed, &current}, nil)
+	addSnapshotQuery(&b, s.opt, &held)
+	if err := b.Inquire(ctx, side); err != nil {
 		return describe("read the slot's position", err)
 	}
-	if err := s.checkWalSender(active); err != nil {
+	if err := cmp.Or(s.checkWalSender(active), held); err != nil {
 		return err
 	}
 	now, err := pglogrepl.ParseLSN(confirmed)
