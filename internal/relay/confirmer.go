@@ -93,6 +93,13 @@ func (c *confirmer) newest() pglogrepl.LSN {
 	return c.maxConfirmed
 }
 
+// forget drops the newest confirmed position, because another instance may have confirmed a newer one.
+func (c *confirmer) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.maxConfirmed = 0
+}
+
 // proven is called when the server has shown that its WAL is the one which this
 // process has read.
 func (c *confirmer) proven() {

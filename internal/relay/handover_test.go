@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )
@@ -70,6 +72,147 @@ func TestStandbyWatchesOnlyAStreamingRelay(t *testing.T) {
 				time.Sleep(2 * untilFree)
 				if got := b.sessions() - before; got != test.sessions {
 					t.Errorf("%d sessions, want %d", got, test.sessions)
+				}
+			})
+		})
+	}
+}
+
+// TestI9YieldLeavesThePublicationToTheHolder changes the publication beside a relay that has lost the slot. That relay
+// records the gap only when it has the slot again, and only if the holder has not accounted for the change.
+func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
+	t.Parallel()
+	before := slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+	after := before
+	after.Publication.OID = 2
+	for name, test := range map[string]struct {
+		fingerprint string // in the checkpoint that the holder leaves
+		gaps        int
+	}{
+		"the holder has seen the change": {after.Mark(), 0},
+		"the holder has missed it":       {before.Mark(), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+				b := withLeft(t, l)
+				b.tables = before
+				b.start()
+				synctest.Wait()
+				b.refuse(&slot.Error{Kind: slot.ErrInUse})
+				b.cut()
+				b.await("a standby", b.relay.WaitsForSlot)
+				synctest.Wait()
+
+				b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &after})
+				b.monitor.Broken(slot.ErrPublication)
+				if s := b.relay.Snapshot(); len(s.Gaps) > 0 || s.Publication != "" {
+					t.Errorf("the standby has the gaps %+v and the fingerprint %q", s.Gaps, s.Publication)
+				}
+
+				l.mu.Lock()
+				l.loaded.Publication = test.fingerprint
+				l.mu.Unlock()
+				b.mu.Lock()
+				b.tables = after
+				b.mu.Unlock()
+				b.refuse(nil)
+				b.commit(row{"1", "a", "after the takeover"})
+				b.awaitRecords(1)
+				if gaps := b.relay.gaps.Open(); len(gaps) != test.gaps {
+					t.Errorf("got the gaps %+v, want %d", gaps, test.gaps)
+				}
+			})
+		})
+	}
+}
+
+// sharedStore is a checkpoint that changes its owner and epoch with each claim.
+type sharedStore struct{ refilling }
+
+func (s sharedStore) Claim(_ context.Context, _ checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	claimed := *s.loaded
+	claimed.Owner = owner
+	claimed.Epoch++
+	s.loaded = &claimed
+	return s.loaded, nil
+}
+
+// TestI9SlotMovesBeforeABackfill moves the slot after a relay has left it for a backfill. That proves an operator's
+// move only if no other instance has claimed the checkpoint meanwhile.
+func TestI9SlotMovesBeforeABackfill(t *testing.T) {
+	t.Parallel()
+	for name, byInstance := range map[string]bool{"by another instance": true, "by an operator": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100)}
+				l.loaded.SavedAt = time.Now()
+				b := withLeft(t, l)
+				store := sharedStore{refilling{l}}
+				b.relay.opt.Instance = "me"
+				b.useStore(store)
+				moved := make(chan struct{})
+				b.useRows(func() backfill.Rows {
+					defer close(moved)
+					if byInstance {
+						_, err := store.Claim(t.Context(), checkpoint.Checkpoint{}, "another")
+						must.OK(t, err)
+					}
+					at := b.keepalive(b.confirmed() + 16)
+					b.mu.Lock()
+					defer b.mu.Unlock()
+					b.slotAt = at
+					b.lsn = at
+					return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: at}}
+				})
+				b.start()
+				_, end := b.commit(row{"1", "a", "first"})
+				b.awaitConfirmed(end)
+				l.mu.Lock()
+				l.gaps = []checkpoint.Gap{{ID: 1, To: end, Reason: checkpoint.PublicationChanged, Only: true, Requested: true}}
+				l.mu.Unlock()
+				<-moved
+				b.commit(row{"2", "a", "second"})
+				b.awaitRecords(2)
+				if found := b.relay.gaps.Any(func(g checkpoint.Gap) bool { return g.Reason == checkpoint.SlotMoved }); found == byInstance {
+					t.Errorf("got the gaps %+v", b.relay.gaps.Open())
+				}
+			})
+		})
+	}
+}
+
+// TestSlotIsKeptForEventsInFlight lets a backfill become due while an event is in flight. A standby that took the
+// slot would fence that event.
+func TestSlotIsKeptForEventsInFlight(t *testing.T) {
+	t.Parallel()
+	for name, acked := range map[string]bool{"until Kafka answers": true, "for a limited time": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+				b := withLeft(t, l)
+				b.kafka.auto = false
+				b.start()
+				_, end := b.commit(row{"1", "a", "in flight"})
+				b.awaitRecords(1)
+				synctest.Wait()
+				stream, _ := b.relay.confirmer.current()
+				began := time.Now()
+				b.relay.restartSession(backfill.ErrDue)
+				want := leavePatience
+				if acked {
+					want = leavePatience / 6
+					time.Sleep(want)
+					b.kafka.ack(0)
+				}
+				<-stream.Done()
+				if kept := time.Since(began); kept != want {
+					t.Errorf("the slot was kept for %v of virtual time, want %v", kept, want)
+				}
+				if saved := b.relay.checkpointer.durable(); acked && saved != end {
+					t.Errorf("the checkpoint is at %v, want %v", saved, end)
 				}
 			})
 		})

@@ -60,7 +60,9 @@ func (r *Relay) observeSource(s *health.Snapshot, observed slot.Observation) {
 	if r.opt.Source.Cursor != nil {
 		s.Cursor = r.opt.Source.Cursor()
 	}
-	s.Publication = r.publication.mark()
+	if !r.publication.outdated.Load() {
+		s.Publication = r.publication.mark()
+	}
 	if observed.Published != nil || observed.PublicationErr != nil {
 		s.PublicationOK = new(observed.PublicationErr == nil && r.confirmer.publicationError() == nil)
 	}

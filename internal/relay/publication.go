@@ -36,6 +36,9 @@ type publication struct {
 	recreated  sync.Map      // the OIDs of tableCheck.recreated
 	mended     chan struct{} // a token when the publication is right again
 	changesEnd atomic.Uint64 // all known changes of the catalog were committed before this LSN
+	// outdated says that the instance has yielded the slot since its last comparison. It is a flag, and not a nil
+	// expected, because a report of the monitor that is under way can still set expected.
+	outdated atomic.Bool
 
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
@@ -75,6 +78,9 @@ func (d *description) get(key descriptionKey, build func() string) string {
 // and was not in between, or may not have been. What committed meanwhile is a gap; the
 // stream goes on. A change that lost nothing is only noted: a cleanup compares with it.
 func (p *publication) changed(change slot.PublicationChange) {
+	if p.outdated.Load() {
+		return
+	}
 	p.changesEnd.Store(uint64(change.After))
 	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)
@@ -112,6 +118,14 @@ func (p *publication) set(expected *slot.Published) {
 	p.expected, p.uncompared, p.unpublished = expected, "", nil
 }
 
+// forget leaves the publication to the slot's holder. The next session compares the catalog with the checkpoint, as a
+// new process does, or with the last fingerprint if there is no checkpoint.
+func (p *publication) forget() {
+	p.outdated.Store(true)
+	p.monitor.Expect(nil, p.monitor.Latest().Good)
+	p.setGrowing(nil)
+}
+
 // noteUnpublished keeps the table that an error of a session names as not published. Another table can take its place before
 // the publication is mended, or the relay is started again. Then only this tells that rows are missing (I9).
 func (p *publication) noteUnpublished(ctx context.Context, failed error) {
@@ -144,15 +158,18 @@ func (p *publication) keepUncompared(mark string) {
 	p.uncompared = mark
 }
 
-// current is what sessions must agree with; nil before the first one.
+// current is what sessions must agree with; nil before the first one, and after a yield.
 func (p *publication) current() *slot.Published {
+	if p.outdated.Load() {
+		return nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.expected
 }
 
-// compareCatalog runs before a session streams or gives way to a backfill. The first call records a gap for each change
-// since the checkpoint was written. The monitor finds the later changes.
+// compareCatalog runs before a session streams or gives way to a backfill. The first call, also after a yield, records a
+// gap for each change since the checkpoint was written. The monitor finds the later changes.
 func (p *publication) compareCatalog(now *slot.Published, session *resume) {
 	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
 		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
@@ -173,6 +190,7 @@ func (p *publication) compareCatalog(now *slot.Published, session *resume) {
 		}
 	}
 	p.set(now)
+	p.outdated.Store(false)
 	if server := session.found.Info; server.PassesOver() && !p.opt.Source.Messages {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
 	}

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,7 +139,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 				r.closeForFallback(delivery, stream, err)
 				return err
 			}
-			stream.Abort()
+			t.leaveSlot(intake, delivery, stream, err)
 			reason := classify(err).reason.String()
 			if delivery.Err() != nil && !IsFenced(err) {
 				reason = "stopped" // by us; the error is no fault of either server
@@ -146,7 +147,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 			r.opt.Metrics.StreamDisconnect(reason)
 			return err
 		case why := <-r.restart:
-			stream.Abort()
+			t.leaveSlot(intake, delivery, stream, why)
 			stopPump(why)
 			<-ended
 			return why
@@ -175,6 +176,24 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 			}
 			return fmt.Errorf("%w: the last position could not be confirmed", ErrDrainIncomplete)
 		}
+	}
+}
+
+// leavePatience is how long the slot is kept for the events in flight before a backfill.
+const leavePatience = 3 * time.Second
+
+// leaveSlot aborts the stream. Before a backfill it first settles the events in flight and saves the publication's
+// fingerprint: a standby that takes the free slot would fence those events, and record the gap again.
+func (t *term) leaveSlot(intake, delivery context.Context, stream Stream, cause error) {
+	defer stream.Abort()
+	if !errors.Is(cause, backfill.ErrDue) || t.starting() {
+		return
+	}
+	t.pump.discardRest()
+	ctx, cancel := context.WithTimeout(delivery, leavePatience)
+	defer cancel()
+	if err := cmp.Or(t.settle(intake, ctx), t.register(ctx, nil)); err != nil {
+		t.log.Debug("leaving the slot before the checkpoint is current", zap.Error(err))
 	}
 }
 

@@ -230,6 +230,9 @@ func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster stri
 	if last := t.checkpointer.lastClaim.Load(); last != nil && stored == nil {
 		made.Epoch = last.Epoch
 	}
+	if epochOf(before) > 0 && before.Owner != t.opt.Instance && t.attachedAt.Load() == nil {
+		t.confirmer.forget() // this term reads the tables, so its claim says nothing of where the other instance left the slot
+	}
 	t.checkpointer.lastClaim.Store(&made)
 	t.checkpointer.historyHidden.Store(false)
 	return stored, nil

@@ -113,6 +113,9 @@ func (r *Relay) attempt(intake, delivery context.Context) error {
 			return err
 		}
 	}
+	if r.publication.outdated.Load() {
+		r.confirmer.publicationMended() // the monitor would never report the repair, and the session checks for itself
+	}
 	if err := r.confirmer.publicationError(); err != nil {
 		return err
 	}
@@ -247,6 +250,10 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	waiting := r.status.is(kind.state, kind.reason)
 	since := r.status.ended(r.now(), r.streamed, t.tracker.Mark(), kind.reason, cause)
 	r.status.set(since, kind.state, kind.reason, cause)
+	if kind.action == waitForSlot || kind.action == awaitAnnouncement {
+		t.yielded = true
+		r.publication.forget()
+	}
 	switch kind.action {
 	case giveUp:
 		r.noteSlotGone(ctx, cause)
@@ -257,7 +264,6 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	case yield:
 		return 0, cause
 	case waitForSlot:
-		t.yielded = true
 		switch {
 		case waiting:
 		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:
@@ -269,7 +275,6 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		}
 		return time.Second, nil
 	case awaitAnnouncement:
-		t.yielded = true
 		if !waiting {
 			r.log.Error("relay stalled", zap.Stringer("reason", kind.reason), zap.Error(cause), zap.Stringer("hint", health.RemedyOf(cause)))
 		}

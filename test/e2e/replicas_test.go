@@ -5,8 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -74,4 +76,53 @@ func TestStandbyWithWrongKafkaPassword(t *testing.T) {
 	}
 	must.OK(t, os.WriteFile(file, []byte(kafkaserver.Password), 0o600))
 	o.shows(active, situation{diagnosis.OK, "Publishing", health.Code{}})
+}
+
+// freezeAndHandOver freezes the holder of the slot, and returns when the standby streams. Ending the walsender saves the
+// wait for wal_sender_timeout; the holder's other sessions stay, with their locks.
+func (o *outbox) freezeAndHandOver(holder, standby *relay) {
+	o.t.Helper()
+	o.awaitWaiting(standby)
+	holder.signal(syscall.SIGSTOP)
+	o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
+	standby.awaitReady()
+}
+
+// TestI9SlotAdvancedAfterAYield checks that a relay which has lost the slot to another still detects an operator's move.
+func TestI9SlotAdvancedAfterAYield(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	first := o.publishTen()
+	second := o.start()
+	o.freezeAndHandOver(first, second)
+	first.signal(syscall.SIGCONT)
+	o.awaitWaiting(first)
+
+	first.signal(syscall.SIGSTOP)
+	second.kill()
+	o.insertMany("order", 11, 5, 3)
+	o.advance()
+	first.signal(syscall.SIGCONT)
+	o.wantGap(first, checkpoint.SlotMoved)
+	o.recovers(first, 15)
+}
+
+// TestBackfillBesideAFrozenHolder checks that a frozen relay delays no backfill once it has lost the slot.
+func TestBackfillBesideAFrozenHolder(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	first := o.publishTen()
+	second := o.start("--poll-interval", "1s")
+	o.freezeAndHandOver(first, second)
+	o.statements(`begin; alter publication ` + o.slot + ` set (publish = 'update')`)
+	o.insertMany("order", 11, 5, 3)
+	o.statements(`alter publication ` + o.slot + ` set (publish = 'insert'); commit`)
+	o.awaitCount("order", 15)
+	o.heals(second, checkpoint.PublicationChanged)
+
+	first.signal(syscall.SIGCONT)
+	o.awaitWaiting(first)
+	o.noRepeats("order", 15)
 }
