@@ -17,6 +17,9 @@
 //
 // A round also fails if the operator is stuck: the next steps do not lead to a healthy status within -patience.
 //
+// Every fifth round instead runs two relays, and adds eight tenants whose first events precede the publication. It also
+// fails if a relay exits, or records a gap for any other reason.
+//
 // A round takes about 10 s of CPU time. On a busy machine, lower -parallel or raise -slack, or waits fail it.
 //
 // Two limits of the product shape the rounds. Polling takes one table and no connector's file, so only rounds with

@@ -16,10 +16,11 @@ const (
 	delayed    kind = "untouched tables waited too long"
 	stuck      kind = "operator stuck"
 	invented   kind = "record that nobody committed"
+	disturbed  kind = "replicas disturbed each other"
 	aborted    kind = "round aborted"
 )
 
-var kinds = []kind{missing, disordered, delayed, stuck, invented, aborted}
+var kinds = []kind{missing, disordered, delayed, stuck, invented, disturbed, aborted}
 
 // event is a row that the application has committed.
 type event struct {

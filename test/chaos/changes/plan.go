@@ -83,6 +83,7 @@ type plan struct {
 	owner    bool // the relay's role owns the tables and the publication
 	declared bool // retention.only_walpost_deletes
 	recovers bool // postgres.on_lost_slot is recover
+	replicas bool // a second relay runs during the steps
 	steps    []step
 }
 
@@ -93,6 +94,9 @@ func pick[T any](dice *rand.Rand, from ...T) T { return from[dice.IntN(len(from)
 // drawPlan returns the plan of a round, which depends on no other round.
 func drawPlan(seed uint64, number int, needsSecondFault bool) plan {
 	dice := rand.New(rand.NewPCG(seed, uint64(number)))
+	if hasReplicas(number) && !needsSecondFault {
+		return drawReplicas(dice, number)
+	}
 	for {
 		p := drawFrom(dice, number)
 		if !needsSecondFault || slices.ContainsFunc(p.steps, func(s step) bool { return s.second != "" }) {
@@ -143,5 +147,6 @@ func (p plan) String() string {
 	for _, s := range p.steps {
 		steps = append(steps, s.String())
 	}
-	return fmt.Sprintf("round %d (%s, owner=%t, declared=%t, recovers=%t): %s", p.number, p.layout, p.owner, p.declared, p.recovers, strings.Join(steps, ", "))
+	return fmt.Sprintf("round %d (%s, owner=%t, declared=%t, recovers=%t, replicas=%t): %s",
+		p.number, p.layout, p.owner, p.declared, p.recovers, p.replicas, strings.Join(steps, ", "))
 }

@@ -16,7 +16,7 @@ func TestHundredRoundsDrawEverything(t *testing.T) {
 		}
 		drawn.WriteString(p)
 	}
-	want := []string{"recovers=true", "recovers=false"}
+	want := []string{"recovers=true", "recovers=false", "replicas=true"}
 	for _, l := range anyLayout {
 		want = append(want, fmt.Sprintf("%s, owner=true", l), fmt.Sprintf("%s, owner=false", l))
 	}

@@ -74,6 +74,8 @@ func (r *round) run(ctx context.Context) verdict {
 	v := r.history.judge(r.mayWait())
 	if errors.Is(err, errStuck) && ctx.Err() == nil {
 		v.failures[stuck] = err.Error()
+	} else if errors.Is(err, errDisturbed) && ctx.Err() == nil {
+		v.failures[disturbed] = err.Error()
 	} else if err != nil {
 		v.failures[aborted] = errors.Join(err, context.Cause(ctx)).Error()
 	}
@@ -176,6 +178,9 @@ func (r *round) takeSteps(ctx context.Context) error {
 		return errors.New("no event arrived before the first change")
 	}
 	r.interrupt(time.Time{})
+	if r.plan.replicas {
+		return r.takeStepsWithReplicas(ctx)
+	}
 	for i, s := range r.plan.steps {
 		if err := r.takeStep(ctx, s, i == 0 || r.plan.steps[i-1].attended); err != nil {
 			return fmt.Errorf("%s: %w", s, err)

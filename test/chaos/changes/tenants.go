@@ -136,7 +136,8 @@ func (r *round) restoreTenant(ctx context.Context, s step) error {
 }
 
 // createTable creates a tenant's table, loads the dump if there is one, and writes an event, all in one transaction.
-// The variant "published" also adds the table to the publication, and the name of a defect creates it broken.
+// The variant "published" also adds the table to the publication, "published-late" does so after the event, and the
+// name of a defect creates it broken.
 func (r *round) createTable(ctx context.Context, t *tenant, variant string, dump *bytes.Buffer) error {
 	t.defect = ""
 	t.created = time.Now()
@@ -153,11 +154,14 @@ func (r *round) createTable(ctx context.Context, t *tenant, variant string, dump
 		}
 		if variant == "published" {
 			err = r.exec(ctx, t.sql(publishSQL))
-		} else if variant != "unpublished" {
+		} else if variant != "unpublished" && variant != "published-late" {
 			err = r.setDefect(ctx, t, variant)
 		}
 		if err == nil {
 			first, err = r.insertEvent(ctx, r.db, t, t.name+"0")
+		}
+		if err == nil && variant == "published-late" {
+			err = r.exec(ctx, t.sql(publishSQL))
 		}
 		return err
 	})

@@ -118,17 +118,22 @@ func (r *round) walpost(ctx context.Context, args ...string) (runner.Result, err
 }
 
 // startRelay starts a relay unless one is running. Nothing restarts a relay that exits: that is the operator's job.
-func (r *round) startRelay() error {
-	if r.relay != nil && r.relay.Running() {
-		return nil
+func (r *round) startRelay() (err error) {
+	if r.relay == nil || !r.relay.Running() {
+		r.relay, err = r.newRelay("relay.log")
 	}
+	return err
+}
+
+// newRelay starts a relay with the deployed configuration.
+func (r *round) newRelay(logFile string, flags ...string) (*runner.Relay, error) {
 	env, err := r.environment(r.role())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.log.Printf("starting the relay: %s %s", r.source, r.slot)
-	r.relay, err = runner.Start(proc.Spec{
-		Path: r.opt.Binary, Args: []string{"run"}, Env: env, Dir: r.dir, Log: filepath.Join(r.dir, "relay.log"),
+	return runner.Start(proc.Spec{
+		Path: r.opt.Binary, Args: append([]string{"run"}, flags...), Env: env, Dir: r.dir, Log: filepath.Join(r.dir, logFile),
 		Line: func(line string) {
 			if strings.Contains(line, `"code":"`+disorderCode+`"`) { // the finding can come and go between two runs of status
 				r.warned.Store(true)
@@ -138,7 +143,6 @@ func (r *round) startRelay() error {
 			}
 		},
 	})
-	return err
 }
 
 // signal returns the signal with which the step stops the relay.
