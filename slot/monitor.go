@@ -236,8 +236,14 @@ func (m *Monitor) pause(ctx context.Context, failures int) bool {
 }
 
 // session looks and waits until the connection is gone, which is its error, or
-// ctx ended.
+// ctx ended. Waiting requests come first: on a slow server, every look may time out and close the connection.
 func (m *Monitor) session(ctx context.Context, conn *pgx.Conn) error {
+	if len(m.serverMoved) > 0 {
+		return errMoved
+	}
+	if err := m.serve(ctx, conn); err != nil {
+		return err
+	}
 	for {
 		if err := m.look(ctx, conn); err != nil && conn.IsClosed() {
 			return err

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -248,6 +250,32 @@ func TestMonitorRoot(t *testing.T) {
 		must.OK(t, srv.Stop(t.Context(), pgserver.Immediate))
 		if _, _, _, err := m.Root(ended, oid); !errors.Is(err, context.Canceled) {
 			t.Errorf("with a context that has ended: %v", err)
+		}
+	})
+}
+
+// TestMonitorServesBeforeItsFirstLook checks that a waiting lookup does not depend on a look, which a slow server never
+// completes, and that it does not run on a server which the relay has left.
+func TestMonitorServesBeforeItsFirstLook(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := database(t, srv, "app")
+		m := NewMonitor(MonitorOptions{Config: conn.Config(), Slot: "orders", Publication: "p"})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var seen []Observation
+		m.requests <- request{ctx, func(context.Context, *pgx.Conn) error {
+			seen = append(seen, m.Latest())
+			cancel()
+			return nil
+		}, make(chan error, 1)}
+
+		m.Move(conn.Config())
+		if err := m.session(ctx, conn); !errors.Is(err, errMoved) || len(seen) > 0 {
+			t.Fatalf("with a pending move: %v, and %d lookups", err, len(seen))
+		}
+		if err := m.Run(ctx); !errors.Is(err, context.Canceled) || len(seen) != 1 || !seen[0].At.IsZero() {
+			t.Errorf("%v; the lookup saw %+v", err, seen)
 		}
 	})
 }
