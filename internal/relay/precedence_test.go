@@ -76,6 +76,7 @@ func TestPrecedenceOfReasons(t *testing.T) {
 		{"commit stall", health.Holding, "standby_missing", unready, ""},
 		{"commit scanning", health.Streaming, "standby_missing", unready, ""},
 		{"commit disconnected", health.Holding, "standby_missing", unready, ""},
+		{"commit unkept", health.Holding, "standby_missing", unready, ""},
 		{"commit poison", health.Holding, "poison", unready, ""},
 		{"commit standby", health.WaitingForSlot, "waiting_for_slot", rollout, ""},
 
@@ -164,6 +165,7 @@ var conditions = map[string]func(*scene){
 	"transaction": func(s *scene) { s.relay.status.openTransaction = errors.New("an old transaction") },
 	"poison":      func(s *scene) { s.relay.status.setPoison(poisonAt(s.now), errors.New("no topic")) },
 	"denied":      func(s *scene) { s.addHold(sink.Hold{Topic: "t", Class: sink.Permanent, Reason: sink.TopicDenied}) },
+	"unkept":      func(s *scene) { s.addHold(sink.Hold{Partition: -1, Class: sink.Permanent, Reason: sink.NotKept}) },
 	"doubt":       func(s *scene) { s.addHold(sink.Hold{Class: sink.Passing, Reason: sink.TopicMissing}) },
 	"recurring":   func(s *scene) { s.relay.status.ended(s.now, true, 0, health.Undecodable, errors.New("bad message")) },
 	"locked":      func(s *scene) { s.relay.status.locked = errors.New("a lock") },

@@ -36,7 +36,9 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 		return err
 	}
 	begin := &resume{term: t, loading: loading}
-	stream, err := r.opt.Source.Open(intake, begin, r.publication.current())
+	naming, stopNaming := r.status.whileNaming(intake) // a cursor's claim is a commit
+	stream, err := r.opt.Source.Open(naming, begin, r.publication.current())
+	stopNaming()
 	if err != nil {
 		r.opt.Metrics.StreamConnect("error")
 		return err

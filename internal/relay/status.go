@@ -120,16 +120,20 @@ func (s *status) ended(now time.Time, streamed bool, mark pglogrepl.LSN, reason 
 	return f.since
 }
 
-// whileNaming gives a context for calls that wait for open transactions. Until stop is called, the status names the one
-// that they wait for.
+// whileNaming gives a context for calls that wait for open transactions or a synchronous standby. Until stop is called, the
+// status names what they wait for.
 func (s *status) whileNaming(ctx context.Context) (_ context.Context, stop func()) {
 	stopped := false
 	tell := func(why *pg.Error) {
 		pg.TellWait(ctx, why)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if !stopped && errors.Is(why, slot.ErrOpenTransaction) {
+		switch {
+		case stopped:
+		case errors.Is(why, slot.ErrOpenTransaction):
 			s.openTransaction = why
+		case errors.Is(why, pg.ErrNoStandby):
+			s.state, s.reason, s.err = health.Holding, health.StandbyMissing, why
 		}
 	}
 	return pg.OnWait(ctx, tell), func() {

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/sink"
 )
 
 // TestSynchronousStandbyMissing: every commit waits for a standby that is not there, as after the failover of a
@@ -46,6 +47,53 @@ func TestSynchronousStandbyMissing(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 10)
+}
+
+// TestPollingWithoutSynchronousStandby checks that a polling relay names the standby for which its cursor's commit waits.
+func TestPollingWithoutSynchronousStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
+	o := newPolledOutbox(t, testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true}).DSN("postgres"))
+	o.createTopic("order")
+	r := o.start()
+	o.insertMany("order", 1, 5, 1)
+	r.awaitPublished(5)
+	o.exec(`set synchronous_commit = local`)
+	o.exec(`alter system set synchronous_standby_names = 'gone'`)
+	o.exec(`select pg_reload_conf()`)
+	o.insertMany("order", 6, 5, 1)
+	r.awaitReason("standby_missing")
+	o.exec(`alter system reset synchronous_standby_names`)
+	o.exec(`select pg_reload_conf()`)
+	o.awaitCount("order", 10)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 10)
+}
+
+// TestQuarantineWithoutSynchronousStandby checks that the standby stays the reason after a write to the quarantine has timed out.
+func TestQuarantineWithoutSynchronousStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{})
+	r := o.publishTen()
+	o.exec(`set synchronous_commit = local`)
+	o.exec(`alter system set synchronous_standby_names = 'gone'`)
+	o.exec(`select pg_reload_conf()`)
+	o.insertLarge("order", "a", 1, 2_000_000)
+	r.awaitReason("standby_missing")
+	r.await("a second failed write", func(s admin.Status) bool {
+		if reason := value(s.Reason); reason != "standby_missing" {
+			t.Fatalf("the reason has become %q", reason)
+		}
+		hold, _ := holdOf(s, "", sink.NotKept)
+		return hold.Attempts > 1
+	})
+	o.exec(`alter system reset synchronous_standby_names`)
+	o.exec(`select pg_reload_conf()`)
+	r.awaitReady()
+	o.awaitQuarantined("refused", 1)
+	r.stop()
 }
 
 // TestStandbyAwayWithAGap: nothing flows, so the standby comes before the gap.
