@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// holderInterval is how often a standby asks who has the slot. With its other checks, it sends about four statements a second.
-	holderInterval = 480 * time.Millisecond
+	// holderInterval is how often a standby asks who has the slot. With its other checks, it sends about twelve statements a second.
+	holderInterval = 100 * time.Millisecond
 	// watchedIntervals is the longest watch, in postgres.poll_interval. The attempt at a session that follows also checks
 	// the standby's login and mapping.
 	watchedIntervals = 6
