@@ -121,9 +121,10 @@ func (p *publication) set(expected *slot.Published) {
 // forget leaves the publication to the slot's holder. The next session compares the catalog with the checkpoint, as a
 // new process does, or with the last fingerprint if there is no checkpoint.
 func (p *publication) forget() {
-	p.outdated.Store(true)
-	p.monitor.Expect(nil, p.monitor.Latest().Good)
-	p.setGrowing(nil)
+	if !p.outdated.Swap(true) { // each Expect costs a check of the catalog
+		p.monitor.Expect(nil, p.monitor.Latest().Good)
+		p.setGrowing(nil)
+	}
 }
 
 // noteUnpublished keeps the table that an error of a session names as not published. Another table can take its place before
