@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -476,6 +477,61 @@ func testStoredAtARelease(t *testing.T) {
 		must.OK(t, r.Release(list[1:]))
 		r.until(t, "it in quarantine again", func() bool { return len(q.values()) == 1 })
 		r.Released(true)
+	}
+}
+
+// TestStoredWhileDoubtChanges: the mutex is free during the scan of Stored, so the partition's records in doubt
+// can change meanwhile. The scan counts for the record that it was started for, and not for a newer one.
+func TestStoredWhileDoubtChanges(t *testing.T) {
+	t.Parallel()
+	for _, change := range []string{"resolved", "added"} {
+		runVirtual(t, change, func(t *testing.T) {
+			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+			var q kept
+			r := withQuarantine(t, c, &q, time.Hour)
+			first := &Record{Topic: "t", Key: []byte("a"), Value: []byte("a"), Headers: []Header{{Name: "id", Value: []byte("a")}}}
+			second := &Record{Topic: "t", Key: []byte("b"), Value: []byte("b"), Headers: []Header{{Name: "id", Value: []byte("b")}}}
+			store := func(record *Record) {
+				acked := r.ackedTotal()
+				must.OK(t, r.Submit(r.ctx, record))
+				r.until(t, "the record", func() bool { return r.ackedTotal() > acked })
+			}
+			mark := func(record *Record) {
+				r.Kafka.mu.Lock()
+				defer r.Kafka.mu.Unlock()
+				r.quarantine.markInDoubt(r.topics["t"].lanes[0], record, dedup.NewHasher(), 0)
+			}
+			requireStored := func(record *Record) {
+				t.Helper()
+				if there, err := r.Stored(r.ctx, []*Record{record}); err != nil || !there[0] {
+					t.Errorf("Stored(%s) = %v, %v; want it to be found", record.Value, there, err)
+				}
+			}
+			store(first)
+			mark(first)
+			scanning := make(chan struct{})
+			resume := make(chan struct{})
+			c.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+				c.DropControl()
+				close(scanning)
+				c.SleepControl(func() { <-resume })
+				return nil, nil, false
+			})
+			var scan sync.WaitGroup
+			scan.Go(func() { requireStored(first) })
+			<-scanning
+			if change == "resolved" {
+				r.Resolved([]*Record{first})
+			} else {
+				mark(second)
+			}
+			close(resume)
+			scan.Wait()
+			if change == "added" {
+				store(second)
+				requireStored(second)
+			}
+		})
 	}
 }
 

@@ -23,12 +23,10 @@ type inDoubt struct {
 
 // markInDoubt records that r was in a batch that Kafka may have stored at or after the offset from.
 func (q *quarantine) markInDoubt(l *lane, r *Record, h *dedup.Hasher, from int64) {
-	if l.doubt == nil || l.doubt.read {
-		before := l.doubt
+	if before := l.doubt; before == nil {
 		l.doubt = &inDoubt{from: from, open: make(map[dedup.Digest]uint64)}
-		if before != nil {
-			l.doubt.from, l.doubt.open = before.from, before.open
-		}
+	} else { // a scan that has already begun may miss r, so its result must not count
+		l.doubt = &inDoubt{from: before.from, open: before.open, topicLost: before.topicLost && !before.read}
 	}
 	if r.content().HasID() {
 		l.doubt.open[h.Sum(r.content())] = q.name(r.Topic, r.Key, false)
@@ -87,7 +85,12 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 	for i, r := range list {
 		c, key := h.Sum(r.content()), k.quarantine.name(r.Topic, r.Key, false)
 		l := t.laneInDoubt(c)
-		if l != nil && !l.doubt.read {
+		if l == nil {
+			missing[key] = true
+			continue
+		}
+		doubt := l.doubt // the lane's field can change while scanInDoubt has released the mutex
+		if !doubt.read {
 			if err := cmp.Or(t.refusal(k.contact.outage, nil), l.refusal()); err != nil {
 				return nil, err // a blocked partition cannot be read either
 			}
@@ -96,7 +99,7 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 			}
 		}
 		_, overtaken := t.overtaken[c]
-		if l == nil || overtaken || missing[key] || !l.doubt.stored.Has(c) {
+		if overtaken || missing[key] || !doubt.stored.Has(c) {
 			missing[key] = true
 			continue
 		}
