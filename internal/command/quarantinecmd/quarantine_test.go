@@ -116,6 +116,31 @@ func TestBeingTried(t *testing.T) {
 	}
 }
 
+// TestDecisionOnAnEventInDoubt: discard and replace warn if Kafka may have, or still get, the event as it was.
+func TestDecisionOnAnEventInDoubt(t *testing.T) {
+	t.Parallel()
+	r := commandtest.NewWithStore(t)
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
+		  from (values (1, 'partition_unavailable'), (2, 'MESSAGE_TOO_LARGE')) v (n, reason) order by v.n`)
+	for name, c := range map[string]struct {
+		do     func(*Selected, context.Context) error
+		number string
+		warns  bool
+	}{
+		"discard":                 {(*Selected).Discard, "1", true},
+		"replace":                 {(*Selected).Replace, "1", true},
+		"retry":                   {(*Selected).Retry, "1", false},
+		"discard a refused event": {(*Selected).Discard, "2", false},
+	} {
+		r.Output.Reset()
+		must.OK(t, run(t, r, c.do, Options{Plan: true, Key: "k", HasKey: true}, c.number))
+		if strings.Contains(r.Output.String(), "partition_unavailable") != c.warns {
+			t.Errorf("%s: want a warning: %t\n%s", name, c.warns, r.Output)
+		}
+	}
+}
+
 // An old event must not become the latest value of its key in a compacted topic.
 func TestRefusesACompactedTopic(t *testing.T) {
 	t.Parallel()

@@ -46,7 +46,12 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 	if events > 0 && slices.ContainsFunc(gaps, diagnosis.PrecedesQuarantine) {
 		r.Warn(gaps[0].String(), problem.Plain(diagnosis.GapFirst))
 	}
-	return op, events, nil
+	inDoubt, err := r.countWith(ctx, sink.Unavailable)
+	if inDoubt > 0 && doing != "retry" {
+		r.Warn(fmt.Sprintf("Kafka may have stored, or may still store, the original of %s with the reason %s", words.Plural(inDoubt, "event"), sink.Unavailable),
+			problem.Do("walpost cannot recall an unanswered request; check the topic when the partition is available again"))
+	}
+	return op, events, err
 }
 
 // act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
