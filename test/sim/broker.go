@@ -60,11 +60,11 @@ func (c *cluster) serve(b *broker, server, client *conn, who *instance) {
 		}
 		if r := c.rule(key, b.id, func(r *rule) bool { return r.delay > 0 }); r != nil {
 			c.log(c.name(b), "request %d of %s delayed by %v", key, who.name, r.delay)
-			if time.Sleep(r.delay); c.era() != opened {
-				return
-			}
+			c.delayed.Add(1)
+			time.Sleep(r.delay)
+			c.delayed.Add(-1)
 		}
-		if c.isDown(b) {
+		if c.isDown(b) || c.era() != opened {
 			return
 		}
 		out, ok := c.answer(b, frame, who)
@@ -90,7 +90,7 @@ func (c *cluster) serve(b *broker, server, client *conn, who *instance) {
 	}
 }
 
-// era changes when delayed requests end: those to one cluster never reach the next one.
+// era changes when the requests under way end: those to one cluster never reach the next one.
 func (c *cluster) era() (era [2]string) {
 	c.with(func() { era[0] = c.id })
 	if pg := c.world.postgres; c.world.avoids(lateAcrossUpgrade) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -30,6 +31,7 @@ type cluster struct {
 	denied    struct{ transactionalID, fetch bool }
 	create    int // partitions of a topic that is made on demand
 	copies    map[string][]*copyOf
+	delayed   atomic.Int32 // requests that a rule delays at the moment
 	deletedAt map[string]time.Time
 	overtaken map[string]bool // topics that got a record just after they were deleted
 	untold    map[string]bool // events that are there, and were refused afterwards

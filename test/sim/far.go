@@ -58,9 +58,6 @@ func drawFar(seed uint64) *plan {
 			p.Steps = append(p.Steps, s)
 		}
 	}
-	if p.Expiry > 0 { // a request that arrives after its producer has expired is stored again, with or without pipelining
-		p.Steps = slices.DeleteFunc(p.Steps, func(s step) bool { return s.Kind == "delay" || s.Kind == "freeze" || s.Kind == "kafka-hold" })
-	}
 	slices.SortStableFunc(p.Transactions, func(a, b transaction) int { return cmp.Compare(a.At, b.At) })
 	slices.SortStableFunc(p.Steps, func(a, b step) int { return cmp.Compare(a.At, b.At) })
 	return p

@@ -154,7 +154,10 @@ func (pg *postgres) mayStayOpen(g *gapRow) bool {
 	older := len(rows) > 0 && rows[0].commit < parseXID(checkpoint.OldestOf(together))
 	has := func(match func(checkpoint.Gap) bool) bool { return slices.ContainsFunc(together, match) }
 	before := func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() }
-	since := func(g checkpoint.Gap) bool { return !before(g) }
+	// A slot that has moved after an upgrade is the new one, even if no relay had stored the new count yet.
+	since := func(g checkpoint.Gap) bool {
+		return !before(g) || g.Reason == checkpoint.SlotMoved && g.NotedAt.After(pg.resetAt)
+	}
 	upgraded := pg.resets == 1 && has(func(g checkpoint.Gap) bool { return g.Reason == checkpoint.Upgraded })
 	return has(before) && (!upgraded || !older || has(since))
 }
@@ -233,23 +236,6 @@ func (pg *postgres) scansLostOffsets(g *gapRow) {
 			}
 		})
 	}
-}
-
-// scansPastRecreated notes the unconfirmed events that a starting relay's scan misses: their topic was recreated, no
-// gap says so yet, and their partition has grown to the checkpoint's offset again, before which they lie.
-func (pg *postgres) scansPastRecreated() {
-	c := pg.world.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	pg.events(func(t *committed, e *row) {
-		for _, at := range c.copies[e.ID] {
-			o := pg.checkpoint.offsets[checkpoint.Partition{Topic: at.topic, Number: at.partition}]
-			recreated := o.cluster == c.id && o.topicID != "" && o.topicID != c.topicID(at.topic)
-			if recreated && t.commit >= pg.passed() && at.offset < o.log && o.log <= c.topics[at.topic][at.partition].end {
-				pg.fate(e.ID).mayRepeat = true
-			}
-		}
-	})
 }
 
 // unconfirmedMayRepeat is for a new cluster: a mirror may have copied records whose acknowledgement the relay never

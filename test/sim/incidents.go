@@ -270,7 +270,7 @@ func (w *world) replaceCluster(s step) {
 			pg.unconfirmedMayRepeat()
 		}
 	})
-	if replaced && s.N%2 == 0 {
+	if replaced && (s.N%2 == 0 || w.avoids(polledOnNewCluster) && w.plan.Polls && len(w.live()) > 1) {
 		w.pause(true)()
 	}
 }
@@ -302,7 +302,7 @@ func (w *world) decide(s step, discard bool) {
 	pg, tooLate := w.postgres, time.After(20*time.Second)
 	for {
 		pg.mu.Lock()
-		list := slices.DeleteFunc(slices.Clone(pg.quarantine), func(k *kept) bool { return !k.changeable() || k.State != checkpoint.StateRefused })
+		list := slices.DeleteFunc(slices.Clone(pg.quarantine), func(k *kept) bool { return !k.changeable() || k.State != checkpoint.StateRefused || !w.decidable(k) })
 		done, changed := len(list) > 0 && pg.down == 0 && !pg.stopping, pg.changed
 		if done {
 			pg.decide(list[s.N%len(list)], discard)

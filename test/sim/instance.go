@@ -91,6 +91,8 @@ type instance struct {
 	sent     pglogrepl.LSN // to any of its sessions; guarded by the server
 	shutdown func()
 
+	stopping <-chan struct{} // closed by stop
+
 	relay *relay.Relay
 	stop  context.CancelFunc
 	kill  context.CancelFunc
@@ -110,6 +112,7 @@ func (w *world) start(name string) *instance {
 	intake, stop := context.WithCancel(context.Background())
 	hard, kill := context.WithCancel(context.Background())
 	i.stop, i.kill = stop, kill
+	i.stopping = intake.Done()
 	w.postgres.with(func() { w.postgres.instances = append(w.postgres.instances, i) })
 	w.log(name, "started")
 	w.spawn(func() {

@@ -46,7 +46,6 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 	case have.key != e.Aggregate || have.topic != e.Topic || have.value != e.payload() && !replaced:
 		w.failEvent("I8", id, "%s is in Kafka as %s %s %q, and was committed as %s %s %q", id, have.topic, have.key, have.value, e.Topic, e.Aggregate, e.payload())
 	case f.undone || have.order < f.decidedAt:
-	case w.plan.has("freeze") && !w.cluster.deletedAt[e.Topic].IsZero(): // a recreated topic has lost the fence against a frozen relay
 	case f.discarded:
 		w.failEvent("decision", id, "%s was published after an operator had discarded it", id)
 	case f.replaced && !replaced:

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/sink"
 )
 
 // An openFault is a known limit of the product, listed in docs/reference/limits.md. The steps steer clear of it, unless
@@ -21,9 +22,29 @@ const (
 	deletedWhileWaiting openFault = "deleted-while-waiting"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
+	// An event is quarantined because its request got no answer. An operator discards or replaces it, and then the request arrives.
+	decidedInFlight openFault = "decided-in-flight"
+	// A recreated topic has lost the fence, and accepts a replaced relay's copy of an event that was discarded or replaced since.
+	decidedUnfenced openFault = "decided-unfenced"
+	// A partition forgets an expired producer, and with it the fence. It then stores a late request, after newer events.
+	expiredProducer openFault = "expired-producer"
+	// A relay is replaced after it has written to a recreated topic, and before it has recorded the gap. If the partition has
+	// grown to its old offset, the successor's scan begins there, and the events before that offset repeat.
+	scanPastRecreated openFault = "scan-past-recreated"
+	// A polling relay writes to a new Kafka cluster after another one has taken its lease, and that one repeats the events.
+	polledOnNewCluster openFault = "polled-on-new-cluster"
+	// A relay writes its checkpoint after a crash of PostgreSQL, and is replaced before it streams again. The crash has
+	// reset the slot's statistics, so the successor takes the slot for a new one, and records a false gap.
+	savedBeforeStream openFault = "saved-before-stream"
+	// A polling relay that is stopping opens a window after a leap. The cursor passes its last checkpoint, and the successor
+	// records a false gap.
+	leapAtStop openFault = "leap-at-stop"
 )
 
-var openFaults = []openFault{repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed}
+var openFaults = []openFault{
+	repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight, decidedUnfenced,
+	expiredProducer, scanPastRecreated, polledOnNewCluster, savedBeforeStream, leapAtStop,
+}
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
 
@@ -46,4 +67,65 @@ func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 		return min(before, pg.confirmed)
 	}
 	return before
+}
+
+// decidable reports whether an operator may discard or replace an event at this moment.
+func (w *world) decidable(k *kept) bool {
+	if w.avoids(decidedInFlight) && k.Reason == sink.Unavailable || w.avoids(decidedUnfenced) && w.plan.has("topic-lost") {
+		return w.cluster.delayed.Load() == 0 && !slices.ContainsFunc(w.live(), func(i *instance) bool { return i.kafka.isHeld() })
+	}
+	return true
+}
+
+// awaitTurn delays a step that replaces the relay until the relay is replaceable. It returns false if the step is left out.
+func (w *world) awaitTurn(s step) bool {
+	if w.avoids(expiredProducer) && w.plan.Expiry > 0 && slices.Contains([]string{"delay", "freeze", "kafka-hold", "pg-hold"}, s.Kind) {
+		return false
+	}
+	mustWait := false
+	if slices.Contains([]string{"kill", "stop", "outage", "freeze", "kafka-hold", "pg-hold"}, s.Kind) {
+		w.postgres.with(func() { mustWait = !w.replaceable() })
+	}
+	return !mustWait || w.when(w.replaceable, func() {})
+}
+
+// replaceable reports whether a successor that started at this moment would meet no open fault. The server's mutex is held.
+func (w *world) replaceable() bool {
+	pg := w.postgres
+	if pg.checkpoint == nil {
+		return true
+	}
+	looksUnused := !w.plan.Polls && w.calm() && pg.resets > 0 && !pg.used && pg.checkpoint.SavedAt.After(pg.resetAt)
+	if w.avoids(savedBeforeStream) && looksUnused && pg.checkpoint.LSN > 0 && pg.confirmed > pg.checkpoint.LSN {
+		return false
+	}
+	return !w.avoids(scanPastRecreated) || !pg.hidesUnconfirmed()
+}
+
+// hidesUnconfirmed reports whether a recreated topic has an unconfirmed event before the offset that the checkpoint
+// has for its predecessor, and has grown to that offset. The server's mutex is held.
+func (pg *postgres) hidesUnconfirmed() (hides bool) {
+	c := pg.world.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pg.events(func(t *committed, e *row) {
+		for _, at := range c.copies[e.ID] {
+			o := pg.checkpoint.offsets[checkpoint.Partition{Topic: at.topic, Number: at.partition}]
+			recreated := o.cluster == c.id && o.topicID != "" && o.topicID != c.topicID(at.topic)
+			if recreated && t.commit >= pg.passed() && at.offset < o.log && o.log <= c.topics[at.topic][at.partition].end {
+				hides = true
+			}
+		}
+	})
+	return hides
+}
+
+// mayOpenWindow reports whether the session sees new rows at this moment.
+func (s *pollSession) mayOpenWindow() bool {
+	select {
+	case <-s.who.stopping:
+		return !s.leaps || !s.pg.world.avoids(leapAtStop)
+	default:
+		return true
+	}
 }

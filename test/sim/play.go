@@ -15,6 +15,9 @@ func (w *world) play(s step) {
 		}
 		return
 	}
+	if !w.awaitTurn(s) {
+		return
+	}
 	during := func(r *rule) {
 		c.addRule(r)
 		time.Sleep(s.For)

@@ -32,6 +32,12 @@ func spreadKeys(p *plan) *plan {
 	return p
 }
 
+// withLargeTable makes a script's backfills wait for an operator.
+func withLargeTable(p *plan) *plan {
+	p.LargeTable = true
+	return p
+}
+
 // TestScripted plays coincidences that the drawn plans of tier 1 do not reach.
 func TestScripted(t *testing.T) {
 	t.Parallel()
@@ -79,6 +85,14 @@ func TestScripted(t *testing.T) {
 			{At: 10 * s, Kind: "kafka-moved"},
 			{At: 20 * s, Kind: "recover"},
 		}),
+		"a request is on its way when the cluster is replaced": script([]step{
+			{At: 9*s + latency/2, Kind: "kafka-moved", N: 1},
+			{At: 20 * s, Kind: "recover"},
+		}),
+		"slot advanced just after an upgrade": withLargeTable(script([]step{
+			{At: 4 * s, For: 3 * s, Kind: "upgrade", N: 1},
+			{At: 8*s + 300*ms, For: 3 * s, Kind: "slot-advance", N: 1},
+		})),
 		"killed after the claim, then a restart of the server": script([]step{
 			{At: 10 * s, Kind: "stop"},
 			{At: 10*s + 315*ms, Kind: "kill"},

@@ -188,7 +188,6 @@ func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner strin
 		run = s.pg.runs
 		c := s.pg.row()
 		s.pg.forgetPositions(of.SystemID)
-		s.pg.scansPastRecreated()
 		c.SystemID, c.Timeline, c.KafkaCluster = cmp.Or(c.SystemID, of.SystemID), cmp.Or(c.Timeline, of.Timeline), cmp.Or(c.KafkaCluster, of.KafkaCluster)
 		c.Owner, c.Ahead = owner, of.Ahead
 		c.Epoch++

@@ -47,6 +47,15 @@ func (w *world) arm(t trap) {
 // trapped kills a process that has come to the place of a trap.
 func (w *world) trapped(i *instance, call string, at moment) bool {
 	w.mu.Lock()
+	armed := slices.Contains(w.armed, trap{call, at})
+	w.mu.Unlock()
+	if armed {
+		w.postgres.with(func() { armed = w.replaceable() })
+	}
+	if !armed {
+		return false
+	}
+	w.mu.Lock()
 	n := slices.Index(w.armed, trap{call, at})
 	if n >= 0 {
 		w.armed = slices.Delete(w.armed, n, n+1)
