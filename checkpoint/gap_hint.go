@@ -87,7 +87,8 @@ func (g Gap) Remedy() *problem.Remedy {
 	case g.Problem != "":
 		return cmp.Or(g.storedRemedy(), problem.Do("fix the cause, then run %q", fill).Append(g.waitHint()))
 	case g.Reason == AnotherKafka:
-		return wrongCluster("run %q", fill).
+		return wrongCluster("run %q, which also repeats events whose records have expired; if all events have waited in quarantine, run %q instead",
+			fill, walpost.GiveUp.ForGap(g.ID)).
 			Else("On the right cluster, %q backfills the events that it lacks (preview it with --plan)", fill).
 			Or("to continue without them, see docs/high-availability.md#another-kafka-cluster").Append(g.waitHint())
 	case g.Reason == KafkaLost:
@@ -102,8 +103,8 @@ func (g Gap) Remedy() *problem.Remedy {
 }
 
 // wrongCluster returns the way back to the right Kafka cluster. The gap stays open there, so the last step closes it.
-func wrongCluster(lastStep string, command walpost.Command) *problem.Remedy {
-	return problem.If("this is the wrong cluster", "correct kafka.brokers, restart the relay, and then "+lastStep, command)
+func wrongCluster(lastStep string, commands ...any) *problem.Remedy {
+	return problem.If("this is the wrong cluster", "correct kafka.brokers, restart the relay, and then "+lastStep, commands...)
 }
 
 // ProblemParts splits Problem into why the backfill left the gap open, and what to do. As in Hint, the commands
@@ -171,7 +172,7 @@ func (g Gap) polledHint() *problem.Remedy {
 		hint = problem.Do("%s, possibly as early as the oldest event in quarantine", hint)
 	}
 	if g.Reason == AnotherKafka {
-		hint = wrongCluster("run %q, after republishing any events that went to the wrong cluster", walpost.GiveUpPolled.ForGap(g.ID)).Else("otherwise %s", hint)
+		hint = wrongCluster("republish the events that went to the wrong cluster before you run %q", walpost.GiveUpPolled.ForGap(g.ID)).Else("otherwise %s", hint)
 	}
 	return hint.Warn("These events arrive after newer events of their aggregates").
 		Append(g.check()).

@@ -63,7 +63,8 @@ const splitHint = "if an aggregate's events are spread over topics, as with a to
 
 var parkedHints = map[Reason]string{
 	Gap: "the event is applied automatically when the missing version arrives; " +
-		"if that version was lost, publish it again (see ContinueAt for the last resort); " + splitHint,
+		"if that version is from before this consumer's first start, an earlier client may have applied it, so check its effect first; " +
+		"if it was lost, publish it again (see ContinueAt for the last resort); " + splitHint,
 	Failed: "fix the handler; the event is retried automatically",
 	Crash:  "fix the handler, then call Consumer.Resume, or retry_events with the event's id; the event is not retried automatically",
 	Behind: "the event is applied automatically after the earlier events of its aggregate",

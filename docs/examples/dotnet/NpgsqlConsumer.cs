@@ -10,7 +10,7 @@ public static class NpgsqlConsumer
     // SQLSTATE classes that are not the event's fault, such as a lost connection or a deadlock.
     private static readonly string[] Outage = ["08", "25", "40", "53", "55", "57", "58"];
     private const string NotAnEvent = "22023";
-    // Set from_beginning to false if the topic no longer has the first event of each aggregate.
+    // Set from_beginning to false unless this group will read the first event of each aggregate.
     private const string Record = "$2, $3, $4, $5, $6, $7, $8, to_timestamp(nullif($9, -1) / 1000.0), from_beginning => true";
     // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
     // COMMIT would roll back the former without an error, and could not trace the latter to its event.

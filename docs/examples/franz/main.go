@@ -61,7 +61,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
-	// Leave FirstVersion out if the topic no longer has the first event of each order.
+	// Leave FirstVersion out unless this group will read the first event of each order.
 	settings := outbox.ConsumerOptions{Name: "history", FirstVersion: outbox.FirstOne}
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour

@@ -71,7 +71,7 @@ const name = process.env.CONSUMER;
 const outage = /^(?!25P02)(08|25|40|53|55|57|58)/;
 const notAnEvent = '22023';
 const text = (value) => String(value).replaceAll('\0', '\ufffd');
-// Set from_beginning to false if the topic no longer has the first event of each aggregate.
+// Set from_beginning to false unless this group will read the first event of each aggregate.
 const recordSQL = `topic => $2, partition => $3, "offset" => $4, key => $5, value => $6, header_names => $7,
   header_values => $8, record_time => to_timestamp(nullif($9::bigint, -1) / 1000.0), from_beginning => true`;
 const receiveSQL = [`select * from receive_record($1, ${recordSQL})`, `select park_record($1, $10, $11, ${recordSQL})`];

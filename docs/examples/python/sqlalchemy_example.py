@@ -102,7 +102,7 @@ NAME = os.environ.get("CONSUMER")
 # SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
 OUTAGE = re.compile("(?!25P02)(08|25|40|53|55|57|58)")
 NOT_AN_EVENT = "22023"
-# Set from_beginning to false if the topic no longer has the first event of each aggregate.
+# Set from_beginning to false unless this group will read the first event of each aggregate.
 RECORD = "%s, %s, %s, %s, %s, %s, %s, to_timestamp(nullif(%s::bigint, -1) / 1000.0), from_beginning => true"
 # The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
 # COMMIT would roll back the former without an error, and could not trace the latter to its event.

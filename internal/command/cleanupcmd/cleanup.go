@@ -149,7 +149,7 @@ func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 		return pg.Describe(err)
 	}
 	if !had {
-		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": it is neither missing nor excluded by topics.allow, or it had no records",
+		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": it is neither missing nor excluded by topics.allow, it had no records, or it is already forgotten",
 			problem.Do("%q shows the topic for which rows are kept; use the same --admin-listen for both commands", walpost.CleanupPlan).
 				Or("To retire a topic that stays in Kafka, pass a --topics-allow that excludes it"))
 	}

@@ -98,7 +98,7 @@ func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
 func (g *Gatherer) newFacts() *diagnosis.Facts {
 	f := g.source().NewFacts()
 	f.At, f.Listen = time.Now(), g.Config.Admin.Listen
-	f.WaitsOnLoss = g.Config.Kafka.OnLostRecords == config.LostWait && g.Config.Quarantine.Enabled
+	f.WaitsOnLoss = g.Config.Kafka.OnLostRecords == config.LostWait && g.Config.Quarantine.Enabled && g.Config.Source != config.SourcePoll
 	return f
 }
 

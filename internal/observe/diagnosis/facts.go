@@ -60,7 +60,7 @@ type Facts struct {
 	HadTables     bool // they were dropped
 	Gaps          []checkpoint.Gap
 	Exposed       map[int64]Exposure            // by gap
-	WaitsOnLoss   bool                          // kafka.on_lost_records is wait, and the quarantine is enabled
+	WaitsOnLoss   bool                          // the source is a slot, kafka.on_lost_records is wait, and the quarantine is enabled
 	GapsDenied    error                         // the role cannot read the gaps
 	Older         bool                          // rows from before the slot await the operator's decision
 	Unstarted     bool                          // no relay has claimed the checkpoint yet

@@ -81,7 +81,7 @@ func consume(ctx context.Context, pool *pgxpool.Pool) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
-	// Leave FirstVersion out if the topic no longer has the first event of each order.
+	// Leave FirstVersion out unless this group will read the first event of each order.
 	settings := outbox.ConsumerOptions{FirstVersion: outbox.FirstOne, Observe: show}
 	var sweep outbox.SweepPolicy
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off

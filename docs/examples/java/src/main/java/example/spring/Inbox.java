@@ -25,7 +25,7 @@ public record Inbox(JdbcClient jdbc, TransactionTemplate transaction, String con
     }
 
     private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
-    // Set from_beginning to false if the topic no longer has the first event of each aggregate.
+    // Set from_beginning to false unless this group will read the first event of each aggregate.
     private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?::bigint, -1) / 1000.0), from_beginning => true";
     // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
     // COMMIT would roll back the former without an error, and could not trace the latter to its event.
