@@ -84,7 +84,7 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 	t.Parallel()
 	before := slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
 	after := before
-	after.Publication.OID = 2
+	after.OID = 2
 	for name, test := range map[string]struct {
 		fingerprint string // in the checkpoint that the holder leaves
 		gaps        int
