@@ -73,7 +73,7 @@ func TestRestoringAnOutboxWithItsConsumer(t *testing.T) {
 			Next json.Number `json:"next_version"`
 		}
 	}
-	must.OK(t, json.Unmarshal([]byte(s.try(relayRole, repair.Step(1).Inline("walpost")+" -o json").Stdout), &report))
+	must.OK(t, json.Unmarshal([]byte(s.try(relayRole, repair.Step(1).Inline("walpost kafka-only")+" -o json").Stdout), &report))
 	for _, order := range report.Versions {
 		s.psql(ownerRole, manual.Fill(t, repair.Step(3).Block("update orders"), "NEXT_VERSION", order.Next.String(), "KEY", order.Key))
 	}

@@ -143,7 +143,7 @@ func TestRestoringABaseBackup(t *testing.T) {
 			Next json.Number `json:"next_version"`
 		}
 	}
-	list := s.try(relayRole, repair.Step(1).Inline("walpost")+" -o json").Stdout
+	list := s.try(relayRole, repair.Step(1).Inline("walpost kafka-only")+" -o json").Stdout
 	must.OK(t, json.Unmarshal([]byte(list), &report))
 	if len(report.Versions) != 2 {
 		t.Fatalf("want the versions of two orders, got %s", list)

@@ -26,9 +26,9 @@ func retryQuarantined(s *shop, reason string) {
 }
 
 // replaceQuarantined runs the replace command in a reason's row, with the value for its flag.
-func replaceQuarantined(s *shop, row manual.Section, value, event string) {
+func replaceQuarantined(s *shop, command, value, event string) {
 	s.t.Helper()
-	s.sh(relayRole, "walpost quarantine "+row.Inline("replace")+" "+value+" --reason WHY "+s.awaitQuarantineNumber(event))
+	s.sh(relayRole, "walpost quarantine "+command+" "+value+" --reason WHY "+s.awaitQuarantineNumber(event))
 	s.awaitEffectOf(event)
 }
 
@@ -85,11 +85,11 @@ postgres:
 	s.awaitEffectOf(old)
 
 	keyless := query[string](s, ownerRole, insertSQL, nil, nil)
-	replaceQuarantined(s, awaitReason(s, "INVALID_RECORD"), "keyless", keyless)
+	replaceQuarantined(s, awaitReason(s, "INVALID_RECORD").Inline("replace --key"), "keyless", keyless)
 
 	s.configureTopic("cleanup.policy=delete")
 	misplaced := query[string](s, ownerRole, insertSQL, "misplaced", topicPartitions)
-	replaceQuarantined(s, awaitReason(s, "no_such_partition"), "misplaced", misplaced)
+	replaceQuarantined(s, awaitReason(s, "no_such_partition").Inline("replace"), "misplaced", misplaced)
 
 	s.sh(relayRole, "walpost maintenance acknowledge --reason mapping; walpost maintenance stop")
 	s.finish(outcome{})
@@ -130,6 +130,6 @@ func TestFixMissingTopicAndRow(t *testing.T) {
 	s.addTopic("cart")
 	s.awaitEffectOf(kept)
 	s.writeFile("event.json", `{}`)
-	replaceQuarantined(s, awaitReason(s, "row_missing"), "event.json", deleted)
+	replaceQuarantined(s, awaitReason(s, "row_missing").Inline("replace"), "event.json", deleted)
 	s.finish(outcome{})
 }
