@@ -92,3 +92,28 @@ func testRegisterWhileFencing(t *testing.T) {
 	}
 	r.check(t, "t")
 }
+
+// TestRegisterWithoutTheSlot checks that a relay which has lost its slot writes to the checkpoint only for a record
+// that waits. It would otherwise meet its successor's claim, and exit.
+func TestRegisterWithoutTheSlot(t *testing.T) { virtual(t, testRegisterWithoutTheSlot) }
+func testRegisterWithoutTheSlot(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	var registered atomic.Int32
+	var holds atomic.Bool
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+	err := r.Recover(r.ctx, Recovery{Holds: holds.Load, Register: func(_ context.Context, offsets map[Partition]int64) error {
+		registered.Add(int32(len(offsets)))
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.send(t, "t", 0, "")
+	r.drained(t)
+	time.Sleep(time.Second)
+	if n := registered.Load(); n != 1 {
+		t.Errorf("%d partitions are registered, want the one with a record", n)
+	}
+	holds.Store(true)
+	r.until(t, "the other partition", func() bool { return registered.Load() == 2 })
+}

@@ -26,6 +26,7 @@ type registrar struct {
 
 	early chan chan struct{} // requests of begin, each closed after the attempt
 	turn  chan struct{}      // held during registerNew, so that an end is queried only once, before the first record
+	holds func() bool        // Recovery.Holds, or nil while the tables are read
 }
 
 // begin takes over the checkpoint's partitions, and has run register the new ones while Recover fences the
@@ -34,6 +35,10 @@ type registrar struct {
 func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
 	r.mu.Lock()
 	r.progress.register = recovery.Register
+	r.holds = recovery.Holds
+	if recovery.Rows {
+		r.holds = nil
+	}
 	r.progress.registered = make(map[Partition]int64, len(recovery.Offsets))
 	maps.Copy(r.progress.registered, recovery.Offsets)
 	maps.DeleteFunc(r.progress.registered, func(_ Partition, at int64) bool { return at == gone })
@@ -79,7 +84,7 @@ func (r *registrar) run(ctx context.Context, refreshMetadata func()) error {
 }
 
 // registerNew stores all known partitions that are not in the checkpoint yet. It reports whether some
-// are left.
+// are left. Without the slot, it leaves those that have no record to send: the checkpoint may be a successor's.
 func (r *registrar) registerNew(ctx context.Context) (left bool) {
 	select {
 	case r.turn <- struct{}{}:
@@ -88,13 +93,21 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 		return true
 	}
 	r.mu.Lock()
+	holds := r.holds
+	r.mu.Unlock()
+	onlyNeeded := holds != nil && !holds()
+	r.mu.Lock()
 	register := r.progress.register
 	var fresh []Partition
 	if register != nil {
 		for _, t := range r.topics {
 			for _, l := range t.lanes {
 				p := Partition{t.name, l.partition}
-				if _, known := r.progress.registered[p]; !known {
+				switch _, known := r.progress.registered[p]; {
+				case known:
+				case onlyNeeded && l.queue.count == 0:
+					left = true
+				default:
 					fresh = append(fresh, p)
 				}
 			}
@@ -103,7 +116,7 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 	if len(fresh) == 0 {
 		r.contact.registerHold = nil // another relay may have registered them
 		r.mu.Unlock()
-		return false
+		return left
 	}
 	r.mu.Unlock()
 	// kafka-go decodes a response into many times its size, so keep each one small.
@@ -115,7 +128,7 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 		}
 		done += n
 	}
-	return done < len(fresh)
+	return left || done < len(fresh)
 }
 
 // registerChunk returns how many partitions it has stored, and whether the next chunk is worth trying.

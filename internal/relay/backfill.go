@@ -52,7 +52,8 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if t.pending() {
 		return err // the relay stops without waiting for these events
 	}
-	r.backfills.Reconsider() // the slot may have been lost again meanwhile
+	r.backfills.Reconsider()                      // the slot may have been lost again meanwhile
+	resumes = resumes && r.confirmer.newest() > 0 // zero after the backfill has found another instance's claim
 	r.nextTerm(func(o *outcome) {
 		if provenTo > 0 {
 			o.backfilledTo = provenTo

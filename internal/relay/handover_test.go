@@ -127,6 +127,27 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 	}
 }
 
+// TestI9YieldWithoutACheckpoint checks that a relay keeps watching the publication if it has no checkpoint to compare with later.
+func TestI9YieldWithoutACheckpoint(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := withLeft(t, &left{loaded: leftAt(100), claimed: leftAt(100)})
+		b.tables = slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+		b.start()
+		synctest.Wait()
+		b.relay.checkpointer.disable(checkpoint.ErrNoStore)
+		b.refuse(&slot.Error{Kind: slot.ErrInUse})
+		b.cut()
+		b.await("a standby", b.relay.WaitsForSlot)
+		synctest.Wait()
+
+		b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &b.tables})
+		if gaps := b.relay.gaps.Open(); len(gaps) != 1 {
+			t.Errorf("got the gaps %+v, want one", gaps)
+		}
+	})
+}
+
 // sharedStore is a checkpoint that changes its owner and epoch with each claim.
 type sharedStore struct{ refilling }
 

@@ -119,7 +119,7 @@ func (p *publication) set(expected *slot.Published) {
 }
 
 // forget leaves the publication to the slot's holder. The next session compares the catalog with the checkpoint, as a
-// new process does, or with the last fingerprint if there is no checkpoint.
+// new process does.
 func (p *publication) forget() {
 	if !p.outdated.Swap(true) { // each Expect costs a check of the catalog
 		p.monitor.Expect(nil, p.monitor.Latest().Good)

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -194,7 +193,11 @@ func (t *term) leaveSlot(intake, delivery context.Context, stream Stream, cause 
 	t.pump.discardRest()
 	ctx, cancel := context.WithTimeout(delivery, leavePatience)
 	defer cancel()
-	if err := cmp.Or(t.settle(intake, ctx), t.register(ctx, nil)); err != nil {
+	err := t.settle(intake, ctx)
+	if err == nil {
+		err = t.register(ctx, nil)
+	}
+	if err != nil {
 		t.log.Debug("leaving the slot before the checkpoint is current", zap.Error(err))
 	}
 }

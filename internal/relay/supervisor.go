@@ -244,7 +244,8 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		r.copies.judge = CloneJudge{} // the next failover gets the whole patience again
 	}
 	pace.noTable = pace.noTable || errors.Is(cause, tables.ErrNoTable)
-	if r.publication.current() == nil && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
+	neverCompared := r.publication.current() == nil && !r.publication.outdated.Load()
+	if neverCompared && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
 	}
 	waiting := r.status.is(kind.state, kind.reason)
@@ -252,7 +253,9 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	r.status.set(since, kind.state, kind.reason, cause)
 	if kind.action == waitForSlot || kind.action == awaitAnnouncement {
 		t.yielded = true
-		r.publication.forget()
+		if !r.checkpointer.disabled() { // without a checkpoint, only the monitor can notice a change meanwhile
+			r.publication.forget()
+		}
 	}
 	switch kind.action {
 	case giveUp:

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// holderInterval is how often a standby asks who has the slot. With its other checks, it sends about twelve statements a second.
+	// holderInterval is how often a standby asks who has the slot.
 	holderInterval = 100 * time.Millisecond
 	// watchedIntervals is the longest watch, in postgres.poll_interval. The attempt at a session that follows also checks
 	// the standby's login and mapping.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -79,7 +80,8 @@ func (w *world) decidable(k *kept) bool {
 
 // awaitTurn delays a step that replaces the relay until the relay is replaceable. It returns false if the step is left out.
 func (w *world) awaitTurn(s step) bool {
-	if w.avoids(expiredProducer) && w.plan.Expiry > 0 && slices.Contains([]string{"delay", "freeze", "kafka-hold", "pg-hold"}, s.Kind) {
+	delaysRequests := slices.Contains([]string{"delay", "freeze", "kafka-hold"}, s.Kind)
+	if w.avoids(expiredProducer) && w.plan.Expiry > 0 && (delaysRequests || s.Kind == "pg-hold" && w.plan.Expiry < time.Hour) {
 		return false
 	}
 	mustWait := false

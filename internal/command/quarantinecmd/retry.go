@@ -46,10 +46,13 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 	if events > 0 && slices.ContainsFunc(gaps, diagnosis.PrecedesQuarantine) {
 		r.Warn(gaps[0].String(), problem.Plain(diagnosis.GapFirst))
 	}
+	if doing == "retry" {
+		return op, events, nil
+	}
 	inDoubt, err := r.countWith(ctx, sink.Unavailable)
-	if inDoubt > 0 && doing != "retry" {
+	if inDoubt > 0 {
 		r.Warn(fmt.Sprintf("Kafka may have stored, or may still store, the original of %s with the reason %s", words.Plural(inDoubt, "event"), sink.Unavailable),
-			problem.Do("walpost cannot recall an unanswered request; check the topic when the partition is available again"))
+			problem.Do("walpost cannot recall an unanswered request; when the partition is available again, look for the event's id among its newest records"))
 	}
 	return op, events, err
 }

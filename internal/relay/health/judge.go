@@ -158,7 +158,7 @@ func (s *Snapshot) cause(symptom *fault) *fault {
 
 // mayAwaitCommit reports whether a reason can follow from a commit that does not return.
 func (s *Snapshot) mayAwaitCommit(reason Code) bool {
-	return s.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable, Stalled, QuarantineFails}, reason)
+	return s.State != WaitingForSlot && slices.Contains([]Code{{}, Recovering, PostgresUnreachable, Stalled, QuarantineFails, TableLocked}, reason)
 }
 
 func (s *Snapshot) setFault(f *fault) { s.Reason, s.Detail, s.Hint = f.code, f.detail, f.hint }
