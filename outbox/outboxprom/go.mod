@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/prometheus/client_golang v1.23.2
-	github.com/walpost/walpost/outbox v0.0.0-20270104145217-5912fc80eb70
+	github.com/walpost/walpost/outbox v0.0.0-20270104154345-4645adf918ba
 )
 
 require (
