@@ -249,7 +249,11 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
-		err := f.session.coordinator.client.Timeout.Ask(f.coordinator.Pin(ctx), call)
+		routed := ctx
+		if f.id != "" || f.inVain { // after a silent coordinator, a bootstrap connection would hide unreachable advertised addresses
+			routed = f.coordinator.Pin(ctx)
+		}
+		err := f.session.coordinator.client.Timeout.Ask(routed, call)
 		if err == nil {
 			f.failed = time.Time{}
 			f.session.mu.Lock()

@@ -627,7 +627,7 @@ func testBrokersElsewhere(t *testing.T) {
 	r.send(t, "t", ByKey, "k")
 	var h Hold
 	r.until(t, "a hint that names the address", func() bool {
-		h = r.holdOf(t, "", -1, "connection_refused") // already for the producer id
+		h = r.holdOf(t, "t", 0, "connection_refused")
 		return strings.Contains(hintOf(h), "at 127.0.0.1:1:") && strings.Contains(hintOf(h), "advertised.listeners")
 	})
 	if strings.Contains(h.Err.Error(), "Client") {

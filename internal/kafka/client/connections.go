@@ -27,7 +27,6 @@ type connections struct {
 	freezes    func() int
 	mechanism  sasl.Mechanism
 	oauth      *OAuth // nil unless the login uses a token
-	noFence    bool   // see Options.NoFence
 
 	warm    atomic.Pointer[warmResults]
 	current atomic.Pointer[transport]
@@ -53,7 +52,6 @@ func newConnections(opt Options) (*connections, error) {
 		return nil, err
 	}
 	c := &connections{
-		noFence:  opt.NoFence,
 		clientID: opt.ClientID, configured: opt.Brokers, dial: newDialer(opt), freezes: opt.freezes,
 		mechanism: mechanism, oauth: opt.Security.OAuth, timeout: opt.RequestTimeout,
 	}

@@ -28,12 +28,12 @@ func (c *Coordinator) Pin(ctx context.Context) context.Context {
 // Forget makes the next request look the coordinator up. Call it after a failure.
 func (c *Coordinator) Forget() { c.known, c.failed = false, true }
 
-// routePinned addresses a transactional request to the context's Coordinator, if there is one. Where no fence
-// is attempted, InitProducerId goes to a bootstrap connection, because kafka-go would look up a transaction coordinator even for that.
+// routePinned addresses a transactional request to the context's Coordinator, if there is one. Without one, a plain
+// InitProducerId goes to a bootstrap connection, because kafka-go would look up a transaction coordinator even for that.
 func (c *connections) routePinned(ctx context.Context, request kafka.Request) (kafka.Request, error) {
 	pinned, _ := ctx.Value(coordinatorKey{}).(*Coordinator)
 	message, ok := request.(protocol.TransactionalMessage)
-	if ok && message.Transaction() == "" && (pinned == nil || c.whyNoFence() != "") {
+	if ok && message.Transaction() == "" && pinned == nil {
 		return addressed{request, anyBroker}, nil
 	}
 	if pinned == nil || !ok || message.Transaction() == "" {

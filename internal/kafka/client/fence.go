@@ -27,12 +27,10 @@ func IsFenceFault(why string) bool {
 }
 
 // WhyNoFence applies the function of that name to the cluster that last responded to Metadata.
-func (c *Client) WhyNoFence() string { return c.conns.whyNoFence() }
-
-func (c *connections) whyNoFence() string {
+func (c *Client) WhyNoFence() string {
 	var id string
-	if reported := c.reported.Load(); reported != nil {
+	if reported := c.conns.reported.Load(); reported != nil {
 		id = *reported
 	}
-	return WhyNoFence(c.noFence, id)
+	return WhyNoFence(c.opt.NoFence, id)
 }
