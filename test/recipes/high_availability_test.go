@@ -112,6 +112,9 @@ func TestMovingTheSlotToAStandby(t *testing.T) {
 	s.finish(outcome{})
 }
 
+// backupAge makes a backup old enough that a new relay can tell its checkpoint from a current one; see limits.md.
+const backupAge = 3 * time.Second
+
 // TestRestoringABaseBackup loses transactions that the consumer has applied. One write reuses a version before the repair.
 func TestRestoringABaseBackup(t *testing.T) {
 	tier.Long(t, tier.Recipes)
@@ -123,6 +126,7 @@ func TestRestoringABaseBackup(t *testing.T) {
 	s.app.stop()
 	backup, err := s.server.Snapshot(t.Context())
 	must.OK(t, err)
+	time.Sleep(backupAge)
 	for _, order := range []string{"1", "1", "2"} {
 		s.app.write(order, `{}`)
 	}
