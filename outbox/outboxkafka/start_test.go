@@ -128,7 +128,11 @@ func TestStartWithoutBookmark(t *testing.T) {
 			awaitOffsets := func(next int64) {
 				testkit.Await(t, fmt.Sprint("offset ", next), func() bool { return slices.Min(r.committed()) == next })
 			}
-			r.publish(r.some(1, 1)...) // older than the consumer
+			older := r.some(1, 1)
+			for i := range older { // Kafka's timestamps are too coarse for a record just before the consumer's registration
+				older[i].Time = time.Now().Add(-time.Second)
+			}
+			r.publish(older...)
 			m := r.start(Options{})
 			awaitOffsets(1)
 			r.publish(r.some(2, 3)...)
