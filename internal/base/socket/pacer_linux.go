@@ -28,7 +28,7 @@ const (
 type pacer struct {
 	smallReads int           // in a row
 	pause      time.Duration // the last pause; zero after a rest
-	longest    time.Duration // the limit of pause, from the last rest
+	longest    time.Duration // the limit of pause, from the last rest; zero before the first pause
 	pausedAt   time.Duration // by clock
 	collected  int           // bytes since that pause
 	restUntil  time.Duration // by clock
@@ -52,6 +52,8 @@ func (p *pacer) nextPause(now time.Duration) time.Duration {
 	cycle := min(now-p.pausedAt, time.Minute) // longer ones could overflow
 	needed := cycle * pauseBytes / time.Duration(p.collected)
 	switch {
+	case p.longest == 0: // the time before a backlog says nothing about the server's rate
+		p.pause, p.longest = firstPause, firstPause
 	case p.pause == 0:
 		p.longest = longestPause(needed)
 		p.pause = p.longest

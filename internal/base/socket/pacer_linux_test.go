@@ -49,3 +49,16 @@ func TestPacer(t *testing.T) {
 		}
 	}
 }
+
+func TestBacklogBeginsWithTheFirstPause(t *testing.T) {
+	t.Parallel()
+	for _, uptime := range []time.Duration{time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond, time.Hour} {
+		var p pacer
+		for _, n := range []int{2 * pauseBytes, 100, 100} {
+			p.received(n)
+		}
+		if got := p.nextPause(uptime); got != firstPause {
+			t.Errorf("%v after the start: pause of %v, want %v", uptime, got, firstPause)
+		}
+	}
+}

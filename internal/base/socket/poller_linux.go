@@ -84,6 +84,7 @@ func (p *poller) read(b []byte) (done bool, err error) {
 		}
 		return p.pollFor(b, bulkBytes, bulkInterval)
 	}
+	p.pacer = pacer{} // the next backlog is measured from its own start
 	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
 		return false, p.setLowWater(1)
 	}

@@ -59,6 +59,25 @@ func TestBulkReadPausesAfterSmallReads(t *testing.T) {
 }
 
 // After a slow write, pgconn leaves a Read waiting in the background.
+func TestBacklogForgetsThePaceOfTheLastOne(t *testing.T) {
+	t.Parallel()
+	a, peer := pairWithSmallSegments(t)
+	c := Wrap(a)
+	p := pollerOf(c)
+	p.limited.Store(true)
+	p.pacer = pacer{pause: maxPause, longest: maxPause}
+	for _, bulk := range []bool{false, true, true, true} {
+		ReadInBulk(c, bulk)
+		_, err := peer.Write([]byte("x"))
+		must.OK(t, err)
+		_, err = c.Read(make([]byte, 1))
+		must.OK(t, err)
+	}
+	if p.pacer.longest != firstPause {
+		t.Errorf("pauses last up to %v, want %v", p.pacer.longest, firstPause)
+	}
+}
+
 func TestLimitWindowDoesNotWaitForARead(t *testing.T) {
 	t.Parallel()
 	a, peer := pairWithSmallSegments(t)
