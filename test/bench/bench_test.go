@@ -117,10 +117,10 @@ title
 | walpost, Kafka  |                    750 | 0.75 (0.50–1.00) |          5.0 |      2 |
 | Debezium, tuned |                    100 |             0.10 |          5.0 |      1 |
 
-|                                  |            value |  floor |   goal |                  |
-|----------------------------------|-----------------:|-------:|-------:|-----------------:|
-| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 | ≥ 0.95 | ok, goal not met |
-| walpost, Kafka: peak RSS MB      |            40.00 |   ≤ 70 |   ≤ 50 |               ok |
+|                                  |            value |                    floor |   goal |                  |
+|----------------------------------|-----------------:|-------------------------:|-------:|-----------------:|
+| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 in the best round | ≥ 0.95 | ok, goal not met |
+| walpost, Kafka: peak RSS MB      |            40.00 |                     ≤ 70 |   ≤ 50 |               ok |
 
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {

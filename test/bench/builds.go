@@ -50,8 +50,11 @@ func (b *Build) addBinary(path string) error {
 	return err
 }
 
-// programs are the paths of walpost, of the binary of -other, and of ./discard and ./loop.
-type programs struct{ walpost, other, discard, loop string }
+// releasedCommit is the last release, against which the headline is judged.
+const releasedCommit = "f5bddfb1"
+
+// programs are the paths of walpost, of the binary of -other, of the last release, and of ./discard and ./loop.
+type programs struct{ walpost, other, released, discard, loop string }
 
 // buildPrograms builds what the entries need. It sets no compiler flag, so that it reuses the packages that "go run" has compiled.
 func buildPrograms(ctx context.Context, dir string, opt options, entries []entry) (programs, error) {
@@ -65,6 +68,9 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 		p.walpost = filepath.Join(dir, "walpost")
 		err = testkit.BuildFor(ctx, p.walpost, "cmd/walpost", append(flags, "-ldflags=-s -w")...)
 	}
+	if err == nil && needs.has(needRelease) && opt.other == "" && !opt.quick {
+		p.released, err = buildRelease(ctx, dir)
+	}
 	if err == nil && needs.has(needReaders) {
 		p.discard, err = testkit.BuildIn(ctx, dir, "test/bench/discard")
 	}
@@ -72,4 +78,23 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 		p.loop, err = testkit.BuildIn(ctx, dir, "test/bench/loop")
 	}
 	return p, err
+}
+
+// buildRelease builds walpost of releasedCommit from the repository's history, and returns its path.
+func buildRelease(ctx context.Context, dir string) (string, error) {
+	root, err := goList(ctx, "cmd/walpost")
+	if err != nil {
+		return "", err
+	}
+	archive, source, binary := filepath.Join(dir, "release.tar"), filepath.Join(dir, "release"), filepath.Join(dir, "walpost-released")
+	for _, command := range [][]string{
+		{"git", "-C", filepath.Join(root, "../.."), "archive", "--prefix=release/", "--output", archive, releasedCommit},
+		{"tar", "-x", "-f", archive, "-C", dir},
+		{"go", "-C", source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/walpost"},
+	} {
+		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("build release %s, which needs the Git history; without it, pass a binary with -other: %w\n%s", releasedCommit, err, out)
+		}
+	}
+	return binary, nil
 }

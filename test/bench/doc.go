@@ -10,6 +10,13 @@
 // a floor whose measurement is absent. Floors are for the full sizes, so they do not decide it when -quick is
 // combined with -page or -baseline. The goal that is printed beside each floor decides nothing.
 //
+// # Floors
+//
+// The headline's floor is paired: the last release drains the same backlog in each round, and the median ratio of the
+// two rates must be at least 0.9. The release is built from the Git history; -other replaces it, and -quick leaves it out.
+// Most other floors also judge the median. A limit that can lie within the rounds' spread is missed only if every
+// round misses it. Absolute times and rates depend on the machine, so they have only a goal.
+//
 // # Method
 //
 // Participants take turns in each round. Figures are medians; ratios are taken within a round, and have their range.

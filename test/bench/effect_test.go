@@ -9,11 +9,11 @@ import (
 
 func TestEffectIsJudgedWithinARound(t *testing.T) {
 	t.Parallel()
-	// The ratios of the relays' medians would give the opposite verdicts.
+	// The ratio of the relays' medians would fail p50 too.
 	sheet := newSheet("")
 	addEffectRound(sheet, values{colP50: 2, colP99: 30}, values{colP50: 3, colP99: 20})
 	addEffectRound(sheet, values{colP50: 8, colP99: 90}, values{colP50: 9, colP99: 80})
-	addEffectRound(sheet, values{colP50: 7, colP99: 40}, values{colP50: 4, colP99: 70})
+	addEffectRound(sheet, values{colP50: 7, colP99: 40}, values{colP50: 4, colP99: 39})
 	const p99 = "insert to effect: p99 against tuned Debezium"
 	expectMissed(t, effectFloors(sheet, 0), p99)
 	expectMissed(t, effectFloors(sheet, 1), p99, "events without exactly one effect")

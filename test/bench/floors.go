@@ -16,25 +16,57 @@ const (
 type Floor struct {
 	Name  string  `json:"name"`
 	Limit float64 `json:"limit"`
-	Goal  float64 `json:"goal,omitzero"` // the bound that we aim at, which is only printed; 0 means the same as Limit
+	Goal  float64 `json:"goal,omitzero"` // the bound that we aim at for the median, which is only printed; 0 means the same as Limit
 	Least bool    `json:"least"`         // the value must be at least Limit, otherwise at most
 	Unit  string  `json:"unit"`
-	Value *Stat   `json:"value"` // its median is judged
+	Rule  rule    `json:"rule,omitempty"`
+	Value *Stat   `json:"value"`
 }
 
+// rule says which part of a value must meet the limit.
+type rule string
+
+const (
+	medianRound rule = ""
+	// bestRound is for a limit that can lie within the rounds' spread, where the median would fail by chance.
+	bestRound rule = "best round"
+	// goalOnly is for an absolute time or rate, which depends on the machine, and for a noisy value of a single round.
+	// Such a floor has no limit.
+	goalOnly rule = "goal only"
+)
+
 // missed reports whether the value is absent or on the wrong side of the limit.
-func (f *Floor) missed() bool { return !f.holds(f.Limit) }
+func (f *Floor) missed() bool {
+	switch {
+	case f.Value == nil:
+		return true
+	case f.Rule == goalOnly:
+		return false
+	case f.Rule == bestRound:
+		return !f.meets(f.Value.Min, f.Limit) && !f.meets(f.Value.Max, f.Limit)
+	}
+	return !f.meets(f.Value.Median, f.Limit)
+}
 
 func (f *Floor) goal() float64 { return cmp.Or(f.Goal, f.Limit) }
 
-func (f *Floor) holds(bound float64) bool {
-	switch {
-	case f.Value == nil:
-		return false
-	case f.Least:
-		return f.Value.Median >= bound
+func (f *Floor) meets(value, bound float64) bool {
+	if f.Least {
+		return value >= bound
 	}
-	return f.Value.Median <= bound
+	return value <= bound
+}
+
+// limitInWords formats the limit with its rule.
+func (f *Floor) limitInWords() string {
+	switch f.Rule {
+	case goalOnly:
+		return "none"
+	case bestRound:
+		return f.inWords(f.Limit) + " in the best round"
+	default:
+		return f.inWords(f.Limit)
+	}
 }
 
 // inWords formats a bound with its direction and unit.
@@ -50,7 +82,7 @@ func (f *Floor) verdict() string {
 	switch {
 	case f.missed():
 		return "MISSED"
-	case !f.holds(f.goal()):
+	case !f.meets(f.Value.Median, f.goal()):
 		return "ok, goal not met"
 	}
 	return "ok"

@@ -41,7 +41,7 @@ func TestDrainFloors(t *testing.T) {
 		{phaseBacklog, byAvro, colMemory, 70, 71},
 		{phaseBacklog, byText, colOfLimit, 0.55, 0.54},
 		{phaseBacklog, byDiscard, colOfLimit, 0.45, 0.44},
-		{phaseBacklog, byKafka, colCPU, 12, 12.1},
+		{phaseBacklog, byKafka, colCPU, 100, nan()},
 		{phaseBig, byKafka, colMemory, 80, 80.1},
 	} {
 		floorsAt := func(value float64) []Floor {
@@ -55,9 +55,9 @@ func TestDrainFloors(t *testing.T) {
 	}
 }
 
-func TestCrashFloorsTakeTheWorstStart(t *testing.T) {
+func TestCrashFloorsTakeTheDuplicatesOfTheWorstStart(t *testing.T) {
 	t.Parallel()
-	for excess, want := range []int{0, 5} {
+	for excess, want := range []int{0, 4} {
 		sheet, more := newSheet(""), float64(excess)
 		for _, name := range []string{phaseBacklog, partSteady} {
 			sheet.add(name, "off", values{colCPU: 100, colP99: 100})
@@ -79,6 +79,40 @@ func TestMemoryIsJudgedWithAndWithoutStreaming(t *testing.T) {
 		sheet := newSheet("")
 		sheet.add("1 GB", relay, values{colMemory: memoryFloor + 1})
 		expectMissed(t, []Floor{peakMemoryFloor([]*Sheet{sheet})}, "peak RSS, highest row")
+	}
+}
+
+func TestRulesOfFloors(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		floor  Floor
+		missed bool
+	}{
+		{Floor{Limit: 2, Value: &Stat{1, 2, 9}}, false},
+		{Floor{Limit: 2, Value: &Stat{1, 3, 9}}, true},
+		{Floor{Limit: 2, Rule: bestRound, Value: &Stat{2, 3, 9}}, false},
+		{Floor{Limit: 2, Rule: bestRound, Value: &Stat{2.1, 3, 9}}, true},
+		{Floor{Limit: 9, Least: true, Rule: bestRound, Value: &Stat{2, 3, 9}}, false},
+		{Floor{Limit: 9, Least: true, Rule: bestRound, Value: &Stat{2, 3, 8.9}}, true},
+		{Floor{Goal: 1, Rule: goalOnly, Value: &Stat{2, 3, 9}}, false},
+		{Floor{Goal: 1, Rule: goalOnly}, true},
+	} {
+		if got := c.floor.missed(); got != c.missed {
+			t.Errorf("%+v with %v: missed = %t", c.floor, c.floor.Value, got)
+		}
+	}
+}
+
+func TestHeadlineIsJudgedAgainstTheRelease(t *testing.T) {
+	t.Parallel()
+	for rate, missed := range map[float64][]string{1: nil, 0.8: {byKafka + ": " + colOfOther.heading}} {
+		sheet := newSheet("")
+		for round, luck := range []float64{0.85, 0.95, 1, 1.05, 1.2} {
+			machine := float64(round + 1)
+			sheet.addDrains([]Drain{drainOf(byReader, 0.9*machine), drainOf(byOther, machine), drainOf(byKafka, machine/rate/luck)})
+		}
+		compareBuilds(sheet, newMeansSheet(), phaseSingle, byKafka, byOther)
+		expectMissed(t, drainFloors(phase{name: phaseSingle, consumers: []string{byKafka, byOther}}, sheet), missed...)
 	}
 }
 

@@ -49,8 +49,8 @@ func benchHandover(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	}
 	duplicates := func(name string) float64 { return sheet.row(name, byKafka).Values[colDuplicates.key].Max }
 	return []*Sheet{sheet}, []Floor{
-		{Name: "longest wait after SIGTERM", Limit: 0.9, Goal: 0.5, Unit: " s", Value: sheet.stat(caseTerm, byKafka, colPause)},
-		{Name: "longest wait after SIGKILL", Limit: 1.5, Unit: " s", Value: sheet.stat(caseKill, byKafka, colPause)},
+		{Name: "longest wait after SIGTERM", Goal: 0.5, Rule: goalOnly, Unit: " s", Value: sheet.stat(caseTerm, byKafka, colPause)},
+		{Name: "longest wait after SIGKILL", Goal: 1.5, Rule: goalOnly, Unit: " s", Value: sheet.stat(caseKill, byKafka, colPause)},
 		{Name: "duplicates in a handover", Limit: 0, Value: once(duplicates(caseTerm) + duplicates(caseKill))},
 	}, nil
 }

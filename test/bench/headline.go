@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -16,7 +17,8 @@ func benchSingle(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := r.exec(ctx, dropChecksSQL); err != nil {
 		return nil, nil, err
 	}
-	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.runs, r.drainers()})
+	r.other = cmp.Or(r.other, r.released)
+	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.singleRuns, r.drainers()})
 }
 
 func benchBig(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
@@ -59,31 +61,34 @@ func (r *rig) compareDrains(ctx context.Context, p phase) ([]*Sheet, []Floor, er
 func drainFloors(p phase, sheet *Sheet) (floors []Floor) {
 	add := func(consumer string, c column, f Floor) {
 		if slices.Contains(p.consumers, consumer) {
-			f.Name, f.Least, f.Value = consumer+": "+c.heading, c == colOfLimit, sheet.stat("", consumer, c)
+			f.Name, f.Least, f.Value = consumer+": "+c.heading, c == colOfLimit || c == colOfOther, sheet.stat("", consumer, c)
 			floors = append(floors, f)
 		}
 	}
-	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55}
+	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55, Rule: bestRound}
 	switch p.name {
 	case phaseBacklog:
 		add(byDiscard, colOfLimit, Floor{Limit: 0.45})
-		add(byKafka, colCPU, Floor{Limit: 12})
+		add(byKafka, colCPU, Floor{Goal: 12, Rule: goalOnly})
 		add(byKafka, colMemory, memory)
 	case phaseSingle:
-		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95})
+		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95, Rule: bestRound})
+		if slices.Contains(p.consumers, byOther) {
+			add(byKafka, colOfOther, Floor{Limit: 0.9, Goal: 1})
+		}
 		add(byKafka, colMemory, memory)
 		fileRate.Goal = 0.9
 	case phaseBig:
 		add(byKafka, colMemory, Floor{Limit: 80})
 	}
-	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55})
+	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55, Rule: bestRound})
 	for _, f := range formats {
 		cpu, allocs := 1.3, 1.0
 		if f.expanded {
 			cpu, allocs = 2.5, 3
 		}
 		add(f.walpost, colOfLimit, fileRate)
-		add(f.walpost, colCPURatio, Floor{Limit: cpu})
+		add(f.walpost, colCPURatio, Floor{Limit: cpu, Rule: bestRound})
 		add(f.walpost, colAllocs, Floor{Limit: allocs})
 		add(f.walpost, colMemory, memory)
 	}

@@ -72,6 +72,9 @@ func bench(ctx context.Context, opt options, baseline *Report, stdout, stderr io
 	if err != nil {
 		return err
 	}
+	if built.released != "" {
+		report.OtherBuild = Build{Commit: releasedCommit}
+	}
 	say("the programs are built")
 	if opt.page && !opt.quick {
 		if err := awaitQuiet(ctx, say); err != nil {

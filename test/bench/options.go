@@ -18,13 +18,16 @@ import (
 // commonFlags apply to every scenario.
 const commonFlags = "repeat runs json tls binary"
 
+// headlineRounds is the default of -repeat for the scenario single. One pair of drains is too noisy for its floor.
+const headlineRounds = 5
+
 type options struct {
 	args     []string
 	selected map[string]bool // by the scenario's name
 	only     []string
 
 	events, single, big, warmUp, published   int
-	runs, debeziumRounds                     int
+	runs, singleRuns, debeziumRounds         int
 	latency, away                            time.Duration
 	rates, sizes, backlogs                   []int
 	rtts, postgresRTTs                       []int // to Kafka, and to PostgreSQL
@@ -55,6 +58,10 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if slices.Contains(given, "rtt") {
 		opt.postgresRTTs = opt.rtts
 	}
+	opt.singleRuns = opt.runs
+	if !opt.quick && !slices.Contains(given, "repeat") && !slices.Contains(given, "runs") {
+		opt.singleRuns = headlineRounds
+	}
 	if opt.quick {
 		opt.events, opt.single, opt.big, opt.warmUp, opt.latency = 100_000, 20_000, 200_000, 20_000, 0
 	}
@@ -78,7 +85,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.BoolVar(&opt.page, "page", false, "measure every figure of docs/benchmarks.md and the README")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline; with -page, a smoke test")
 	flags.StringVar(&opt.binary, "binary", "", "the walpost binary to measure, instead of a new build")
-	flags.IntVar(&opt.runs, "repeat", 1, "the number of rounds")
+	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for the phase single the default is ", headlineRounds))
 	flags.IntVar(&opt.debeziumRounds, "debezium-rounds", 0, "Debezium drains a backlog only in so many of the last rounds; 0 in all")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
@@ -88,7 +95,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s, with -effect 8s")
 	flags.DurationVar(&opt.away, "away", 0, "stop Kafka for so long while the rows of -events are written, look at the relay's memory, and measure nothing else that -only does not name; 0 not at all")
 	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none")
-	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; use -repeat 20 or more, or 6 with -size")
+	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; in the phase single it replaces the last release; use -repeat 20 or more, or 6 with -size")
 	flags.BoolVar(&opt.tls, "tls", true, "readers and relays connect to PostgreSQL over TLS")
 	flags.StringVar(&opt.baseline, "baseline", "", "results to compare with; the exit code is 1 if ratios or counts are worse")
 	flags.StringVar(&opt.chart, "chart", "", "file for a picture (SVG) of the results; with -from nothing is measured")

@@ -43,12 +43,12 @@ func benchPoll(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		return nil, nil, err
 	}
 	floors := []Floor{
-		{Name: "CPU per event without a slot, backlog", Limit: 12, Unit: " µs", Value: once(own[colCPU])},
-		{Name: "events a second without a slot, backlog", Least: true, Limit: 20_000, Value: once(own[colWholeRate])},
+		{Name: "CPU per event without a slot, backlog", Goal: 12, Rule: goalOnly, Unit: " µs", Value: once(own[colCPU])},
+		{Name: "events a second without a slot, backlog", Least: true, Goal: 20_000, Rule: goalOnly, Value: once(own[colWholeRate])},
 		{Name: "transactions a second without a slot, nothing to do", Limit: 1, Value: once(own[colIdle])},
 	}
 	if r.opt.latency > 0 {
-		floors = append(floors, Floor{Name: "latency p50 without a slot", Limit: 15, Unit: " ms", Value: once(own[colP50])})
+		floors = append(floors, Floor{Name: "latency p50 without a slot", Goal: 15, Rule: goalOnly, Unit: " ms", Value: once(own[colP50])})
 	}
 	sheet := newSheet(fmt.Sprintf("polling: a backlog of %d events, then nothing, then %d events/s", r.opt.events, latencyRate), colWholeRate, colCPU, colIdle, colP50, colP99, colCore)
 	sheet.add("", byKafka, own)

@@ -95,7 +95,7 @@ func (r Result) print(w io.Writer) error {
 	}
 	floors := [][]string{{"", "value", "floor", "goal", ""}}
 	for _, f := range r.Floors {
-		floors = append(floors, []string{f.Name, f.Value.text(2, true), f.inWords(f.Limit), f.inWords(f.goal()), f.verdict()})
+		floors = append(floors, []string{f.Name, f.Value.text(2, true), f.limitInWords(), f.inWords(f.goal()), f.verdict()})
 	}
 	if len(r.Floors) > 0 {
 		blocks = append(blocks, markdown(1, floors))

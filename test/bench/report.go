@@ -54,8 +54,12 @@ func (r Result) failure(floors bool) (err error) {
 		err = fmt.Errorf("%s failed: %s", r.Scenario, r.Error)
 	}
 	for _, f := range r.Floors {
-		if floors && f.missed() {
-			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, false), f.inWords(f.Limit)))
+		switch {
+		case !floors || !f.missed():
+		case f.Value == nil:
+			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s was not measured", r.Scenario, f.Name))
+		default:
+			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, true), f.limitInWords()))
 		}
 	}
 	return err

@@ -29,8 +29,11 @@ func TestFarFloorsUseWalpostsMedians(t *testing.T) {
 			missed = append(missed, floor.Name)
 		}
 	}
-	if want := []string{"backlog at 100 ms against fastest reader", "median wait at 20 ms"}; !slices.Equal(missed, want) {
+	if want := []string{"backlog at 100 ms against fastest reader"}; !slices.Equal(missed, want) {
 		t.Errorf("missed %q, want %q", missed, want)
+	}
+	if wait := report.Floors[1]; wait.Value.Median != 7 || wait.goal() != 6 {
+		t.Errorf("%s is %v with the goal %v, want 7 and 6", wait.Name, wait.Value.Median, wait.goal())
 	}
 	_, err = json.Marshal(report) // fails on NaN
 	must.OK(t, err)

@@ -32,7 +32,7 @@ func TestBacklogFloors(t *testing.T) {
 		want  string
 	}{
 		{values{colEventMicros: 15, colEventBlocks: 3, colMemory: 134}, ""},
-		{values{colEventMicros: 15.1}, "growth of time per event"},
+		{values{colEventMicros: 15.1}, ""},
 		{values{colEventBlocks: 3.1}, "growth of blocks per event"},
 		{values{colMemory: 135}, "peak RSS"},
 		{values{colMissing: 1}, "missing or doubled"},
