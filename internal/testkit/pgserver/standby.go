@@ -119,7 +119,13 @@ func (s *Server) Follow(ctx context.Context, primary *Server) error {
 	if err := s.configure(map[string]string{"primary_conninfo": primary.SocketDSN("postgres")}); err != nil {
 		return err
 	}
-	return primary.await(ctx, `select count(*) = 1 from pg_stat_replication where state = 'streaming'`)
+	// A relay's walsender is also in pg_stat_replication, but it has a database.
+	err := primary.await(ctx, `select count(*) > 0 from pg_stat_replication r join pg_stat_activity a using (pid)
+		where r.state = 'streaming' and a.datid is null`)
+	if err != nil {
+		return fmt.Errorf("the old primary does not stream: %w: %s", err, s.LogTail())
+	}
+	return nil
 }
 
 // Asynchronous ends the waiting of commits for a synchronous standby, and of
@@ -161,8 +167,10 @@ func (s *Server) awaitPrimary(ctx context.Context) error {
 	return s.await(ctx, `select not pg_is_in_recovery()`)
 }
 
-// await waits until a query answers true.
+// await waits up to two minutes until a query answers true.
 func (s *Server) await(ctx context.Context, sql string, args ...any) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
