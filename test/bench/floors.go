@@ -23,11 +23,10 @@ type Floor struct {
 	Value *Stat   `json:"value"`
 }
 
-// rule says which part of a value must meet the limit.
+// rule says which part of a value must meet the limit. Without a rule, that is the median.
 type rule string
 
 const (
-	medianRound rule = ""
 	// bestRound is for a limit that can lie within the rounds' spread, where the median would fail by chance.
 	bestRound rule = "best round"
 	// goalOnly is for an absolute time or rate, which depends on the machine, and for a noisy value of a single round.
