@@ -118,10 +118,10 @@ func applicationFloors(trips, copies, durable *Sheet) []Floor {
 		{Name: "Copy against single inserts, events per second", Least: true, Limit: 5, Value: copies.relate("", "Write", "Copy", colEventMicros, colRatio)},
 	}
 	for _, name := range []string{workID, workBoth, workVersion, workBatch} {
-		floors = append(floors, Floor{Name: name + ", against the side effect alone", Limit: 1.9, Goal: 1.5, Rule: bestRound, Value: stat(durable.ratios("", name, workPlain, colEventMicros))})
+		floors = append(floors, Floor{Name: name + ", against the side effect alone", Limit: 1.9, Goal: 1.5, Rule: bestFifth, Value: stat(durable.ratios("", name, workPlain, colEventMicros))})
 	}
 	for _, name := range []string{workIDAgain, workBothAgain, workVersionAgain, workBatchAgain} {
-		floors = append(floors, Floor{Name: name + ", against an applied message", Limit: 0.3, Rule: bestRound, Value: stat(durable.ratios("", name, compared[name], colEventMicros))})
+		floors = append(floors, Floor{Name: name + ", against an applied message", Limit: 0.3, Rule: bestFifth, Value: stat(durable.ratios("", name, compared[name], colEventMicros))})
 	}
 	return floors
 }

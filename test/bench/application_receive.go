@@ -20,7 +20,7 @@ const (
 // a transaction without a handler, and its commit does not wait for the disk.
 func benchReceive(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	calls := map[string]string{"receive_event": receiveEventSQL, "receive_record": receiveRecordSQL}
-	return r.compareServerCPU(ctx, "receive_event", "receive_record", Floor{Limit: 1.5, Rule: bestRound}, func(name string) error {
+	return r.compareServerCPU(ctx, "receive_event", "receive_record", Floor{Limit: 1.5, Rule: bestFifth}, func(name string) error {
 		return receiveAll(ctx, r.sql, calls[name], fresh(perRound))
 	})
 }

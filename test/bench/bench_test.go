@@ -54,13 +54,14 @@ func TestStat(t *testing.T) {
 	}{
 		{nil, nil},
 		{[]float64{nan()}, nil},
-		{[]float64{3}, &Stat{3, 3, 3}},
-		{[]float64{math.Inf(1), 3}, &Stat{3, 3, 3}},
-		{[]float64{3, 1}, &Stat{1, 2, 3}},
-		{[]float64{9, 1, 2}, &Stat{1, 2, 9}},
-		{[]float64{9, nan(), 2}, &Stat{2, 5.5, 9}},
+		{[]float64{3}, &Stat{3, 3, 3, 3, 3}},
+		{[]float64{math.Inf(1), 3}, &Stat{3, 3, 3, 3, 3}},
+		{[]float64{3, 1}, &Stat{1, 2, 3, 1, 3}},
+		{[]float64{9, 1, 2}, &Stat{1, 2, 9, 1, 9}},
+		{[]float64{9, nan(), 2}, &Stat{2, 5.5, 9, 2, 9}},
+		{[]float64{6, 5, 4, 3, 2, 1}, &Stat{1, 3.5, 6, 2, 5}},
 	} {
-		if diff := cmp.Diff(tt.want, stat(tt.values)); diff != "" {
+		if diff := cmp.Diff(tt.want, stat(tt.values), cmp.AllowUnexported(Stat{})); diff != "" {
 			t.Errorf("stat of %v:\n%s", tt.values, diff)
 		}
 	}
@@ -96,7 +97,7 @@ func TestLimitIsTheFastestReaderOfEachRound(t *testing.T) {
 		}
 		sheet.addDrains(drains)
 	}
-	if got := sheet.stat("", byKafka, colOfLimit); *got != (Stat{0.5, 0.5, 0.5}) {
+	if got := sheet.stat("", byKafka, colOfLimit); *got != *once(0.5) {
 		t.Errorf("ratios %v, want 0.5 in every round", *got)
 	}
 }
@@ -117,10 +118,10 @@ title
 | walpost, Kafka  |                    750 | 0.75 (0.50–1.00) |          5.0 |      2 |
 | Debezium, tuned |                    100 |             0.10 |          5.0 |      1 |
 
-|                                  |            value |                    floor |   goal |                  |
-|----------------------------------|-----------------:|-------------------------:|-------:|-----------------:|
-| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 in the best round | ≥ 0.95 | ok, goal not met |
-| walpost, Kafka: peak RSS MB      |            40.00 |                     ≤ 70 |   ≤ 50 |               ok |
+|                                  |            value |                       floor |   goal |                  |
+|----------------------------------|-----------------:|----------------------------:|-------:|-----------------:|
+| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 in a fifth of rounds | ≥ 0.95 | ok, goal not met |
+| walpost, Kafka: peak RSS MB      |            40.00 |                        ≤ 70 |   ≤ 50 |               ok |
 
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {

@@ -93,7 +93,7 @@ func buildRelease(ctx context.Context, dir string) (string, error) {
 		{"go", "-C", source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/walpost"},
 	} {
 		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("build release %s, which needs the Git history; without it, pass a binary with -other: %w\n%s", releasedCommit, err, out)
+			return "", fmt.Errorf("build release %s, which needs a clone with the whole history: %w\n%s", releasedCommit, err, out)
 		}
 	}
 	return binary, nil

@@ -176,7 +176,7 @@ func addEffectRound(sheet *Sheet, own, theirs values) {
 func effectFloors(sheet *Sheet, faults int) []Floor {
 	return []Floor{
 		{Name: effectCase + ": p50 against tuned Debezium", Limit: 1, Value: sheet.stat(effectCase, byKafka, colP50Ratio)},
-		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Rule: bestRound, Value: sheet.stat(effectCase, byKafka, colP99Ratio)},
+		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Rule: bestFifth, Value: sheet.stat(effectCase, byKafka, colP99Ratio)},
 		{Name: "events without exactly one effect", Limit: 0, Value: once(float64(faults))},
 	}
 }

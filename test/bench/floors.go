@@ -27,8 +27,9 @@ type Floor struct {
 type rule string
 
 const (
-	// bestRound is for a limit that can lie within the rounds' spread, where the median would fail by chance.
-	bestRound rule = "best round"
+	// bestFifth is for a limit that can lie within the rounds' spread, where the median would fail by chance.
+	// A fifth of the rounds must meet it.
+	bestFifth rule = "best fifth"
 	// goalOnly is for an absolute time or rate, which depends on the machine, and for a noisy value of a single round.
 	// Such a floor has no limit.
 	goalOnly rule = "goal only"
@@ -41,8 +42,8 @@ func (f *Floor) missed() bool {
 		return true
 	case f.Rule == goalOnly:
 		return false
-	case f.Rule == bestRound:
-		return !f.meets(f.Value.Min, f.Limit) && !f.meets(f.Value.Max, f.Limit)
+	case f.Rule == bestFifth:
+		return !f.meets(f.Value.low, f.Limit) && !f.meets(f.Value.high, f.Limit)
 	}
 	return !f.meets(f.Value.Median, f.Limit)
 }
@@ -61,8 +62,8 @@ func (f *Floor) limitInWords() string {
 	switch f.Rule {
 	case goalOnly:
 		return "none"
-	case bestRound:
-		return f.inWords(f.Limit) + " in the best round"
+	case bestFifth:
+		return f.inWords(f.Limit) + " in a fifth of rounds"
 	default:
 		return f.inWords(f.Limit)
 	}

@@ -88,13 +88,14 @@ func TestRulesOfFloors(t *testing.T) {
 		floor  Floor
 		missed bool
 	}{
-		{Floor{Limit: 2, Value: &Stat{1, 2, 9}}, false},
-		{Floor{Limit: 2, Value: &Stat{1, 3, 9}}, true},
-		{Floor{Limit: 2, Rule: bestRound, Value: &Stat{2, 3, 9}}, false},
-		{Floor{Limit: 2, Rule: bestRound, Value: &Stat{2.1, 3, 9}}, true},
-		{Floor{Limit: 9, Least: true, Rule: bestRound, Value: &Stat{2, 3, 9}}, false},
-		{Floor{Limit: 9, Least: true, Rule: bestRound, Value: &Stat{2, 3, 8.9}}, true},
-		{Floor{Goal: 1, Rule: goalOnly, Value: &Stat{2, 3, 9}}, false},
+		{Floor{Limit: 2, Value: stat([]float64{1, 2, 9})}, false},
+		{Floor{Limit: 2, Value: stat([]float64{1, 3, 9})}, true},
+		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{2, 3, 9})}, false},
+		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{2.1, 3, 9})}, true},
+		{Floor{Limit: 9, Least: true, Rule: bestFifth, Value: stat([]float64{2, 3, 9})}, false},
+		{Floor{Limit: 9, Least: true, Rule: bestFifth, Value: stat([]float64{2, 3, 8.9})}, true},
+		{Floor{Goal: 1, Rule: goalOnly, Value: stat([]float64{2, 3, 9})}, false},
+		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{1, 3, 3, 3, 3, 3})}, true},
 		{Floor{Goal: 1, Rule: goalOnly}, true},
 	} {
 		if got := c.floor.missed(); got != c.missed {

@@ -65,14 +65,14 @@ func drainFloors(p phase, sheet *Sheet) (floors []Floor) {
 			floors = append(floors, f)
 		}
 	}
-	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55, Rule: bestRound}
+	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55, Rule: bestFifth}
 	switch p.name {
 	case phaseBacklog:
 		add(byDiscard, colOfLimit, Floor{Limit: 0.45})
 		add(byKafka, colCPU, Floor{Goal: 12, Rule: goalOnly})
 		add(byKafka, colMemory, memory)
 	case phaseSingle:
-		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95, Rule: bestRound})
+		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95, Rule: bestFifth})
 		if slices.Contains(p.consumers, byOther) {
 			add(byKafka, colOfOther, Floor{Limit: 0.9, Goal: 1})
 		}
@@ -81,14 +81,14 @@ func drainFloors(p phase, sheet *Sheet) (floors []Floor) {
 	case phaseBig:
 		add(byKafka, colMemory, Floor{Limit: 80})
 	}
-	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55, Rule: bestRound})
+	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55, Rule: bestFifth})
 	for _, f := range formats {
 		cpu, allocs := 1.3, 1.0
 		if f.expanded {
 			cpu, allocs = 2.5, 3
 		}
 		add(f.walpost, colOfLimit, fileRate)
-		add(f.walpost, colCPURatio, Floor{Limit: cpu, Rule: bestRound})
+		add(f.walpost, colCPURatio, Floor{Limit: cpu, Rule: bestFifth})
 		add(f.walpost, colAllocs, Floor{Limit: allocs})
 		add(f.walpost, colMemory, memory)
 	}

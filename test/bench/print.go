@@ -108,8 +108,8 @@ func (r Result) print(w io.Writer) error {
 func (r *Report) printSetup(w io.Writer) error {
 	m := r.Machine
 	_, err := fmt.Fprintf(w, "## setup\n\n%s\n", markdown(0, [][]string{
-		{"commit", "modified", "binary", "CPUs", "Linux", "Go", "database", "TLS", "broker", "Debezium"},
-		{r.Build.Commit, fmt.Sprint(r.Build.Modified), r.Build.Binary, fmt.Sprint(m.CPUs, " × ", m.Model), m.Kernel, m.Go, m.Postgres, fmt.Sprint(r.TLS), m.Kafka, m.Debezium},
+		{"commit", "modified", "binary", "other build", "CPUs", "Linux", "Go", "database", "TLS", "broker", "Debezium"},
+		{r.Build.Commit, fmt.Sprint(r.Build.Modified), r.Build.Binary, r.OtherBuild.Commit + r.OtherBuild.Binary, fmt.Sprint(m.CPUs, " × ", m.Model), m.Kernel, m.Go, m.Postgres, fmt.Sprint(r.TLS), m.Kafka, m.Debezium},
 	}))
 	return err
 }

@@ -40,6 +40,17 @@ func TestFlagsSelectScenarios(t *testing.T) {
 	}
 }
 
+func TestHeadlineHasSeveralRoundsByDefault(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string]int{"": headlineRounds, "-repeat 2": 2, "-runs 1": 1, "-quick": 1} {
+		opt, err := parse(strings.Fields(flags), io.Discard)
+		must.OK(t, err)
+		if opt.singleRuns != want {
+			t.Errorf("%q: %d rounds, want %d", flags, opt.singleRuns, want)
+		}
+	}
+}
+
 func TestFailedScenarioLosesNoResult(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "results.json")

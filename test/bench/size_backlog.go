@@ -111,7 +111,7 @@ func (s backlogSheets) floors() []Floor {
 	for _, row := range s.ratios.Rows {
 		name := row.Case + ", " + row.Consumer + ": "
 		floors = append(floors,
-			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Rule: bestRound, Value: row.Values[colRateRatio.key]},
+			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Rule: bestFifth, Value: row.Values[colRateRatio.key]},
 			Floor{Name: name + "blocks against the other build", Limit: noMoreBlocks, Value: row.Values[colBlocksRatio.key]})
 	}
 	return floors

@@ -64,7 +64,7 @@ func benchTrips(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		}
 	}
 	floor := func(relay, kind string, limit, goal float64) Floor {
-		return Floor{Name: relay + ": round trips of the " + kind, Limit: limit, Goal: goal, Rule: bestRound, Value: sheet.stat(kind, relay, colTripsInTurn)}
+		return Floor{Name: relay + ": round trips of the " + kind, Limit: limit, Goal: goal, Rule: bestFifth, Value: sheet.stat(kind, relay, colTripsInTurn)}
 	}
 	return []*Sheet{sheet}, []Floor{
 		floor(byKafka, firstStart, 32, startGoal), floor(byKafka, afterKill, 32, startGoal), floor(byKafka, afterTerm, 40, handoverGoal),
