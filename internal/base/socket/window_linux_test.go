@@ -58,7 +58,6 @@ func TestBulkReadPausesAfterSmallReads(t *testing.T) {
 	}
 }
 
-// After a slow write, pgconn leaves a Read waiting in the background.
 func TestBacklogForgetsThePaceOfTheLastOne(t *testing.T) {
 	t.Parallel()
 	a, peer := pairWithSmallSegments(t)
@@ -78,6 +77,7 @@ func TestBacklogForgetsThePaceOfTheLastOne(t *testing.T) {
 	}
 }
 
+// After a slow write, pgconn leaves a Read waiting in the background.
 func TestLimitWindowDoesNotWaitForARead(t *testing.T) {
 	t.Parallel()
 	a, peer := pairWithSmallSegments(t)
