@@ -46,11 +46,12 @@ func (d *difference) String() string {
 
 // verdict is the outcome of comparing a corpus with a run.
 type verdict struct {
-	pass    bool
-	varied  bool // some values are equal only within Debezium's own variation
-	partial bool // one side stopped, so later rows were not compared
-	how     string
-	diffs   []difference
+	pass     bool
+	varied   bool // some values are equal only within Debezium's own variation
+	partial  bool // one side stopped, so later rows were not compared
+	compared int  // records that both sides have
+	how      string
+	diffs    []difference
 }
 
 // verdictOrError is verdictOf for a run that may have ended with an error, which counts as a difference.
@@ -67,7 +68,8 @@ func verdictOf(c *corpus, r *run) verdict {
 	drops := r.held && c.connector.Config["errors.tolerance"] == "all"
 	diffs := compare(c, r, fails || drops)
 	v := verdict{pass: len(diffs) == 0, varied: r.varied > 0, partial: fails || r.stopped(), diffs: diffs}
-	equal := fmt.Sprintf("%d records equal", len(r.records)-r.behind-r.varied)
+	v.compared = pairs(c, r)
+	equal := fmt.Sprintf("%d records equal", v.compared-r.varied)
 	if r.varied > 0 {
 		equal += fmt.Sprintf(", %d within Debezium's own variation", r.varied)
 	}
@@ -179,6 +181,15 @@ func compare(c *corpus, r *run, failed bool) []difference {
 		diffs = append(diffs, difference{what: "schemas in the registry: want " + want + ", got " + got})
 	}
 	return diffs
+}
+
+// pairs counts the records that compare finds on both sides.
+func pairs(c *corpus, r *run) (n int) {
+	got := lanes(c, r.records)
+	for name, want := range lanes(c, c.records) {
+		n += min(len(want), len(got[name]))
+	}
+	return n
 }
 
 func sortedKeys[V any](m map[string]V) []string {

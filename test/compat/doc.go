@@ -39,7 +39,8 @@
 //
 // A configuration counts as identical if nothing else differs. Before Debezium 3.8, an expanded array can vary
 // between Debezium's own runs (variation.go). A configuration with only such differences counts as varying,
-// and does not fail the run. All others count as different.
+// and does not fail the run. Neither does one in which nothing differs but no record was compared, as when
+// a side stops at the first row: it counts as empty. All others count as different.
 //
 // Where Debezium's task fails, walpost has to refuse the configuration or to hold
 // at the row, and to say why; what it has published until then has to be what
