@@ -66,9 +66,8 @@ func verdictOrError(c *corpus, r *run, err error) verdict {
 func verdictOf(c *corpus, r *run) verdict {
 	fails := c.outcome.State != stateRunning
 	drops := r.held && c.connector.Config["errors.tolerance"] == "all"
-	diffs := compare(c, r, fails || drops)
-	v := verdict{pass: len(diffs) == 0, varied: r.varied > 0, partial: fails || r.stopped(), diffs: diffs}
-	v.compared = pairs(c, r)
+	diffs, compared := compare(c, r, fails || drops)
+	v := verdict{pass: len(diffs) == 0, varied: r.varied > 0, partial: fails || r.stopped(), compared: compared, diffs: diffs}
 	equal := fmt.Sprintf("%d records equal", v.compared-r.varied)
 	if r.varied > 0 {
 		equal += fmt.Sprintf(", %d within Debezium's own variation", r.varied)
@@ -140,11 +139,10 @@ func cause(message string) string {
 	return strings.TrimPrefix(lines[len(lines)-1], "Caused by: ")
 }
 
-// compare returns the differences between the records of a corpus and a run. If
-// the connector failed, less may be there of what it published, and not more.
-func compare(c *corpus, r *run, failed bool) []difference {
+// compare returns the differences between the records of a corpus and a run, and the number of records that both have.
+// If the connector failed, less may be there of what it published, and not more.
+func compare(c *corpus, r *run, failed bool) (diffs []difference, compared int) {
 	want, got := lanes(c, c.records), lanes(c, r.records)
-	var diffs []difference
 	names := map[string]bool{}
 	for name := range want {
 		names[name] = true
@@ -171,6 +169,7 @@ func compare(c *corpus, r *run, failed bool) []difference {
 			case i >= len(w):
 				diffs = append(diffs, difference{fmt.Sprintf("%s: record %d is too many", name, i), nil, &g[i]})
 			default:
+				compared++
 				if what := differ(c, &w[i], &g[i], r); what != "" {
 					diffs = append(diffs, difference{fmt.Sprintf("%s: record %d: %s", name, i, what), &w[i], &g[i]})
 				}
@@ -180,16 +179,7 @@ func compare(c *corpus, r *run, failed bool) []difference {
 	if want, got := fmt.Sprintf("%q", c.outcome.Schemas), fmt.Sprintf("%q", r.schemas); want != got && !failed {
 		diffs = append(diffs, difference{what: "schemas in the registry: want " + want + ", got " + got})
 	}
-	return diffs
-}
-
-// pairs counts the records that compare finds on both sides.
-func pairs(c *corpus, r *run) (n int) {
-	got := lanes(c, r.records)
-	for name, want := range lanes(c, c.records) {
-		n += min(len(want), len(got[name]))
-	}
-	return n
+	return diffs, compared
 }
 
 func sortedKeys[V any](m map[string]V) []string {

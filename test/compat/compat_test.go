@@ -144,7 +144,7 @@ insert into t default values;
 	}
 	again, err := parseFile("one", got)
 	must.OK(t, err)
-	if diffs := compare(all[0], &run{records: again.records}, false); len(diffs) != 1 || !strings.Contains(diffs[0].what, "not of the run") {
+	if diffs, _ := compare(all[0], &run{records: again.records}, false); len(diffs) != 1 || !strings.Contains(diffs[0].what, "not of the run") {
 		t.Errorf("differences of the file: %v, want only the time that is the clock's", diffs)
 	}
 }

@@ -47,7 +47,8 @@ func withOtherResults(all []*corpus, dir string) ([]*corpus, error) {
 func sameResults(a, b *corpus) bool {
 	a, b = a.withoutVersion(), b.withoutVersion()
 	r := &run{records: b.records, schemas: b.outcome.Schemas, began: clockTime, ended: clockTime}
-	return a.outcome.State == b.outcome.State && len(compare(a, r, false)) == 0
+	diffs, _ := compare(a, r, false)
+	return a.outcome.State == b.outcome.State && len(diffs) == 0
 }
 
 // withoutVersion returns a copy without what differs in every corpus: the context headers, and the version
