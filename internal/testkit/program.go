@@ -40,6 +40,27 @@ func BuildIn(ctx context.Context, dir, pkg string) (string, error) {
 	return path, BuildFor(ctx, path, pkg)
 }
 
+// ExtractCommit writes the files of one of this repository's commits into a folder, whose path must be absolute.
+func ExtractCommit(ctx context.Context, dir, commit string) error {
+	root, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()
+	if err != nil {
+		return fmt.Errorf("extract commit %s, which needs a Git clone: %w", commit, err)
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	archive := dir + ".tar"
+	for _, command := range [][]string{
+		{"git", "-C", strings.TrimSpace(string(root)), "archive", "--output", archive, commit},
+		{"tar", "-x", "-f", archive, "-C", dir},
+	} {
+		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("extract commit %s, which needs a clone with the whole history: %w\n%s", commit, err, out)
+		}
+	}
+	return nil
+}
+
 // programs are built by the first test that wants them.
 var programs struct {
 	mu    sync.Mutex

@@ -82,19 +82,13 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 
 // buildRelease builds walpost of releasedCommit from the repository's history, and returns its path.
 func buildRelease(ctx context.Context, dir string) (string, error) {
-	root, err := goList(ctx, "cmd/walpost")
-	if err != nil {
+	source, binary := filepath.Join(dir, "release"), filepath.Join(dir, "walpost-released")
+	if err := testkit.ExtractCommit(ctx, source, releasedCommit); err != nil {
 		return "", err
 	}
-	archive, source, binary := filepath.Join(dir, "release.tar"), filepath.Join(dir, "release"), filepath.Join(dir, "walpost-released")
-	for _, command := range [][]string{
-		{"git", "-C", filepath.Join(root, "../.."), "archive", "--prefix=release/", "--output", archive, releasedCommit},
-		{"tar", "-x", "-f", archive, "-C", dir},
-		{"go", "-C", source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/walpost"},
-	} {
-		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("build release %s, which needs a clone with the whole history: %w\n%s", releasedCommit, err, out)
-		}
+	build := exec.CommandContext(ctx, "go", "-C", source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/walpost")
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build release %s: %w\n%s", releasedCommit, err, out)
 	}
 	return binary, nil
 }

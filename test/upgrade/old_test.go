@@ -44,9 +44,7 @@ func versionChanges(t *testing.T, olds ...release) map[string]versionChange {
 // extract writes the release's files from git into a folder.
 func (old release) extract(t *testing.T, source string) {
 	t.Helper()
-	must.OK(t, os.MkdirAll(source, 0o755))
-	runIn(t, "../..", "git", "archive", "-o", source+".tar", old.commit) // a shallow clone lacks the commit
-	runIn(t, source, "tar", "-xf", source+".tar")
+	must.OK(t, testkit.ExtractCommit(testkit.Context(t), source, old.commit))
 }
 
 func runIn(t *testing.T, dir string, args ...string) {
