@@ -3,11 +3,11 @@ package checkpoint
 import (
 	"embed"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -120,7 +120,7 @@ func splitStatements(script string) (list []string) {
 	return list
 }
 
-var conditional = lazyregexp.New(`(?s)\{\{if (\w+)\}\}(.*?)(?:\{\{else\}\}(.*?))?\{\{end\}\}`)
+var conditional = regexp.MustCompile(`(?s)\{\{if (\w+)\}\}(.*?)(?:\{\{else\}\}(.*?))?\{\{end\}\}`)
 
 // render fills the placeholders of a template. It panics if it cannot fill one, which is a mistake in this package.
 func render(template string, lacking []feature, texts map[string]string) string {

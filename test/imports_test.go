@@ -46,7 +46,6 @@ var mayImport = map[string][]string{
 	"internal/base/ctxlock":      {},
 	"internal/base/failpoint":    {},
 	"internal/base/keystore":     {"internal/base/shell"},
-	"internal/base/lazyregexp":   {},
 	"internal/base/logging":      {"internal/base/problem"},
 	"internal/base/overwrite":    {},
 	"internal/base/problem":      {"internal/base/walpost"},

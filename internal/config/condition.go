@@ -2,10 +2,10 @@ package config
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -19,7 +19,7 @@ type Condition struct {
 
 var (
 	// conditionToken matches a string, a quoted name, a word, or else a number, a comparison or punctuation.
-	conditionToken    = lazyregexp.New(`^(?:'((?:[^'\x00]|'')*)'|"((?:[^"\x00]|"")+)"|([\pL_][\pL\pN_$]*)|-?\d+|<>|[<>!]=|[=<>(),])`)
+	conditionToken    = regexp.MustCompile(`^(?:'((?:[^'\x00]|'')*)'|"((?:[^"\x00]|"")+)"|([\pL_][\pL\pN_$]*)|-?\d+|<>|[<>!]=|[=<>(),])`)
 	conditionKeywords = []string{"and", "or", "not", "is", "in", "null", "true", "false"}
 )
 

@@ -2,10 +2,9 @@ package config
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // libpqNames maps the names that drivers use for a connection parameter, folded, to libpq's.
@@ -31,17 +30,17 @@ var libpqValues = map[string]string{
 
 var (
 	// clientOnly matches parameters of ORMs, pools and drivers that neither pgx nor the server knows.
-	clientOnly = lazyregexp.New(`(?i)^(schema|current_?schema|search path|pgbouncer|supa|pool(ing|_\w+)?|connection_limit|` +
+	clientOnly = regexp.MustCompile(`(?i)^(schema|current_?schema|search path|pgbouncer|supa|pool(ing|_\w+)?|connection_limit|` +
 		`(socket_|command_|checkout_|query_)?timeout|max_overflow|max_(idle_)?connection_lifetime|` +
 		`(prepared_)?statement_cache_size|prepared_statements|prepare_threshold|binary_parameters|async_fallback|` +
 		`charset|encoding|reconnect|stringtype|uselibpqcompat|x-[\w-]+|keepalives(_\w+)?|fallback_application_name|` +
 		`load_balance_hosts|sslcompression|gssencmode)$`)
 	// camelCase is how JDBC names its parameters. The server has only three such names.
-	camelCase       = lazyregexp.New(`^[A-Za-z]*[a-z][A-Z][A-Za-z]*$`)
+	camelCase       = regexp.MustCompile(`^[A-Za-z]*[a-z][A-Z][A-Za-z]*$`)
 	serverCamelCase = []string{"datestyle", "timezone", "intervalstyle"}
 	// protective matches folded names that choose how a connection is secured or where it leads.
-	protective = lazyregexp.New(`ssl|tls|cert|gss|krb|kerberos|auth|encrypt|integratedsecurity|socketfactory|datasource|initialcatalog`)
-	harmless   = lazyregexp.New(`timeout$|compression$`)
+	protective = regexp.MustCompile(`ssl|tls|cert|gss|krb|kerberos|auth|encrypt|integratedsecurity|socketfactory|datasource|initialcatalog`)
+	harmless   = regexp.MustCompile(`timeout$|compression$`)
 	notAsked   = []string{"", "false", "0", "no", "off", "disable", "allow", "prefer"}
 )
 
@@ -53,7 +52,7 @@ func fold(name string) string { return separators.Replace(strings.ToLower(name))
 func libpqName(key string) string { return libpqNames[fold(key)] }
 
 // severalWords matches names such as "Maximum Pool Size", prepareThreshold and search_path.
-var severalWords = lazyregexp.New(`^[A-Za-z][a-z]+([ _.][A-Za-z][a-z]+|[A-Z][a-z]+)+$`)
+var severalWords = regexp.MustCompile(`^[A-Za-z][a-z]+([ _.][A-Za-z][a-z]+|[A-Z][a-z]+)+$`)
 
 // mayBeSecret reports whether the pair is more likely the end of a password than a parameter.
 func (p dsnParam) mayBeSecret() bool {

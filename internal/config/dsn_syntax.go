@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // connString is a DSN taken apart. Parts that nobody changes keep their spelling.
@@ -27,13 +26,13 @@ type dsnParam struct {
 
 var (
 	// urlScheme also matches JDBC's prefix and SQLAlchemy's name of the driver.
-	urlScheme   = lazyregexp.New(`(?i)^(jdbc:)?(postgres(?:ql)?)(?:\+\w+)?://`)
-	keywordPair = lazyregexp.New(`(?s)^\s*([^\s=]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)(?:[^\s\\]|\\.)*)|$)`)
-	backslashed = lazyregexp.New(`(?s)\\(.)`)
+	urlScheme   = regexp.MustCompile(`(?i)^(jdbc:)?(postgres(?:ql)?)(?:\+\w+)?://`)
+	keywordPair = regexp.MustCompile(`(?s)^\s*([^\s=]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)(?:[^\s\\]|\\.)*)|$)`)
+	backslashed = regexp.MustCompile(`(?s)\\(.)`)
 	// Npgsql's form has a semicolon after the first value or before the host. In libpq's form, only a password would.
-	npgsqlStart = lazyregexp.New(`^[A-Za-z][A-Za-z _]*=[^=;]*;`)
-	npgsqlHost  = lazyregexp.New(`;(host|server|\s*Host|\s*Server)\s*=`)
-	npgsqlPair  = lazyregexp.New(`^([A-Za-z][\w -]*?)\s*=\s*(?:"((?:[^"]|"")*)"|'((?:[^']|'')*)'|([^;"'][^;]*?)?)\s*(?:;[\s;]*|$)`)
+	npgsqlStart = regexp.MustCompile(`^[A-Za-z][A-Za-z _]*=[^=;]*;`)
+	npgsqlHost  = regexp.MustCompile(`;(host|server|\s*Host|\s*Server)\s*=`)
+	npgsqlPair  = regexp.MustCompile(`^([A-Za-z][\w -]*?)\s*=\s*(?:"((?:[^"]|"")*)"|'((?:[^']|'')*)'|([^;"'][^;]*?)?)\s*(?:;[\s;]*|$)`)
 )
 
 func isNpgsql(text string) bool {
@@ -199,7 +198,7 @@ func (c *connString) String() string {
 }
 
 // loginSecret matches the password in a URL's login, also after a colon that was escaped by mistake.
-var loginSecret = lazyregexp.New(`(?is)(:|%3A|;|=).*@$`)
+var loginSecret = regexp.MustCompile(`(?is)(:|%3A|;|=).*@$`)
 
 // maskDSN returns a DSN in libpq's syntax with only its secrets masked. If the text cannot be
 // taken apart with certainty, all of it is masked.

@@ -2,10 +2,9 @@ package config
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // sslModes are in order of strength.
@@ -114,4 +113,4 @@ func (c *connString) translateTLS(envMode string) *fault {
 	return nil
 }
 
-var standardFactory = lazyregexp.New(`^org\.postgresql\.ssl\.(jdbc4\.)?(NonValidating|DefaultJavaSSL|LibPQ)Factory$`)
+var standardFactory = regexp.MustCompile(`^org\.postgresql\.ssl\.(jdbc4\.)?(NonValidating|DefaultJavaSSL|LibPQ)Factory$`)

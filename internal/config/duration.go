@@ -2,10 +2,9 @@ package config
 
 import (
 	"math"
+	"regexp"
 	"strings"
 	"time"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 const (
@@ -22,9 +21,9 @@ var (
 		"d": day, "day": day,
 		"w": 7 * day, "week": 7 * day,
 	}
-	durationPart = lazyregexp.New(`^(\d+(?:\.\d+)?) *([A-Za-z]+) *`)
+	durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([A-Za-z]+) *`)
 	// intervalClock is the end of an interval as psql prints it: 1 day 12:00:00.
-	intervalClock = lazyregexp.New(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
+	intervalClock = regexp.MustCompile(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
 )
 
 // ParseDuration reads what time.ParseDuration does, and also days, weeks and PostgreSQL's intervals.

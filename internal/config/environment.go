@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
@@ -89,9 +89,9 @@ func (o *Option) sameValue(a, b string) bool {
 var (
 	// serviceVariable matches what Kubernetes injects for a service whose name begins with walpost.
 	// NAME_PORT counts only with a URL as its value: WALPOST_ADMIN_PORT=8642 is a user's guess.
-	serviceVariable = lazyregexp.New(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=|PORT=(tcp|udp|sctp)://)`)
+	serviceVariable = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=|PORT=(tcp|udp|sctp)://)`)
 	// testVariable matches the variables of walpost's own tests.
-	testVariable = lazyregexp.New(`^WALPOST_(TEST_|E2E_|BENCH_|FAILPOINTS$)`)
+	testVariable = regexp.MustCompile(`^WALPOST_(TEST_|E2E_|BENCH_|FAILPOINTS$)`)
 )
 
 // warnUnusedEnv names each WALPOST_* variable that nothing reads.

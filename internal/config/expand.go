@@ -6,25 +6,23 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // reference matches ${NAME}, ${NAME:-default} and dollar. No other $ has a meaning, so passwords need no escapes.
-var reference = lazyregexp.New(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}|\$\{\$\}`)
+var reference = regexp.MustCompile(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}|\$\{\$\}`)
 
 // dollar expands to $, so that ${$}{HOME} is the text ${HOME}.
 const dollar = "${$}"
 
 // otherReference matches the forms of other programs, such as ${env:NAME} and ${NAME:default}.
-var otherReference = lazyregexp.New(`\$\{[^{}]+\}`)
+var otherReference = regexp.MustCompile(`\$\{[^{}]+\}`)
 
 // YAML ends a plain value at a brace inside [...] or {...}. While the file is parsed, two
 // private-use characters stand in for the braces of references, so that [${BROKER}] is valid.
 var (
 	hideBraces = strings.NewReplacer("{", "\uf8f0", "}", "\uf8f1")
 	showBraces = strings.NewReplacer("\uf8f0", "{", "\uf8f1", "}")
-	hidden     = lazyregexp.New(`\$\x{f8f0}[^\x{f8f1}]+\x{f8f1}`)
+	hidden     = regexp.MustCompile(`\$\x{f8f0}[^\x{f8f1}]+\x{f8f1}`)
 )
 
 // walk calls visit for n and all nodes below it. Aliases are not followed.

@@ -2,10 +2,10 @@ package config
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -151,7 +151,7 @@ func (l *loader) checkMessageTemplate(option string, parts template.Template) {
 	}
 }
 
-var attributeName = lazyregexp.New(`^[a-z0-9]+$`)
+var attributeName = regexp.MustCompile(`^[a-z0-9]+$`)
 
 // checkAttribute refuses a header name that would make the CloudEvents SDKs reject every record.
 func (l *loader) checkAttribute(option, header string) {

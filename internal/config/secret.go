@@ -1,18 +1,18 @@
 package config
 
-import "github.com/walpost/walpost/internal/base/lazyregexp"
+import "regexp"
 
 // Names of keys, variables and files with something secret. Those of misspelt passwords are among them.
 var (
-	secretName = lazyregexp.New(`(?i)pas+w|pass(phrase)?$|pwd|secret|token|jaas|credential|api[._-]?key|user\.info|(^|[._-])(private|access)[._-]key|keystore\.key$|client[._-]key$`)
+	secretName = regexp.MustCompile(`(?i)pas+w|pass(phrase)?$|pwd|secret|token|jaas|credential|api[._-]?key|user\.info|(^|[._-])(private|access)[._-]key|keystore\.key$|client[._-]key$`)
 	// notSecret are those that only look so.
-	notSecret = lazyregexp.New(`(?i)\.(location|type|algorithm|class)$|token\.endpoint`)
+	notSecret = regexp.MustCompile(`(?i)\.(location|type|algorithm|class)$|token\.endpoint`)
 	// header is one that a converter sends to its schema registry: any can say who asks.
-	header = lazyregexp.New(`(?i)(^|\.)request\.headers?\.`)
+	header = regexp.MustCompile(`(?i)(^|\.)request\.headers?\.`)
 	// userInfo is the user and password in a URL, also with an @ or / that was not encoded, and in Oracle's form.
-	userInfo = lazyregexp.New(`(://|jdbc:oracle:\w+:)(?:[^/\s]*|[^/\s:]*[:/][^\s:]*)@`)
+	userInfo = regexp.MustCompile(`(://|jdbc:oracle:\w+:)(?:[^/\s]*|[^/\s:]*[:/][^\s:]*)@`)
 	// parameter is a name inside a value, as in a URL, a DSN or JSON.
-	parameter = lazyregexp.New(`([\w.-]+)(?:\s*=|["']\s*:)\s*`)
+	parameter = regexp.MustCompile(`([\w.-]+)(?:\s*=|["']\s*:)\s*`)
 )
 
 // IsSecretName says whether what has this name in a connector's configuration is to be masked.

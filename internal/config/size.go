@@ -2,11 +2,10 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // Size is a number of bytes.
@@ -39,7 +38,7 @@ func (s Size) String() string {
 
 const sizeHint = "write a number of bytes, or one with a unit: 1000000, 16MB, 32MiB"
 
-var sizeForm = lazyregexp.New(`^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$`)
+var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$`)
 
 func parseSize(text string) (Size, *fault) {
 	bad := &fault{quote(text) + " is not a size", sizeHint}

@@ -3,10 +3,9 @@ package config
 import (
 	"bytes"
 	"encoding/binary"
+	"regexp"
 	"strings"
 	"unicode/utf16"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 const byteOrderMark = "\ufeff"
@@ -29,7 +28,7 @@ func decode(data []byte) string {
 	return string(utf16.Decode(codes))
 }
 
-var trailingLines = lazyregexp.New(`[\r\n][ \t\r\n]*$`)
+var trailingLines = regexp.MustCompile(`[\r\n][ \t\r\n]*$`)
 
 // clean removes what editors add to a value: a byte order mark, the line ending and trailing
 // empty lines. It is safe for passwords.
@@ -55,7 +54,7 @@ func bare(text string) string {
 	return text
 }
 
-var plainIdentifier = lazyregexp.New(`^[\pL\pN_$-]+$`)
+var plainIdentifier = regexp.MustCompile(`^[\pL\pN_$-]+$`)
 
 // meant returns the value that the text of a flag, variable or secret file stands for. Quotes and
 // spaces are removed, except where they can belong to the value: there they stay, with a warning.

@@ -2,11 +2,10 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 	_ "time/tzdata" // the image has no time zone database
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 var (
@@ -19,13 +18,13 @@ var (
 		"01/02/2006 15:04:05", "02/01/2006 15:04:05", "01/02/2006", "02/01/2006", "01-02-2006", "02-01-2006",
 	}
 	// zoned splits a timestamp into the local time, the offset and the zone's name.
-	zoned = lazyregexp.New(`^(.*?\d:\d\d(?::\d\d)?(?:[.,]\d+)?(?: \d{4})?) ?([+-]\d\d(?::?\d\d){0,2})? ?([A-Z]{1,5})?$`)
+	zoned = regexp.MustCompile(`^(.*?\d:\d\d(?::\d\d)?(?:[.,]\d+)?(?: \d{4})?) ?([+-]\d\d(?::?\d\d){0,2})? ?([A-Z]{1,5})?$`)
 	// zoneHours has only abbreviations with one meaning. CST, IST, BST and PST each have several.
 	zoneHours = map[string]int{
 		"": 0, "Z": 0, "UTC": 0, "GMT": 0, "WET": 0, "WEST": 1, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "MSK": 3,
 		"JST": 9, "KST": 9, "AEST": 10, "AEDT": 11, "NZST": 12, "NZDT": 13, "EST": -5, "EDT": -4, "MST": -7, "MDT": -6, "PDT": -7,
 	}
-	timeOfDay = lazyregexp.New(`^\d+:\d\d(:\d\d(\.\d+)?)?$`)
+	timeOfDay = regexp.MustCompile(`^\d+:\d\d(:\d\d(\.\d+)?)?$`)
 )
 
 // ParseTime reads a timestamp as walpost or psql prints it, or an age such as 90m or 7d. A

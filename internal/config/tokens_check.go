@@ -3,10 +3,10 @@ package config
 import (
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -111,7 +111,7 @@ func (l *loader) checkOAuth() {
 	}
 }
 
-var extensionName, extensionValue = lazyregexp.New(`^[A-Za-z]+$`), lazyregexp.New(`^[ -~]+$`)
+var extensionName, extensionValue = regexp.MustCompile(`^[A-Za-z]+$`), regexp.MustCompile(`^[ -~]+$`)
 
 // ValidExtension says whether OAUTHBEARER can carry an extension (RFC 7628).
 func ValidExtension(name, value string) bool {

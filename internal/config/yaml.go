@@ -12,7 +12,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
@@ -80,7 +79,7 @@ func (f *file) syntax(err error, data []byte) {
 	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], HintText: cmp.Or(TabHint(err, data), hint)})
 }
 
-var tabIndent = lazyregexp.New(`(?m)^ *\t`)
+var tabIndent = regexp.MustCompile(`(?m)^ *\t`)
 
 // TabHint returns the hint for an error of the YAML parser that is caused by a tab, and "" for other errors.
 func TabHint(err error, data []byte) string {
@@ -122,7 +121,7 @@ func sameNode(a, b *yaml.Node) bool {
 }
 
 // flowList matches the start of a list in brackets. [::1]:9092 and [a-z]* are items.
-var flowList = lazyregexp.New(`^\[\s*["']|^\[\s*[\w.-]+(:\d+\s*[,\]]|\s*, )`)
+var flowList = regexp.MustCompile(`^\[\s*["']|^\[\s*[\w.-]+(:\d+\s*[,\]]|\s*, )`)
 
 // isFlow reports whether a flag or variable holds a list or a map as JSON or one-line YAML.
 func isFlow(kind Kind, text string) bool {

@@ -3,13 +3,12 @@ package config
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // YAML returns a table's entry in postgres.tables on one line.
@@ -111,7 +110,7 @@ func YAMLList[T any](items []T, write func(T) string) string {
 }
 
 var (
-	plainScalar = lazyregexp.New(`^[A-Za-z][A-Za-z0-9_.]*$`)
+	plainScalar = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.]*$`)
 	yamlWords   = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 )
 

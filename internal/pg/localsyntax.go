@@ -2,10 +2,9 @@ package pg
 
 import (
 	"context"
+	"regexp"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // A Pooled connection cannot pin settings for its session, and most queries of commands run outside of
@@ -41,8 +40,8 @@ func detectSyntax(ctx context.Context, conn *pgconn.PgConn) error {
 }
 
 var (
-	queryStart = lazyregexp.New(`(?i)^(\s|--.*)*(select|with)\b`)
-	writeStart = lazyregexp.New(`(?i)\b(insert\s+into|delete\s+from|update\s+(\S+\s+){1,3}set)\b`)
+	queryStart = regexp.MustCompile(`(?i)^(\s|--.*)*(select|with)\b`)
+	writeStart = regexp.MustCompile(`(?i)\b(insert\s+into|delete\s+from|update\s+(\S+\s+){1,3}set)\b`)
 )
 
 // pinSyntax begins a transaction for a query that would run outside of one, and returns the function that ends it.

@@ -4,10 +4,10 @@ package template
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
@@ -93,7 +93,7 @@ func ParseTopic(text string) (t Template, _ *problem.Error) {
 }
 
 // valuePlaceholder matches what is meant as a placeholder, even if either its name or its filter is misspelled.
-var valuePlaceholder = lazyregexp.New(`<([a-z_]+(:[^<>]*)?` +
+var valuePlaceholder = regexp.MustCompile(`<([a-z_]+(:[^<>]*)?` +
 	`|(` + strings.Join(fieldNames[1:], "|") + `) *\|[^<>]*` +
 	`|\w+ *\| *(` + strings.Join(filterNames, "|") + `)\b[^<>]*)>`)
 

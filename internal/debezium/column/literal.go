@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -104,8 +103,8 @@ func extract(expr, placeholder string) (text string, null, ok bool) {
 }
 
 var (
-	wholeLiteral = lazyregexp.New(`'((?:[^']|'')*)'`)
-	plainArray   = lazyregexp.New(`^'(\{[^'"{}]*\})'::[a-z ()0-9]+\[\]$`)
+	wholeLiteral = regexp.MustCompile(`'((?:[^']|'')*)'`)
+	plainArray   = regexp.MustCompile(`^'(\{[^'"{}]*\})'::[a-z ()0-9]+\[\]$`)
 )
 
 // stringArrayDefault reads an array literal whose elements are neither quoted nor NULL.

@@ -1,14 +1,13 @@
 package connectorconfig
 
 import (
+	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // blank is a place that a shell or a template fills in before Kafka Connect sees the file:
 // ${DB_HOST}, ${DB_HOST:-db}, $DB_HOST alone, $(DB_HOST) of make, $(cat file), {{ .Values.host }}.
-var blank = lazyregexp.New(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
+var blank = regexp.MustCompile(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
 
 // unrenderedError is a template expression or a command substitution, which no variable can resolve.
 type unrenderedError struct{ error }
@@ -62,7 +61,7 @@ func (r *reading) fill(s *setting) (text string, err error) {
 }
 
 // filled is a variable that another tool replaces, as walpost writes it.
-var filled = lazyregexp.New(`\$\{(?:env|terraform):([^{}:]*)\}`)
+var filled = regexp.MustCompile(`\$\{(?:env|terraform):([^{}:]*)\}`)
 
 // owns says that a transform has a name itself: a group of a regular expression, or a part of a topic. With a
 // variable in its place all events would go to one topic.
@@ -86,11 +85,11 @@ func (r *reading) hasGroup(name string) bool {
 }
 
 // remark is a comment after a value, where Java knows none.
-var remark = lazyregexp.New(`\s#(\s|$)`)
+var remark = regexp.MustCompile(`\s#(\s|$)`)
 
 // named are keys with the names of columns, tables, hosts and the like. With a comment in them Debezium starts
 // at best, and finds nothing of that name.
-var named = lazyregexp.New(`\.table\.field\.|\.route\.by\.field$|\.include\.list$|^message\.key\.columns$|^database\.(hostname|user|dbname)$`)
+var named = regexp.MustCompile(`\.table\.field\.|\.route\.by\.field$|\.include\.list$|^message\.key\.columns$|^database\.(hostname|user|dbname)$`)
 
 // explained finds the one cause of many faults: a comment that became a part of the value.
 func explained(s *setting, v verdict) verdict {

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -208,11 +208,11 @@ const plainReference = `\$\{(env:[^{}:]*|[A-Za-z0-9_.]*|(file|dir|directory):[^{
 
 var (
 	// wholeReference is a value that is a reference and nothing else.
-	wholeReference = lazyregexp.New(`^` + plainReference + `$`)
-	references     = lazyregexp.New(plainReference)
-	passwordInURL  = lazyregexp.New(`://[^/@\s:]*:[^/@\s]+@`)
+	wholeReference = regexp.MustCompile(`^` + plainReference + `$`)
+	references     = regexp.MustCompile(plainReference)
+	passwordInURL  = regexp.MustCompile(`://[^/@\s:]*:[^/@\s]+@`)
 	// passwordInside is a parameter with a value, as in a DSN or JSON. A zero byte stands for a reference.
-	passwordInside = lazyregexp.New(`(?i)(password|passwd|pwd)(\s*=|["']\s*:)[\s"']*[^\s"'\x00]`)
+	passwordInside = regexp.MustCompile(`(?i)(password|passwd|pwd)(\s*=|["']\s*:)[\s"']*[^\s"'\x00]`)
 )
 
 // holdsSecret says that a secret stands in the text itself, which references only name.
@@ -271,7 +271,7 @@ func pairsOf(text string) []string {
 
 // plainScalar is text that YAML takes for text without quotes, if it is none of
 // yamlWords.
-var plainScalar = lazyregexp.New(`^[a-z_][A-Za-z0-9_]*([./:-][A-Za-z0-9_]+)*$`)
+var plainScalar = regexp.MustCompile(`^[a-z_][A-Za-z0-9_]*([./:-][A-Za-z0-9_]+)*$`)
 
 var yamlWords = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 

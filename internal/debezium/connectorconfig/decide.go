@@ -2,10 +2,10 @@ package connectorconfig
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/router"
 )
@@ -183,7 +183,7 @@ func findRule(rules []rule, key string) *rule {
 }
 
 // comment is how people write comments where there are none.
-var comment = lazyregexp.New(`^\s*(//|#|;)|(?i)^[_.$-]*(comments?|notes?|doc|description|readme|todo)\b|(?i)^_+[a-z]`)
+var comment = regexp.MustCompile(`^\s*(//|#|;)|(?i)^[_.$-]*(comments?|notes?|doc|description|readme|todo)\b|(?i)^_+[a-z]`)
 
 // unknown skips a key that is in no table, as Debezium and Kafka Connect do.
 // One that looks misspelt is shown first: the user probably wanted another key.

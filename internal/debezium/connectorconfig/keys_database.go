@@ -2,16 +2,15 @@ package connectorconfig
 
 import (
 	"net"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // The classes that are meant, and how Connect lets them be abbreviated.
 var (
 	connectorClasses = []string{"io.debezium.connector.postgresql.PostgresConnector", "PostgresConnector", "Postgres"}
-	topicPrefixForm  = lazyregexp.New(`^[A-Za-z0-9._-]+$`)
+	topicPrefixForm  = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 )
 
 // identityRules name the connector.
@@ -86,7 +85,7 @@ func databaseRules() []rule {
 
 // harmless is a setting of the session.
 var (
-	harmless = lazyregexp.New(`(?i)^\s*set\s+(session\s+|local\s+)?([a-z_.]+)`)
+	harmless = regexp.MustCompile(`(?i)^\s*set\s+(session\s+|local\s+)?([a-z_.]+)`)
 	roles    = []string{"role", "authorization", "session_authorization", "row_security"}
 )
 

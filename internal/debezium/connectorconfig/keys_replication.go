@@ -2,15 +2,15 @@ package connectorconfig
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
-var slotForm = lazyregexp.New(`^[a-z0-9_]{1,63}$`)
+var slotForm = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
 
 // replicationRules are about slot, publication and confirmation.
 func replicationRules() []rule {

@@ -2,10 +2,9 @@ package connectorconfig
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // secure says what security.protocol asks for.
@@ -155,7 +154,7 @@ func decideJAAS(r *reading, s *setting) verdict {
 }
 
 // pemBlock is one of PEM as Java takes it: with any blanks in it.
-var pemBlock = lazyregexp.New(`-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\s]+)-----END [A-Z ]+-----`)
+var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\s]+)-----END [A-Z ]+-----`)
 
 // pemText gives PEM its line breaks back, which a properties file takes away.
 func pemText(value string) string {

@@ -1,10 +1,10 @@
 package connectorconfig
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 )
@@ -75,7 +75,7 @@ func (r *reading) patterns(s *setting) ([]string, *verdict) {
 
 // literal is a name of a table that means itself: the dot between schema and
 // table matches itself whether it is escaped or not.
-var literal = lazyregexp.New(`^([a-z_][a-z0-9_]*)\\?\.([a-z_][a-z0-9_]*)$`)
+var literal = regexp.MustCompile(`^([a-z_][a-z0-9_]*)\\?\.([a-z_][a-z0-9_]*)$`)
 
 // literalTable gives the table that a pattern means and no other.
 func literalTable(pattern string) (string, bool) {

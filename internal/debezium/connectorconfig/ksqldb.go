@@ -2,15 +2,14 @@ package connectorconfig
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 var (
-	statement = lazyregexp.New(`(?i)\bcreate\s+source\s+connector\b`)
+	statement = regexp.MustCompile(`(?i)\bcreate\s+source\s+connector\b`)
 	// head is what stands before the properties: the name, maybe in quotes.
-	head = lazyregexp.New("(?i)^create\\s+source\\s+connector\\s+(?:if\\s+not\\s+exists\\s+)?(`[^`]+`|\"[^\"]+\"|[a-z0-9_$-]+)\\s+with\\s*\\(")
+	head = regexp.MustCompile("(?i)^create\\s+source\\s+connector\\s+(?:if\\s+not\\s+exists\\s+)?(`[^`]+`|\"[^\"]+\"|[a-z0-9_$-]+)\\s+with\\s*\\(")
 )
 
 const statementHint = `use CREATE SOURCE CONNECTOR name WITH ('key' = 'value', …);`

@@ -2,10 +2,9 @@ package connectorconfig
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // resource looks at a resource of Kubernetes, as kubectl or helm template prints
@@ -46,7 +45,7 @@ func (n *node) resources() []*node {
 }
 
 // parameter is how a Template names one. In two braces its value is no text.
-var parameter = lazyregexp.New(`\$\{\{(\w+)\}\}|\$\{(\w+)\}`)
+var parameter = regexp.MustCompile(`\$\{\{(\w+)\}\}|\$\{(\w+)\}`)
 
 // substitute puts the defaults of a Template's parameters into the settings. Without a default, or where the
 // environment has the parameter, it is read from there.

@@ -1,10 +1,9 @@
 package connectorconfig
 
 import (
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // mskResource holds what an MSK Connect resource says beside the connector's map. Its keys are in lower case without
@@ -14,7 +13,7 @@ type mskResource map[string]pair
 func (m mskResource) add(p pair) { m[strings.ToLower(strings.ReplaceAll(p.key, "_", ""))] = p }
 
 // mskAttribute also matches comments, so that an attribute inside one is skipped.
-var mskAttribute = lazyregexp.New(`(?m)(?:^|\s)(?:#.*|//.*|/\*(?s:.*?)\*/)|\b(authentication_type|encryption_type|bootstrap_servers|worker_configuration)[ \t]*[={]`)
+var mskAttribute = regexp.MustCompile(`(?m)(?:^|\s)(?:#.*|//.*|/\*(?s:.*?)\*/)|\b(authentication_type|encryption_type|bootstrap_servers|worker_configuration)[ \t]*[={]`)
 
 // msk reads the block whose header ends at the offset.
 func (t *terraform) msk(at int) mskResource {
@@ -47,7 +46,7 @@ func mskOf(n *node) mskResource {
 	return resource
 }
 
-var literalBrokers = lazyregexp.New(`^(?:[\w.-]+:\d+[, ]*)+$`)
+var literalBrokers = regexp.MustCompile(`^(?:[\w.-]+:\d+[, ]*)+$`)
 
 // workerPairs returns the worker's settings that MSK derives from the resource. A value that only the deployment
 // knows is named instead. hasWorker reports that the file includes the worker's properties.

@@ -2,19 +2,18 @@ package connectorconfig
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 var (
 	// hashtable is PowerShell's form of a map, with a connector in it: @{ "key" = "value" }.
-	hashtable = lazyregexp.New(`@\{(?:[^@]|@[^{])*['"]connector\.class['"]\s*=`)
+	hashtable = regexp.MustCompile(`@\{(?:[^@]|@[^{])*['"]connector\.class['"]\s*=`)
 	// hashtableItem is one key with its value, and what may stand in front: in single quotes nothing is replaced.
-	hashtableItem = lazyregexp.New("^(?:[\\s;]|#[^\n]*\n)*" + `["']?([\w.-]+)["']?[ \t]*=[ \t]*(?:'((?:[^']|'')*)'|"((?:[^"` + "`]|`(?s:.)" + `)*)"|(\$?[\w:]+))`)
-	hashtableEnd  = lazyregexp.New("^(?:[\\s;]|#[^\n]*\n)*\\}")
+	hashtableItem = regexp.MustCompile("^(?:[\\s;]|#[^\n]*\n)*" + `["']?([\w.-]+)["']?[ \t]*=[ \t]*(?:'((?:[^']|'')*)'|"((?:[^"` + "`]|`(?s:.)" + `)*)"|(\$?[\w:]+))`)
+	hashtableEnd  = regexp.MustCompile("^(?:[\\s;]|#[^\n]*\n)*\\}")
 	// powerVariable is what PowerShell replaces in double quotes.
-	powerVariable = lazyregexp.New("`(?s:.)|" + `\$\(([^()]*)\)|\$\{?(?:env:)?(\w+)\}?`)
+	powerVariable = regexp.MustCompile("`(?s:.)|" + `\$\(([^()]*)\)|\$\{?(?:env:)?(\w+)\}?`)
 )
 
 // readHashtable reads a connector that a script of PowerShell makes JSON of.

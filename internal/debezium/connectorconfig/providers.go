@@ -2,14 +2,13 @@ package connectorconfig
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // reference is Kafka Connect's ${provider:path:key}, as its ConfigTransformer
 // finds it. ${routedByValue} has no colon and is none.
-var reference = lazyregexp.New(`\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}`)
+var reference = regexp.MustCompile(`\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}`)
 
 // The classes of Kafka's own providers.
 const (
@@ -29,7 +28,7 @@ var providers = map[string]string{
 const providerDefault = "variable"
 
 // likeVariable is no name of a config provider. What is behind its colon is meant as a default, and can be a password.
-var likeVariable = lazyregexp.New(`^[A-Z][A-Z0-9_]*$|(?i)pas+w|pwd`)
+var likeVariable = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$|(?i)pas+w|pwd`)
 
 // resolver replaces references.
 type resolver struct {
@@ -108,7 +107,7 @@ func variableName(text string) string {
 	return strings.Trim(separators.ReplaceAllString(strings.ToUpper(text), "_"), "_")
 }
 
-var separators = lazyregexp.New(`[^A-Z0-9]+`)
+var separators = regexp.MustCompile(`[^A-Z0-9]+`)
 
 func (r *resolver) fromFile(path, key string) (string, error) {
 	if path == "" {

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // maxObjects bounds how often a brace is looked at.
@@ -18,27 +16,27 @@ const replaced = `\$\{(?:env|` + providerDefault + `):[^}]*\}`
 var (
 	classKey = []byte("connector.class")
 	// opening is a brace that a key follows, in whatever quotes.
-	opening = lazyregexp.New(`\{(?:\s|\\\r?\n)*\\?"`)
+	opening = regexp.MustCompile(`\{(?:\s|\\\r?\n)*\\?"`)
 	// spliced is a variable for which a shell's text in single quotes is interrupted, or what Docker Compose has
 	// replaced there.
-	spliced = lazyregexp.New(`'"?(\$[A-Za-z_][A-Za-z0-9_]*|\$\{[A-Za-z_][A-Za-z0-9_]*(?::?-` + defaultText + `)?\}|` + replaced + `)"?'`)
+	spliced = regexp.MustCompile(`'"?(\$[A-Za-z_][A-Za-z0-9_]*|\$\{[A-Za-z_][A-Za-z0-9_]*(?::?-` + defaultText + `)?\}|` + replaced + `)"?'`)
 	// expanded is what a shell replaces in double quotes and in a here-document, or what Docker Compose has
 	// replaced there.
-	expanded = lazyregexp.New(`\\[\\$"` + "`" + `]|` + replaced + `|\$[A-Za-z_][A-Za-z0-9_]*|\$\{[A-Za-z_][A-Za-z0-9_]*(?::?-` + defaultText + `)?\}`)
+	expanded = regexp.MustCompile(`\\[\\$"` + "`" + `]|` + replaced + `|\$[A-Za-z_][A-Za-z0-9_]*|\$\{[A-Za-z_][A-Za-z0-9_]*(?::?-` + defaultText + `)?\}`)
 	// heredoc begins one. Without quotes around its end the shell replaces variables in it.
-	heredoc = lazyregexp.New(`<<-?[ \t]*(['"]?)([A-Za-z_][A-Za-z0-9_]*)[^\n]*\n`)
+	heredoc = regexp.MustCompile(`<<-?[ \t]*(['"]?)([A-Za-z_][A-Za-z0-9_]*)[^\n]*\n`)
 )
 
 // quotedClass is the class as JSON has it, behind a brace and with a colon. Properties and ksqlDB have an
 // equals sign.
-var quotedClass = lazyregexp.New(`(?s)\{(?:\s|\\\r?\n)*\\?["'](?:.*["'])?connector\.class\\?["']\s*:`)
+var quotedClass = regexp.MustCompile(`(?s)\{(?:\s|\\\r?\n)*\\?["'](?:.*["'])?connector\.class\\?["']\s*:`)
 
 // inText says that a connector may stand inside a script, a page, or a file of HTTP
 // requests.
 func inText(text []byte) bool { return quotedClass.Match(text) }
 
 // bare is a variable that is the whole value of a key, without quotes.
-var bare = lazyregexp.New(`([^\\]"\s*:\s*)(\$` + bareName + `|'"?\$` + bareName + `"?')`)
+var bare = regexp.MustCompile(`([^\\]"\s*:\s*)(\$` + bareName + `|'"?\$` + bareName + `"?')`)
 
 const bareName = `(?:[A-Za-z_][A-Za-z0-9_]*|\{[^{}"]*\})`
 
@@ -47,7 +45,7 @@ func quoteBare(text []byte) []byte { return bare.ReplaceAll(text, []byte(`${1}"$
 
 // words are a string for sh -c with JSON in single quotes. Docker Compose takes the double quotes away, and
 // replaces no variables there.
-var words = lazyregexp.New(`'\s*\{\s*\\"`)
+var words = regexp.MustCompile(`'\s*\{\s*\\"`)
 
 // commands are the texts of a YAML file that can register a connector, as the shell gets them.
 func commands(data []byte, compose bool) []pair {
@@ -149,7 +147,7 @@ func endOf(data []byte, m []int) int {
 }
 
 // manifest begins a here-document with a resource of Kubernetes.
-var manifest = lazyregexp.New(`<<-?[ \t]*(['"]?)([A-Za-z_][A-Za-z0-9_]*)[^\n]*\n()(?:(?:(?:#|---)[^\n]*)?\n)*(?:apiVersion|kind):`)
+var manifest = regexp.MustCompile(`<<-?[ \t]*(['"]?)([A-Za-z_][A-Za-z0-9_]*)[^\n]*\n()(?:(?:(?:#|---)[^\n]*)?\n)*(?:apiVersion|kind):`)
 
 // manifests are those of a script, each on the lines where it stands.
 func manifests(data []byte) []byte {

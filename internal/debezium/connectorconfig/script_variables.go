@@ -2,9 +2,8 @@ package connectorconfig
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 const (
@@ -19,18 +18,18 @@ const (
 
 var (
 	// plainAssignment is a line with nothing but NAME=word, or : "${NAME:=word}".
-	plainAssignment = lazyregexp.New(`^(?:(?:` + shellDeclare + `|\s+local\s+)(` + shellName + `)=((?:` + shellPart + `)*)|: ("?\$\{(` + shellName + `):?=[^{}]*\}"?))` + shellLineEnd)
+	plainAssignment = regexp.MustCompile(`^(?:(?:` + shellDeclare + `|\s+local\s+)(` + shellName + `)=((?:` + shellPart + `)*)|: ("?\$\{(` + shellName + `):?=[^{}]*\}"?))` + shellLineEnd)
 	// anyAssignment is a command that changes the variables that it names.
-	anyAssignment = lazyregexp.New(shellCommand + `(?:` + shellDeclare + `((?:\w+\+?=[^\s;]*\s*)+)|for\s+(\w+)|(?:read|unset)\s([^;&|]*))`)
-	assignedName  = lazyregexp.New(`(?:^|\s)(` + shellName + `)`)
-	blockKeyword  = lazyregexp.New(`(?:^|[;&|])\s*(?:(if|case|do)|fi|esac|done)\b`)
-	shellFunction = lazyregexp.New(`(?m)^\s*(?:function\s|[\w-]+\s*\(\))`)
-	shellText     = lazyregexp.New(`'[^']*'|"(?:[^"\\]|\\.)*"|(?:^|\s)#.*`)
-	wordPart      = lazyregexp.New(shellPart)
+	anyAssignment = regexp.MustCompile(shellCommand + `(?:` + shellDeclare + `((?:\w+\+?=[^\s;]*\s*)+)|for\s+(\w+)|(?:read|unset)\s([^;&|]*))`)
+	assignedName  = regexp.MustCompile(`(?:^|\s)(` + shellName + `)`)
+	blockKeyword  = regexp.MustCompile(`(?:^|[;&|])\s*(?:(if|case|do)|fi|esac|done)\b`)
+	shellFunction = regexp.MustCompile(`(?m)^\s*(?:function\s|[\w-]+\s*\(\))`)
+	shellText     = regexp.MustCompile(`'[^']*'|"(?:[^"\\]|\\.)*"|(?:^|\s)#.*`)
+	wordPart      = regexp.MustCompile(shellPart)
 	// expansion matches what the shell replaces in a word. The last alternative is whatever walpost does not evaluate.
-	expansion = lazyregexp.New(`\\\$|\$(` + shellName + `)|\$\{(\w+)(?::?[-=]([^{}$'` + "`" + `]*)|:?\?[^{}]*)?\}|[$` + "`]")
+	expansion = regexp.MustCompile(`\\\$|\$(` + shellName + `)|\$\{(\w+)(?::?[-=]([^{}$'` + "`" + `]*)|:?\?[^{}]*)?\}|[$` + "`]")
 	// scriptReference is a variable in a setting: as variableIn writes it, or as envsubst takes it.
-	scriptReference = lazyregexp.New(`\$\{(?:env:(\w+)|` + providerDefault + `:(\w+):[^}]*|([A-Z_][A-Z0-9_]*))\}`)
+	scriptReference = regexp.MustCompile(`\$\{(?:env:(\w+)|` + providerDefault + `:(\w+):[^}]*|([A-Z_][A-Z0-9_]*))\}`)
 )
 
 // scriptVariables maps the variables that a script assigns to the text that replaces them in a setting.

@@ -1,10 +1,9 @@
 package connectorconfig
 
 import (
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // The prefixes of Debezium Server.
@@ -78,7 +77,7 @@ func serverName(key string) string {
 
 // serverVariable is a variable's name that Debezium Server takes for one of its
 // keys: it lowers the name and makes dots of its underscores.
-var serverVariable = lazyregexp.New(`^DEBEZIUM_(SOURCE|SINK|FORMAT|TRANSFORMS|PREDICATES)(_[A-Za-z0-9_]+)?$`)
+var serverVariable = regexp.MustCompile(`^DEBEZIUM_(SOURCE|SINK|FORMAT|TRANSFORMS|PREDICATES)(_[A-Za-z0-9_]+)?$`)
 
 // serverEnvironment gives the keys that the environment sets or replaces, in
 // the order of the list.

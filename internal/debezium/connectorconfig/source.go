@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
@@ -112,7 +112,7 @@ func readContent(name string, data []byte) (content, error) {
 
 // firstKey is how YAML begins, behind comments: with ---, a list, or a key and a colon. Properties have
 // an equals sign.
-var firstKey = lazyregexp.New(`^(?:#[^\n]*\n\s*)*(?:---[ \t\r]*\n|- |["']?[\w./-]+["']?:(?:\s|$))`)
+var firstKey = regexp.MustCompile(`^(?:#[^\n]*\n\s*)*(?:---[ \t\r]*\n|- |["']?[\w./-]+["']?:(?:\s|$))`)
 
 // isServer says that the keys are those of Debezium Server.
 func isServer(pairs []pair) bool {

@@ -6,25 +6,23 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 var (
 	// blockLine begins a resource, a module or the locals, or gives settings, or those of a worker.
-	blockLine  = lazyregexp.New(`(?m)^[ \t]*(?:(?:resource\s+"[^"]*"|module)\s+"([^"]*)"|(locals)\s*\{|(properties_file_content)[ \t]*=[ \t]*|(\w*config\w*)[ \t]*=[ \t]*)`)
-	itemKey    = lazyregexp.New(`^(?:"([^"\n]+)"|([\w.$-]+))[ \t]*[=:]`)
-	localBlock = lazyregexp.New(`(?m)^[ \t]*locals\s*\{`)
-	localItem  = lazyregexp.New(`(?m)^[ \t]*(\w+)[ \t]*=`)
-	localName  = lazyregexp.New(`^local\.(\w+)$`)
-	mapMaker   = lazyregexp.New(`^(?:merge|tomap|jsonencode|nonsensitive|sensitive)\(`)
-	joinedList = lazyregexp.New(`^join\(\s*"([^"]*)"\s*,\s*\[((?:\s*"[^"$]*"\s*,?(?:[ \t]*#[^\n"]*)?)*)\s*\]\s*\)$`)
+	blockLine  = regexp.MustCompile(`(?m)^[ \t]*(?:(?:resource\s+"[^"]*"|module)\s+"([^"]*)"|(locals)\s*\{|(properties_file_content)[ \t]*=[ \t]*|(\w*config\w*)[ \t]*=[ \t]*)`)
+	itemKey    = regexp.MustCompile(`^(?:"([^"\n]+)"|([\w.$-]+))[ \t]*[=:]`)
+	localBlock = regexp.MustCompile(`(?m)^[ \t]*locals\s*\{`)
+	localItem  = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=`)
+	localName  = regexp.MustCompile(`^local\.(\w+)$`)
+	mapMaker   = regexp.MustCompile(`^(?:merge|tomap|jsonencode|nonsensitive|sensitive)\(`)
+	joinedList = regexp.MustCompile(`^join\(\s*"([^"]*)"\s*,\s*\[((?:\s*"[^"$]*"\s*,?(?:[ \t]*#[^\n"]*)?)*)\s*\]\s*\)$`)
 	// interpolated is an expression inside text, or after $$ text that has one in it.
-	interpolated = lazyregexp.New(`\$?\$\{(?:[^{}]|\$\{[^{}]*\})*\}`)
+	interpolated = regexp.MustCompile(`\$?\$\{(?:[^{}]|\$\{[^{}]*\})*\}`)
 	// escaped is a ${ for Terraform. Java takes it in no replacement.
-	escaped    = lazyregexp.New(`(?:^|[^\\$])\$\$\{`)
-	variableOf = lazyregexp.New(`^var\.(\w+)$`)
-	dottedName = lazyregexp.New(`^[\w.-]+$`)
+	escaped    = regexp.MustCompile(`(?:^|[^\\$])\$\$\{`)
+	variableOf = regexp.MustCompile(`^var\.(\w+)$`)
+	dottedName = regexp.MustCompile(`^[\w.-]+$`)
 )
 
 // settingsOf are what the providers call the settings of a connector. Others with such a name can be anything.

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // assignment is a line of a file of environment variables.
-var assignment = lazyregexp.New(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
+var assignment = regexp.MustCompile(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
 
 // isVariables knows a file of environment variables for Debezium Server or for the
 // image of a Connect worker: docker run --env-file, env_file of Docker Compose, or what
@@ -64,11 +62,11 @@ func (e *environment) readFile(data []byte) {
 
 var (
 	// script is a file that a shell reads, and not Docker.
-	script = lazyregexp.New(`^#!|(?m)^\s*export\s`)
+	script = regexp.MustCompile(`^#!|(?m)^\s*export\s`)
 	// command is one whose output a shell puts into a value.
-	command = lazyregexp.New(`\$\(|(?:^|[^\\])` + "`")
+	command = regexp.MustCompile(`\$\(|(?:^|[^\\])` + "`")
 	// inQuotes is what a shell, and Docker Compose, replace in double quotes.
-	inQuotes = lazyregexp.New(`\\[\\$"` + "`]|" + composed.String())
+	inQuotes = regexp.MustCompile(`\\[\\$"` + "`]|" + composed.String())
 )
 
 // unquoted is a value as a shell and Docker Compose read it: without its quotes, and without
@@ -89,7 +87,7 @@ func unquoted(value string) (text string, replaces bool) {
 }
 
 // behindQuote is a comment after a value in quotes.
-var behindQuote = lazyregexp.New(`^("(?:[^"\\]|\\.)*"|'[^']*')\s+#`)
+var behindQuote = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'[^']*')\s+#`)
 
 func (e *environment) add(name, value string, line int) {
 	if e.byName == nil {
@@ -109,7 +107,7 @@ func (e *environment) add(name, value string, line int) {
 
 // composed is what Docker Compose replaces: a variable, maybe with a default, or with what to say where it
 // is not set.
-var composed = lazyregexp.New(`\$\$|\$\{(\w+)(?::?-(` + defaultText + `)|:?\?[^}]*)?\}|\$(\w+)`)
+var composed = regexp.MustCompile(`\$\$|\$\{(\w+)(?::?-(` + defaultText + `)|:?\?[^}]*)?\}|\$(\w+)`)
 
 // defaultText is what stands for a variable that is not set; it can have a variable in it, with a default of its own.
 const defaultText = `(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*`

@@ -3,10 +3,9 @@ package connectorconfig
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
-
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // DefaultVersion is the version of Debezium that is reproduced where none is
@@ -68,7 +67,7 @@ func (v version) atLeast(major, minor int) bool {
 
 func (v version) String() string { return fmt.Sprintf("%d.%d", v.major, v.minor) }
 
-var versionText = lazyregexp.New(`^v?(\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}))?(?:[.-].*)?$`)
+var versionText = regexp.MustCompile(`^v?(\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}))?(?:[.-].*)?$`)
 
 // parseVersion takes 3.6, and 3.6.1.Final as releases are called.
 func parseVersion(text string) (version, error) {

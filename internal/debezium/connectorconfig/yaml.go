@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // parserText is what the YAML parser says of a line.
-var parserText = lazyregexp.New(`^yaml: line (\d+): (.*)$`)
+var parserText = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
 
 // readYAML reads all documents of a file.
 func readYAML(name string, data []byte) ([]*node, error) {

@@ -3,10 +3,10 @@ package stored
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
@@ -52,9 +52,9 @@ const (
 
 var (
 	// quotedCommand matches a command in a hint. Released builds add --gap to those of recover by their spelling.
-	quotedCommand = lazyregexp.New(`"walpost (?:'[^']*'|[^"])+"`)
+	quotedCommand = regexp.MustCompile(`"walpost (?:'[^']*'|[^"])+"`)
 	// refusedTime matches a broker's words for INVALID_TIMESTAMP.
-	refusedTime = lazyregexp.New(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)
+	refusedTime = regexp.MustCompile(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)
 )
 
 // Explanation is an error's message and hint, which one column stores as "cause; hint". The first separator

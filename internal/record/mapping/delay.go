@@ -2,20 +2,20 @@ package mapping
 
 import (
 	"cmp"
+	"regexp"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/slot"
 )
 
 var (
 	// delayName matches the normalized names of columns that hold the time before which a row must not be sent.
-	delayName = lazyregexp.New(`^(event|message|msg|next)?(available|schedule|due|visible|delay|defer|notbefore|notuntil|earliest|` +
+	delayName = regexp.MustCompile(`^(event|message|msg|next)?(available|schedule|due|visible|delay|defer|notbefore|notuntil|earliest|` +
 		`(run|send|publish|process|deliver|dispatch|execute|fire|release|enqueue|ready)(at|after)(utc|ms|millis)?$)`)
 	// otherTimeName matches times that can be ahead of the clock for other reasons: deadlines, locks, and a writer's clock or time zone.
-	otherTimeName = lazyregexp.New(`expir|deadline|valid(until|to)|retain|retention|keep|purge|delet|lock|^lease|claim|` +
+	otherTimeName = regexp.MustCompile(`expir|deadline|valid(until|to)|retain|retention|keep|purge|delet|lock|^lease|claim|` +
 		`creat|insert|updat|modif|occur|^last|^(event)?time(stamp)?$`)
 	// timeSuffix tells an integer time such as available_at from an integer such as schedule_id.
-	timeSuffix = lazyregexp.New(`(at|after|before|until|for|time|delay|ms|millis|secs?|seconds)$`)
+	timeSuffix = regexp.MustCompile(`(at|after|before|until|for|time|delay|ms|millis|secs?|seconds)$`)
 )
 
 // DelayColumns returns the columns whose names suggest a delay, and the other time columns, whose values could show one.

@@ -3,10 +3,10 @@ package mapping
 import (
 	"cmp"
 	"context"
+	"regexp"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/slot"
 )
@@ -15,8 +15,8 @@ import (
 const OrderCaveat = "it also orders backfills and replays, and rows of one transaction, or of overlapping ones, can still swap"
 
 var (
-	creationTimeName = lazyregexp.New(`creat|insert|^added|^(en)?queued`)
-	eventTimeName    = lazyregexp.New(`^occurr?ed|^timestamp$`)
+	creationTimeName = regexp.MustCompile(`creat|insert|^added|^(en)?queued`)
+	eventTimeName    = regexp.MustCompile(`^occurr?ed|^timestamp$`)
 )
 
 // GuessOrder returns the column with the creation time, if snapshot_order is unset, every table has that column, and none

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -19,11 +19,11 @@ import (
 // These match the normalized names of columns in which a framework tracks its own work on a row. finishedName also
 // matches the values of a status column.
 var (
-	finishedName = lazyregexp.New(`^(is|was|has|been|date|time|when|last|event|message|msg|outbox|kafka)*` +
+	finishedName = regexp.MustCompile(`^(is|was|has|been|date|time|when|last|event|message|msg|outbox|kafka)*` +
 		`(processed|published|sent|complete|completed|completion|delivered|dispatched|handled|consumed|acked|acknowledged|relayed|forwarded|` +
 		`emitted|produced|synced|executed|finished|done|succeeded|success)(at|on|date|time|stamp|ts|utc|ms|millis|flag|yn|to(kafka|broker|bus|queue))*$`)
-	statusName   = lazyregexp.New(`(status|state)(name|id|code)?$`)
-	progressName = lazyregexp.New(`attempt|retry|retries|^(is)?(lock|claim|lease|pending|processing|unprocessed|unpublished|unsent|failed)`)
+	statusName   = regexp.MustCompile(`(status|state)(name|id|code)?$`)
+	progressName = regexp.MustCompile(`attempt|retry|retries|^(is)?(lock|claim|lease|pending|processing|unprocessed|unpublished|unsent|failed)`)
 )
 
 // holdsState reports whether a column's name and type suggest that another tool updates it as it works on the row.

@@ -3,13 +3,13 @@ package mapping
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -17,9 +17,9 @@ import (
 
 var (
 	// cancelledName matches the normalized names of columns, and of statuses, by which a relay gives a row up.
-	cancelledName = lazyregexp.New(`^(is)?(cancell?ed|discarded|skipped|ignored|aborted|abandoned|revoked|superseded|dead(letter(ed)?)?)(at|on|utc)*$`)
+	cancelledName = regexp.MustCompile(`^(is)?(cancell?ed|discarded|skipped|ignored|aborted|abandoned|revoked|superseded|dead(letter(ed)?)?)(at|on|utc)*$`)
 	// deliveryStatusName matches the status of a row's delivery, and not that of its aggregate, such as order_status.
-	deliveryStatusName = lazyregexp.New(`^(outbox|event|message|msg|kafka|relay|publi[a-z]+|delivery|dispatch|process(ing)?|sen[dt]|sync)*` +
+	deliveryStatusName = regexp.MustCompile(`^(outbox|event|message|msg|kafka|relay|publi[a-z]+|delivery|dispatch|process(ing)?|sen[dt]|sync)*` +
 		`(status|state)(name|id|code)?$`)
 )
 

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"net"
+	"regexp"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
 
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
@@ -44,7 +44,7 @@ func RefusalCode(err error) Code {
 	return PostgresRefuses
 }
 
-var quotedState = lazyregexp.New(`SQLSTATE (\w{5})`)
+var quotedState = regexp.MustCompile(`SQLSTATE (\w{5})`)
 
 // refusalCause returns PostgreSQL's name for the error in a text, or "". Only the text of a relay's error reaches other processes.
 func refusalCause(text string) string {
@@ -56,7 +56,7 @@ func refusalCause(text string) string {
 }
 
 // wordStart matches the boundaries between the words of a name such as ReadOnlySQLTransaction.
-var wordStart = lazyregexp.New(`([a-z])([A-Z])|([A-Z])([A-Z][a-z])`)
+var wordStart = regexp.MustCompile(`([a-z])([A-Z])|([A-Z])([A-Z][a-z])`)
 
 // FromPostgres reports whether an error comes from the server or the connection to it.
 func FromPostgres(err error) bool {

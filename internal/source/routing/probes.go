@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
@@ -203,7 +203,7 @@ func (w *Watcher) probeMap(before, current routing, tables []*decoder.Relation, 
 	}
 }
 
-var placeholders = lazyregexp.New(`<[^>]*>`)
+var placeholders = regexp.MustCompile(`<[^>]*>`)
 
 // fitsTemplate reports whether a template can give a topic.
 func fitsTemplate(template, topic string) bool {
