@@ -99,7 +99,7 @@ type ConsumerOptions struct {
 }
 
 func (o *ConsumerOptions) invalid(text, hint string) error {
-	return withWay(&Error{Text: fmt.Sprintf("consumer %q: %s", o.Name, text), HintText: hint})
+	return &Error{Text: fmt.Sprintf("consumer %q: %s", o.Name, text), HintText: hint}
 }
 
 func (o *ConsumerOptions) validate() error {

@@ -45,11 +45,11 @@ func (c *Consumer) claimHead(ctx context.Context, tx transaction, m *Message) er
 	if err != nil || isFirst && cl.verdict != isGap {
 		return err
 	}
-	return withWay(&Error{
+	return &Error{
 		Text:     fmt.Sprintf("%s: the aggregate is at version %d, and its first parked event is %s", m, cl.previousVersion(), head.Message.ID),
 		HintText: "resolve the earlier parked events first, and publish any missing version again (see ContinueAt for the last resort)",
 		Kind:     ErrNotHead,
-	})
+	}
 }
 
 // ContinueAt gives up the missing versions before a parked event for good, and discards the parked events with
@@ -65,10 +65,10 @@ func (c *Consumer) ContinueAt(ctx context.Context, id uuid.UUID) error {
 }
 
 func notParkedError(scope string, cause error) error {
-	return withWay(&Error{
+	return &Error{
 		Text:     "no such parked event for consumer " + scope,
 		HintText: "list the parked events with Consumer.Parked; a failing event may still be retried, and is parked only after RetryFor",
 		Kind:     ErrNotParked,
 		Err:      cause,
-	})
+	}
 }

@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -45,11 +44,6 @@ type Error struct {
 	HintText string // may be empty
 	Kind     error  // one of the Err values, or nil
 	Err      error  // the cause, or nil
-
-	// Way is a copy of HintText.
-	//
-	// Deprecated: Use HintText or Hint.
-	Way string
 }
 
 // Error implements error.
@@ -61,7 +55,7 @@ func (e *Error) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way) }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -83,11 +77,6 @@ type EventError struct {
 	Text     string
 	HintText string
 	Kind     error
-
-	// Way is a copy of HintText.
-	//
-	// Deprecated: Use HintText or Hint.
-	Way string
 }
 
 // Error implements error.
@@ -96,7 +85,7 @@ func (e *EventError) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *EventError) Hint() string { return cmp.Or(e.HintText, e.Way) }
+func (e *EventError) Hint() string { return e.HintText }
 
 // Unwrap gives ErrInvalid or ErrTooLarge.
 func (e *EventError) Unwrap() error { return e.Kind }
@@ -146,13 +135,13 @@ func missing(text string, err error) *Error {
 	e := &Error{Text: text, Err: err}
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703", "42883": // undefined_table, invalid_schema_name, undefined_column, undefined_function
-		e.setHint("create the tables with outbox.Migrate, or run the statements from outbox.SQL")
+		e.HintText = "create the tables with outbox.Migrate, or run the statements from outbox.SQL"
 	case "42501":
-		e.setHint("have the tables' owner grant this role the required privileges; see Grants in the package documentation")
+		e.HintText = "have the tables' owner grant this role the required privileges; see Grants in the package documentation"
 	case "25P02":
-		e.setHint("an earlier statement of this transaction failed: roll it back and retry")
+		e.HintText = "an earlier statement of this transaction failed: roll it back and retry"
 	case "26000", "42P05": // a prepared statement that is not there, or there already
-		e.setHint("behind PgBouncer set max_prepared_statements (1.21 or later), or else default_query_exec_mode=exec in the connection string")
+		e.HintText = "behind PgBouncer set max_prepared_statements (1.21 or later), or else default_query_exec_mode=exec in the connection string"
 	}
 	return e
 }

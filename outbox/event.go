@@ -82,7 +82,7 @@ func (e *Event) fault(index int) func(field, text, hint string) error {
 		if e != nil {
 			about = fmt.Sprintf("%.60q %.60q %.60q", e.AggregateType, e.AggregateID, e.Type)
 		}
-		return &EventError{Index: index, Event: about, Field: field, Text: text, HintText: hint, Way: hint, Kind: ErrInvalid}
+		return &EventError{Index: index, Event: about, Field: field, Text: text, HintText: hint, Kind: ErrInvalid}
 	}
 }
 

@@ -39,13 +39,13 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 	if owner == group || c.opt.SharedName {
 		return c.addOptionalColumns(ctx)
 	}
-	return withWay(&Error{
+	return &Error{
 		Text: fmt.Sprintf("the name %q belongs to the consumer group %q, not %q: each group would treat the other's events as duplicates",
 			c.opt.Name, owner, group),
 		HintText: fmt.Sprintf("give each group its own consumer name; if the group was renamed: delete from %s where consumer = '%s'",
 			c.sql.fill("{schema}consumer_groups"), c.opt.Name),
 		Kind: ErrNameTaken,
-	})
+	}
 }
 
 // Since returns when the consumer's name was first registered, by the database's clock.
@@ -84,7 +84,7 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 	case !unusable:
 		return err
 	case c.guardsWorkers():
-		return withWay(&Error{Text: "workers need version 10 of the consumer's tables", HintText: upgradeHint, Err: cmp.Or(migrateErr, err)})
+		return &Error{Text: "workers need version 10 of the consumer's tables", HintText: upgradeHint, Err: cmp.Or(migrateErr, err)}
 	case isOutdated(err):
 		c.opt.Log.WarnContext(ctx, "the consumer's tables are from an older release, so records that expire during a long stop may go unreported",
 			"consumer", c.opt.Name, "err", cmp.Or(migrateErr, err), "hint", upgradeHint)

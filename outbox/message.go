@@ -146,7 +146,7 @@ func (o ParseOptions) eventID(m *Message, header string) (uuid.UUID, error) {
 		hint = "to accept ids that are not UUIDs, set AnyID in ParseOptions or outboxkafka.Options"
 	}
 	hint += "; skip other records in the caller, or set Options.NotAnEvent in package outboxkafka"
-	return uuid.Nil, withWay(&Error{Text: text, HintText: hint, Kind: ErrNotAnEvent})
+	return uuid.Nil, &Error{Text: text, HintText: hint, Kind: ErrNotAnEvent}
 }
 
 // keyOf is the text, or a hash of what it was made of. With a consumer's name, both parts of
@@ -215,7 +215,7 @@ func (m *Message) known() *time.Time {
 
 func (m *Message) check() error {
 	fault := func(text string) error {
-		return withWay(&Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), HintText: "create messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent})
+		return &Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), HintText: "create messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent}
 	}
 	switch {
 	case m.ID == uuid.Nil:

@@ -197,7 +197,7 @@ func (m *migration) lock(ctx context.Context) error {
 		if sqlState(err) != "55P03" || m.tx.queryRow(ctx, migrateHolder).Scan(&who) != nil {
 			return err
 		}
-		return withWay(&Error{Text: "another session is migrating: " + who, HintText: "retry when that session has finished; if it is not one of your services, terminate it with pg_terminate_backend", Err: err})
+		return &Error{Text: "another session is migrating: " + who, HintText: "retry when that session has finished; if it is not one of your services, terminate it with pg_terminate_backend", Err: err}
 	}
 	if err := part.commit(ctx); err != nil {
 		return err
@@ -208,7 +208,7 @@ func (m *migration) lock(ctx context.Context) error {
 func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	if len(b.table) == 1 {
 		if m.schema == "" {
-			return MigrateStep{}, withWay(&Error{Text: "no schema in the search path exists", HintText: "use schema-qualified table names, or create the schema"})
+			return MigrateStep{}, &Error{Text: "no schema in the search path exists", HintText: "use schema-qualified table names, or create the schema"}
 		}
 		b.table = pgx.Identifier{m.schema, b.table[0]}
 	}
@@ -305,10 +305,10 @@ func (m *migration) fits(ctx context.Context, b object) error {
 	if len(lacks) == 0 {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Text:     "the table exists, but has no column " + strings.Join(lacks, ", "),
 		HintText: "choose another name for the outbox, or add the columns as defined by outbox.SQL",
-	})
+	}
 }
 
 func name(table pgx.Identifier) string { return strings.Join(table, ".") }
@@ -317,12 +317,12 @@ func migrateError(doing string, err error) error {
 	e := &Error{Text: "migrate: " + doing, Err: err}
 	switch sqlState(err) {
 	case "42501":
-		e.setHint("run Migrate as the tables' owner; if the tables do not exist, run the statements from outbox.SQL as a role with the CREATE privilege")
+		e.HintText = "run Migrate as the tables' owner; if the tables do not exist, run the statements from outbox.SQL as a role with the CREATE privilege"
 	case "55P03":
-		e.setHint("another session holds a lock; nothing was changed, so run it again")
+		e.HintText = "another session holds a lock; nothing was changed, so run it again"
 	}
 	if h, ok := err.(*Error); ok {
-		e.setHint(h.HintText)
+		e.HintText = h.HintText
 	}
 	return e
 }

@@ -18,9 +18,9 @@ func (m *migration) refuseForeignProcessedEvents(ctx context.Context, table pgx.
 	if err != nil || ours {
 		return err
 	}
-	return withWay(&Error{
+	return &Error{
 		Text: "the table exists, but was not created by walpost",
 		HintText: "stop the service, then rename the table or set the option Schema to keep walpost's tables in another schema; " +
 			"to carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer",
-	})
+	}
 }

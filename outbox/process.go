@@ -205,12 +205,12 @@ func (d *delivery) handleFailure(ctx context.Context, handlerErr error) (nextSte
 	if exhausted || isPermanent(handlerErr) || !quick && (isDataError(handlerErr) || isCaughtError(handlerErr)) {
 		return finish, d.park(ctx, Failed, history.attempts)
 	}
-	err := withWay(&Error{
+	err := &Error{
 		Text: d.message.String() + ": its handler failed",
 		Err:  handlerErr,
 		HintText: "the event is retried; if the event itself is invalid, " +
 			"return outbox.Permanent(err) from the handler so that other aggregates continue",
-	})
+	}
 	if quick {
 		return retrySoon, err
 	}
@@ -233,9 +233,9 @@ func (d *delivery) park(ctx context.Context, reason Reason, attempts int) error 
 }
 
 func gapError(m *Message, cl *claim) error {
-	return withWay(&Error{
+	return &Error{
 		Text:     fmt.Sprintf("%s: the aggregate is at version %d", m, cl.previousVersion()),
 		HintText: "find the missing events and send them again, or change the consumer's version policy",
 		Kind:     ErrGap,
-	})
+	}
 }

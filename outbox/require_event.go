@@ -65,7 +65,7 @@ func newEventGuard(o RequireEventOptions) (*eventGuard, error) {
 	}
 	for _, column := range o.Columns {
 		if column == "" || len(column) > 63 || strings.ContainsRune(column, 0) {
-			return nil, withWay(&Error{Text: fmt.Sprintf("column %.80q: the name must be 1 to 63 bytes long", column), HintText: "name columns of the table"})
+			return nil, &Error{Text: fmt.Sprintf("column %.80q: the name must be 1 to 63 bytes long", column), HintText: "name columns of the table"}
 		}
 	}
 	if len(o.Outboxes) == 0 {
@@ -77,7 +77,7 @@ func newEventGuard(o RequireEventOptions) (*eventGuard, error) {
 			return nil, err
 		}
 		if slices.Equal(outbox, table) {
-			return nil, withWay(&Error{Text: displayName(table) + " is the outbox itself", HintText: "name the table whose changes the events describe"})
+			return nil, &Error{Text: displayName(table) + " is the outbox itself", HintText: "name the table whose changes the events describe"}
 		}
 		g.outboxes = append(g.outboxes, outbox)
 	}

@@ -47,11 +47,6 @@ type SchemaOptions struct {
 	// Schema of the consumer's tables; the first one of the search path if empty.
 	Schema string
 
-	// UniqueVersions asks for the index that makes Write return ErrVersionTaken.
-	//
-	// Deprecated: Every new outbox table has that index.
-	UniqueVersions bool
-
 	// CheckByTrigger makes a new outbox enforce its rules with one trigger instead of check
 	// constraints. The same rows are refused, and a single insert costs the server less, but COPY
 	// costs more. An existing table is not converted: see docs/reference/outbox-checks.md.
@@ -99,7 +94,7 @@ func (o SchemaOptions) objectsWith(headers string) ([]object, error) {
 		o.Payload = payloads[0]
 	}
 	if !slices.Contains(payloads, o.Payload) {
-		return nil, withWay(&Error{Text: fmt.Sprintf("invalid payload type %q", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")})
+		return nil, &Error{Text: fmt.Sprintf("invalid payload type %q", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")}
 	}
 	table, err := parseTable(o.Table)
 	if err != nil {

@@ -122,7 +122,7 @@ func floorAge(kept time.Duration) *float64 {
 // Check returns the error with which Sweep would refuse the policy, for a consumer with these options.
 func (p SweepPolicy) Check(o ConsumerOptions) error {
 	wrong := func(text, hint string) error {
-		return withWay(&Error{Text: "sweep consumer " + o.Name + ": " + text, HintText: hint})
+		return &Error{Text: "sweep consumer " + o.Name + ": " + text, HintText: hint}
 	}
 	if p.Processed < 0 || p.Positions < 0 || p.Resolved < 0 || p.Batch < 0 {
 		return wrong("a numeric option is negative", "leave it 0 to keep the rows indefinitely")

@@ -11,7 +11,7 @@ import (
 // Parts are taken as they are written: nothing is folded to lower case.
 func parseTable(text string) (pgx.Identifier, error) {
 	wrong := func(why string) error {
-		return withWay(&Error{Text: fmt.Sprintf("table %q: %s", text, why), HintText: `use table, schema.table or "schema"."table"`})
+		return &Error{Text: fmt.Sprintf("table %q: %s", text, why), HintText: `use table, schema.table or "schema"."table"`}
 	}
 	var parts pgx.Identifier
 	for rest := text; ; {
@@ -61,7 +61,7 @@ func prefix(schema string) (string, error) {
 		return "", nil
 	}
 	if len(schema) > 63 || strings.ContainsRune(schema, 0) {
-		return "", withWay(&Error{Text: fmt.Sprintf("schema %q: the name must be 1 to 63 bytes long", schema), HintText: "specify an existing schema"})
+		return "", &Error{Text: fmt.Sprintf("schema %q: the name must be 1 to 63 bytes long", schema), HintText: "specify an existing schema"}
 	}
 	return pgx.Identifier{schema}.Sanitize() + ".", nil
 }

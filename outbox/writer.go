@@ -77,10 +77,10 @@ const (
 // NewWriter checks the options.
 func NewWriter(o WriterOptions) (*Writer, error) {
 	if o.Messages && o.Table != "" {
-		return nil, withWay(&Error{Text: fmt.Sprintf("table %q: a writer of logical messages does not use a table", o.Table), HintText: "set either Table or Messages, not both"})
+		return nil, &Error{Text: fmt.Sprintf("table %q: a writer of logical messages does not use a table", o.Table), HintText: "set either Table or Messages, not both"}
 	}
 	if o.Binary && !o.Messages {
-		return nil, withWay(&Error{Text: "the binary format requires logical messages", HintText: `set Messages, too; for bytes in a table, set Payload to "bytea"`})
+		return nil, &Error{Text: "the binary format requires logical messages", HintText: `set Messages, too; for bytes in a table, set Payload to "bytea"`}
 	}
 	if o.Table == "" {
 		o.Table = "outbox_events"
@@ -89,10 +89,10 @@ func NewWriter(o WriterOptions) (*Writer, error) {
 		o.Payload = payloads[0]
 	}
 	if !slices.Contains(payloads, o.Payload) {
-		return nil, withWay(&Error{Text: fmt.Sprintf("invalid payload type %q", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")})
+		return nil, &Error{Text: fmt.Sprintf("invalid payload type %q", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")}
 	}
 	if o.MaxBytes < 0 {
-		return nil, withWay(&Error{Text: fmt.Sprintf("invalid maximum payload size of %d bytes", o.MaxBytes), HintText: "set MaxBytes above 0, or leave it 0 for 900 KiB"})
+		return nil, &Error{Text: fmt.Sprintf("invalid maximum payload size of %d bytes", o.MaxBytes), HintText: "set MaxBytes above 0, or leave it 0 for 900 KiB"}
 	}
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 900 << 10
@@ -328,10 +328,10 @@ func (w *Writer) payload(e *Event, fault func(field, text, hint string) error) (
 }
 
 func noTransaction(what string) error {
-	return withWay(&Error{
+	return &Error{
 		Text:     "write events: " + what + " is not a transaction, so the event could commit without the change that it describes",
 		HintText: "begin a transaction, make the change and write the event in it", Kind: ErrNoTransaction,
-	})
+	}
 }
 
 // failed says which constraint it was. The server tells a role that may not
@@ -350,15 +350,15 @@ func (w *Writer) failed(rows []row, err error) error {
 	}
 	e := missing(fmt.Sprintf("write %s to %s", what, where), err)
 	if w.opt.Messages && sqlState(err) == "42501" {
-		e.setHint("grant execute on function pg_logical_emit_message(boolean, text, bytea) to this role")
+		e.HintText = "grant execute on function pg_logical_emit_message(boolean, text, bytea) to this role"
 	}
 	if sqlState(err) == "23505" {
 		if strings.HasSuffix(strings.TrimRight(constraint(err), "0123456789"), "_pkey") { // of a table's successor it is _pkey1
 			e.Kind = ErrIDTaken
-			e.setHint("the event was already written: roll back, and check whether its command has already been executed")
+			e.HintText = "the event was already written: roll back, and check whether its command has already been executed"
 		} else {
 			e.Kind = ErrVersionTaken
-			e.setHint("each event of an aggregate needs a unique version: roll back, and take the version from the update that changes the aggregate (returning version), or from NextVersions")
+			e.HintText = "each event of an aggregate needs a unique version: roll back, and take the version from the update that changes the aggregate (returning version), or from NextVersions"
 		}
 	}
 	return e

@@ -66,7 +66,7 @@ func (r *Runner) refusal(action string, err error) error {
 	if !errors.As(err, &code) || refusalHints[code] == "" || isLoginRateLimit(err) {
 		return nil
 	}
-	return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, action), HintText: refusalHints[code], Err: err})
+	return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, action), HintText: refusalHints[code], Err: err}
 }
 
 // isLoginRateLimit reports whether err is the authentication failure with which Amazon MSK limits new connections.
@@ -88,5 +88,5 @@ func (r *Runner) explainClosedConnection(err error) error {
 		return err
 	}
 	hint := "unless the broker is down, it probably requires a setting that Options.Dialer lacks: " + strings.Join(unset, " or ")
-	return withWay(&outbox.Error{Text: "the connection was closed", HintText: hint, Err: err})
+	return &outbox.Error{Text: "the connection was closed", HintText: hint, Err: err}
 }

@@ -83,7 +83,7 @@ const (
 )
 
 func (o *Options) invalid(text, hint string) error {
-	return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint})
+	return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint}
 }
 
 func (o *Options) setDefaults() {

@@ -30,7 +30,7 @@ type Metrics struct {
 // New registers the metrics with reg, all or none of them.
 func New(reg prometheus.Registerer) (*Metrics, error) {
 	if reg == nil {
-		return nil, withWay(&outbox.Error{Text: "metrics: the registerer is nil", HintText: "pass a *prometheus.Registry, or prometheus.DefaultRegisterer"})
+		return nil, &outbox.Error{Text: "metrics: the registerer is nil", HintText: "pass a *prometheus.Registry, or prometheus.DefaultRegisterer"}
 	}
 	m := newMetrics()
 	var done []prometheus.Collector
@@ -39,7 +39,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 			for _, d := range done {
 				reg.Unregister(d)
 			}
-			return nil, withWay(&outbox.Error{Text: "metrics", HintText: "create one Metrics for each registerer and share it among the consumers", Err: err})
+			return nil, &outbox.Error{Text: "metrics", HintText: "create one Metrics for each registerer and share it among the consumers", Err: err}
 		}
 		done = append(done, c)
 	}
@@ -131,7 +131,7 @@ type Stater interface {
 // time, the missing topics and the lost records every second. These describe one instance, so call Poll on each.
 func (m *Metrics) Poll(ctx context.Context, consumer string, s Stater, every time.Duration) error {
 	if consumer == "" || s == nil || every < 0 {
-		return withWay(&outbox.Error{Text: fmt.Sprintf("metrics: poll %q every %v", consumer, every), HintText: "pass the consumer, its name, and an interval of 0 or more"})
+		return &outbox.Error{Text: fmt.Sprintf("metrics: poll %q every %v", consumer, every), HintText: "pass the consumer, its name, and an interval of 0 or more"}
 	}
 	if every == 0 {
 		every = 30 * time.Second
