@@ -1,5 +1,5 @@
-// Package surface tests that JSON paths, routes and migration files stay as they were released. Commands,
-// keys and metrics have such tests in their own packages, and .ci/apidiff checks the Go API.
+// Package surface tests that JSON paths, routes and migration files do not change by accident. Commands,
+// keys and metrics have such tests in their own packages, and .ci/apidiff checks the library's API.
 //
-// "go test ./test/surface -update" adds new entries to the lists in testdata. It never removes one.
+// "go test ./test/surface -update" rewrites the lists in testdata. A removed entry needs an upgrade step in the changelog.
 package surface

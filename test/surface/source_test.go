@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "add new entries to the lists in testdata")
+var update = flag.Bool("update", false, "rewrite the lists in testdata")
 
 const (
 	module = "github.com/walpost/walpost/"

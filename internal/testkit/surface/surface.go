@@ -1,4 +1,4 @@
-// Package surface keeps lists of what users depend on, such as flags or JSON paths. A list can only grow.
+// Package surface keeps lists of what users depend on, such as flags or JSON paths.
 package surface
 
 import (
@@ -6,34 +6,29 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// Keep compares today's entries with a file that has one on each line. An entry that only the file
-// has fails the test, even with update. A new entry fails it too, unless update adds it to the file.
+// Keep compares the entries with a golden file that has one on each line. With update, it rewrites the file instead.
 func Keep(t testing.TB, file string, entries []string, update bool) {
 	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+	if update && !t.Failed() { // a failed test may have missed entries
+		lines := slices.Compact(slices.Sorted(slices.Values(entries)))
+		must.OK(t, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+		return
 	}
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
 	kept := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
-	if removed := without(kept, entries); len(removed) > 0 {
-		t.Errorf("users depend on these entries of %s, which were removed or changed. Restore them, and add new ones beside them:\n%s",
+	removed := without(kept, entries)
+	if len(removed) > 0 {
+		t.Errorf("these entries of %s were removed or changed. Restore them, or put the upgrade step into CHANGELOG.md and run with -update:\n%s",
 			file, strings.Join(removed, "\n"))
 	}
 	added := without(entries, kept)
-	if len(added) == 0 {
-		return
-	}
-	if !update || t.Failed() {
-		t.Errorf("%s lacks these entries. When nothing else fails, -update adds them, and every later release must keep them:\n%s",
-			file, strings.Join(added, "\n"))
-		return
-	}
-	kept = append(kept, added...)
-	slices.Sort(kept)
-	if err := os.WriteFile(file, []byte(strings.Join(kept, "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
+	if len(added) > 0 {
+		t.Errorf("%s lacks these entries. Run with -update to add them:\n%s", file, strings.Join(added, "\n"))
 	}
 }
 

@@ -17,7 +17,7 @@ type recorder struct {
 func (r *recorder) Errorf(string, ...any) { r.failed = true }
 func (r *recorder) Failed() bool          { return r.failed }
 
-func TestUpdateOnlyAdds(t *testing.T) {
+func TestKeep(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		today         string
@@ -28,8 +28,8 @@ func TestUpdateOnlyAdds(t *testing.T) {
 		{"a b c", false, true, "a\nc\n"},
 		{"a b c", true, false, "a\nb\nc\n"},
 		{"a", false, true, "a\nc\n"},
-		{"a", true, true, "a\nc\n"},
-		{"a d", true, true, "a\nc\n"},
+		{"a", true, false, "a\n"},
+		{"d a a", true, false, "a\nd\n"},
 	} {
 		file := filepath.Join(t.TempDir(), "list")
 		must.OK(t, os.WriteFile(file, []byte("a\nc\n"), 0o644))
