@@ -17,10 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-const (
-	releasedCommit = "f5bddfb1"
-	orderTopic     = "outbox.event.order"
-)
+const orderTopic = "outbox.event.order"
 
 // TestRollout runs the commands of docs/kubernetes.md on real pods, while an application writes.
 func TestRollout(t *testing.T) {
@@ -29,7 +26,7 @@ func TestRollout(t *testing.T) {
 	section := func(heading string) manual.Section { return manual.Read(t, "kubernetes.md", heading) }
 	install, upgrade := section("Install"), section("Upgrade").Line("helm upgrade")
 	const (
-		releasedImage = " --set-string image.tag=" + releasedCommit
+		baselineImage = " --set-string image.tag=" + testkit.BaselineCommit
 		listRelays    = "kubectl get pods -l app=walpost-shop -o name"
 	)
 	step := func(script string) {
@@ -42,11 +39,11 @@ func TestRollout(t *testing.T) {
 	write(t, filepath.Join(s.dir, "my-values.yaml"), manual.Fill(t, install.Block("databases:"),
 		"registry.example.com/walpost", s.repository, "0.1.0", "test", "kafka:9093", s.broker, "tls: {", "tls: {server_name: localhost, "))
 	s.sh(install.Block("create secret"))
-	s.sh("git -C deploy/.. archive --prefix=released/ " + releasedCommit + " deploy/helm | tar -x")
-	s.sh(manual.Fill(t, install.Line("helm install"), "deploy/helm", "released/deploy/helm") + releasedImage)
+	s.sh("git -C deploy/.. archive --prefix=baseline/ " + testkit.BaselineCommit + " deploy/helm | tar -x")
+	s.sh(manual.Fill(t, install.Line("helm install"), "deploy/helm", "baseline/deploy/helm") + baselineImage)
 	stopWrites := s.startWrites()
 	s.awaitPublished(20)
-	step(upgrade + releasedImage) // the hook must work with an image that is older than the chart
+	step(upgrade + baselineImage) // the hook must work with an image that is older than the chart
 	step(upgrade)
 	s.sh(section("Upgrade").Inline("kubectl logs"))
 
@@ -81,7 +78,7 @@ func TestRollout(t *testing.T) {
 	}
 	step(stopped.Step(3).Block("scale"))
 
-	t.Log("a rollback to the release")
+	t.Log("a rollback to the baseline")
 	step(manual.Fill(t, section("Upgrade").Inline("helm rollback walpost"), "REVISION", "1"))
 
 	t.Log("the slot outlives the release")

@@ -40,6 +40,10 @@ func BuildIn(ctx context.Context, dir, pkg string) (string, error) {
 	return path, BuildFor(ctx, path, pkg)
 }
 
+// BaselineCommit is the commit whose documented behavior this checkout must keep. The upgrade tests, the benchmark
+// and the rollout test compare with it.
+const BaselineCommit = "f39c94e6"
+
 // ExtractCommit writes the files of one of this repository's commits into a folder, whose path must be absolute.
 func ExtractCommit(ctx context.Context, dir, commit string) error {
 	root, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()

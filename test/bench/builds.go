@@ -50,11 +50,8 @@ func (b *Build) addBinary(path string) error {
 	return err
 }
 
-// releasedCommit is the last release, against which the headline is judged.
-const releasedCommit = "f5bddfb1"
-
-// programs are the paths of walpost, of the binary of -other, of the last release, and of ./discard and ./loop.
-type programs struct{ walpost, other, released, discard, loop string }
+// programs are the paths of walpost, of the binary of -other, of the baseline commit, and of ./discard and ./loop.
+type programs struct{ walpost, other, baselineBinary, discard, loop string }
 
 // buildPrograms builds what the entries need. It sets no compiler flag, so that it reuses the packages that "go run" has compiled.
 func buildPrograms(ctx context.Context, dir string, opt options, entries []entry) (programs, error) {
@@ -68,8 +65,8 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 		p.walpost = filepath.Join(dir, "walpost")
 		err = testkit.BuildFor(ctx, p.walpost, "cmd/walpost", append(flags, "-ldflags=-s -w")...)
 	}
-	if err == nil && needs.has(needRelease) && opt.other == "" && !opt.quick {
-		p.released, err = buildRelease(ctx, dir)
+	if err == nil && needs.has(needBaseline) && opt.other == "" && !opt.quick {
+		p.baselineBinary, err = buildBaseline(ctx, dir)
 	}
 	if err == nil && needs.has(needReaders) {
 		p.discard, err = testkit.BuildIn(ctx, dir, "test/bench/discard")
@@ -80,15 +77,15 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 	return p, err
 }
 
-// buildRelease builds walpost of releasedCommit from the repository's history, and returns its path.
-func buildRelease(ctx context.Context, dir string) (string, error) {
-	source, binary := filepath.Join(dir, "release"), filepath.Join(dir, "walpost-released")
-	if err := testkit.ExtractCommit(ctx, source, releasedCommit); err != nil {
+// buildBaseline builds walpost of the baseline commit from the repository's history, and returns its path.
+func buildBaseline(ctx context.Context, dir string) (string, error) {
+	source, binary := filepath.Join(dir, "baseline"), filepath.Join(dir, "walpost-baseline")
+	if err := testkit.ExtractCommit(ctx, source, testkit.BaselineCommit); err != nil {
 		return "", err
 	}
 	build := exec.CommandContext(ctx, "go", "-C", source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/walpost")
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build release %s: %w\n%s", releasedCommit, err, out)
+		return "", fmt.Errorf("build the baseline commit %s: %w\n%s", testkit.BaselineCommit, err, out)
 	}
 	return binary, nil
 }

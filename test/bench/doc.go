@@ -12,8 +12,8 @@
 //
 // # Floors
 //
-// The headline's floor is paired: the last release drains the same backlog in each round, and the median ratio of the
-// two rates must be at least 0.9. The release is built from the Git history; -other replaces it, and -quick leaves it out.
+// The headline's floor is paired: the baseline commit drains the same backlog in each round, and the median ratio of the
+// two rates must be at least 0.9. That commit is built from the Git history; -other replaces it, and -quick leaves it out.
 // Most other floors also judge the median. A limit that can lie within the rounds' spread need only be met by a
 // fifth of the rounds. Absolute times and rates depend on the machine, so they have only a goal. So do two noisy ratios
 // that are measured once: the catch-up of -busy, and the growth of time per event of -size.

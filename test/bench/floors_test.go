@@ -104,7 +104,7 @@ func TestRulesOfFloors(t *testing.T) {
 	}
 }
 
-func TestHeadlineIsJudgedAgainstTheRelease(t *testing.T) {
+func TestHeadlineIsJudgedAgainstTheBaselineCommit(t *testing.T) {
 	t.Parallel()
 	for rate, missed := range map[float64][]string{1: nil, 0.8: {byKafka + ": " + colOfOther.heading}} {
 		sheet := newSheet("")

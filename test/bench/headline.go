@@ -17,7 +17,7 @@ func benchSingle(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := r.exec(ctx, dropChecksSQL); err != nil {
 		return nil, nil, err
 	}
-	r.other = cmp.Or(r.other, r.released)
+	r.other = cmp.Or(r.other, r.baselineBinary)
 	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.singleRuns, r.drainers()})
 }
 

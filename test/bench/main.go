@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/walpost/walpost/internal/testkit"
+
 	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
@@ -72,8 +74,8 @@ func bench(ctx context.Context, opt options, baseline *Report, stdout, stderr io
 	if err != nil {
 		return err
 	}
-	if built.released != "" {
-		report.OtherBuild = Build{Commit: releasedCommit}
+	if built.baselineBinary != "" {
+		report.OtherBuild = Build{Commit: testkit.BaselineCommit}
 	}
 	say("the programs are built")
 	if opt.page && !opt.quick {

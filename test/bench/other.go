@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// byOther is the binary of -other, or in the scenario single the last release.
+// byOther is the binary of -other, or in the scenario single the baseline commit.
 const byOther = "other build, Kafka"
 
 // otherBuild returns the rig with the binary of -other, which has no profiler, for one start.

@@ -13,7 +13,7 @@ import (
 // reportFormat is the version of the result files. Those of the first format have no number.
 const reportFormat = 2
 
-var errFormat = errors.New("the results are in an older or unknown format: measure again with -json, and with -binary for an earlier release")
+var errFormat = errors.New("the results are in an older or unknown format: measure again with -json, and with -binary for an earlier build")
 
 // Report is the content of a result file.
 type Report struct {

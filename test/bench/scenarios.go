@@ -48,7 +48,7 @@ const (
 	needWalpost
 	needReaders
 	needLoop
-	needRelease // the last release, unless -other or -quick is given
+	needBaseline // the baseline commit, unless -other or -quick is given
 	needWarmBroker
 	needProxy      // before each broker
 	needLogin      // Kafka has SASL and ACLs
@@ -63,7 +63,7 @@ func (n need) has(part need) bool { return n&part == part }
 
 var scenarios = []scenario{
 	{name: phaseBacklog, run: benchBacklog, needs: needWarmRelay | needReaders},
-	{name: phaseSingle, run: benchSingle, needs: needWarmRelay | needReaders | needRelease},
+	{name: phaseSingle, run: benchSingle, needs: needWarmRelay | needReaders | needBaseline},
 	{name: phaseBig, run: benchBig, needs: needWarmRelay | needReaders},
 	{name: phaseLatency, run: benchLatency, needs: needWarmRelay},
 	{name: phaseCrash, run: benchCrash, needs: needRelay | needLogin},

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestStoredBookmarks checks that the last release's bookmarks are read whole, and can be moved.
+// TestStoredBookmarks checks that bookmarks in the library's format 10 are read whole, and can be moved.
 func TestStoredBookmarks(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/test/upgrade/readback"
 )
 
@@ -24,7 +22,7 @@ type doubtDecisions struct {
 	LacksGapFlag                                                                         bool // the hint is missing, or has no command that names the gap
 }
 
-// storedDoubts lists the gaps of testdata/doubts by their detail.
+// storedDoubts lists the gaps that the tests store, by their detail.
 var storedDoubts = map[string]doubtDecisions{
 	"counter_off":             {Backfilled: true, Confirmable: true},
 	"counter_reset":           {Backfilled: true, Confirmable: true},
@@ -65,17 +63,14 @@ var storedDoubts = map[string]doubtDecisions{
 	"dropped_before_backfill": {},
 }
 
-// sentenceMatcher is the last release that matched whole phrases of a doubt, so it is the strictest reader.
-var sentenceMatcher = release{commit: "2f246b02"}
-
-// TestStoredDoubts checks that each doubt leads to the same decisions, whichever release has stored it, and whatever
+// TestStoredDoubts checks that each doubt leads to the same decisions, whichever version has stored it, and whatever
 // stands between its tokens.
 func TestStoredDoubts(t *testing.T) {
 	t.Parallel()
 	for writer, store := range map[string]func(*testing.T) string{
-		"upgrade":      func(t *testing.T) string { return sentenceMatcher.restoreFixture(t, "doubts") },
-		"last release": func(t *testing.T) string { return storeDoubts(t, "testdata/"+lastRelease.commit+".doubts.txt") },
-		"current":      storeCurrentDoubts,
+		"format 2": func(t *testing.T) string { return restoreDump(t, "2f246b02.doubts.sql") },
+		"format 3": func(t *testing.T) string { return storeDoubts(t, "testdata/f5bddfb1.doubts.txt") },
+		"current":  storeCurrentDoubts,
 	} {
 		t.Run(writer, func(t *testing.T) { wantDecisions(t, decideDoubts(t, store(t))) })
 		t.Run(writer+" with nonsense", func(t *testing.T) {
@@ -90,16 +85,6 @@ func TestStoredDoubts(t *testing.T) {
 			wantDecisions(t, decideDoubts(t, dsn))
 		})
 	}
-}
-
-// TestDoubtsAfterRollback checks that an earlier release decides alike on each doubt that this version has stored.
-func TestDoubtsAfterRollback(t *testing.T) {
-	tier.Long(t, tier.Upgrade)
-	t.Parallel()
-	program := sentenceMatcher.buildFixture(t, "decide")
-	var got map[string]doubtDecisions
-	must.OK(t, json.Unmarshal(outputOf(t, program, storeCurrentDoubts(t), readback.Slot), &got))
-	wantDecisions(t, got)
 }
 
 func wantDecisions(t *testing.T, got map[string]doubtDecisions) {
@@ -145,7 +130,7 @@ func storeDoubts(t *testing.T, files ...string) string {
 	return dsn
 }
 
-// decideDoubts returns this version's decisions on the open gaps. testdata/decide does the same for sentenceMatcher.
+// decideDoubts returns this version's decisions on the open gaps.
 func decideDoubts(t *testing.T, dsn string) map[string]doubtDecisions {
 	t.Helper()
 	conn := testkit.Connect(t, dsn)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"testing"
 
 	"github.com/segmentio/kafka-go"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-var update = flag.Bool("update", false, "let the earlier releases write the files in testdata")
+var update = flag.Bool("update", false, "let the baseline write its dumps to testdata")
 
 // record is a line of testdata/COMMIT.jsonl.
 type record struct {
@@ -26,7 +27,7 @@ type record struct {
 var notSQL = regexp.MustCompile(`(?m)^(--|-- (Name|Data for Name|Dumped|PostgreSQL).*|\\.*|SET transaction_timeout.*|)\n`)
 
 // dump writes the database and the topic to testdata.
-func (s *site) dump(old release) {
+func (s *site) dump() {
 	tool, err := s.server.Server.Tool(s.t.Context(), "pg_dump")
 	must.OK(s.t, err)
 	sql := notSQL.ReplaceAllString(s.must(tool, "", "--inserts", s.admin), "")
@@ -39,15 +40,25 @@ func (s *site) dump(old release) {
 		must.OK(s.t, json.NewEncoder(&records).Encode(line))
 	}
 	for extension, text := range map[string]string{".sql": sql, ".jsonl": records.String()} {
-		must.OK(s.t, os.WriteFile("testdata/"+old.commit+extension, []byte(strings.ReplaceAll(text, s.name, "{name}")), 0o644))
+		must.OK(s.t, os.WriteFile("testdata/"+testkit.BaselineCommit+extension, []byte(strings.ReplaceAll(text, s.name, "{name}")), 0o644))
 	}
+}
+
+// restoreDump loads a file of testdata into a new database, and returns its DSN.
+func restoreDump(t *testing.T, file string) string {
+	t.Helper()
+	dump, err := os.ReadFile("testdata/" + file)
+	must.OK(t, err)
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, string(dump))
+	return dsn
 }
 
 var outboxRow = regexp.MustCompile(`(?m)^INSERT INTO public\.outbox_events .*\n`)
 
-// restore brings the site into the state that runOld has left. A dump has no WAL and no slot, so the
+// restore brings the site into the state that runBaseline has left. A dump has no WAL and no slot, so the
 // events are inserted again around a new slot.
-func (s *site) restore(old release) {
+func (s *site) restore(old storedFormat) {
 	t, ctx := s.t, s.t.Context()
 	read := func(extension string) string {
 		text, err := os.ReadFile("testdata/" + old.commit + extension)

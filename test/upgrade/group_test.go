@@ -2,9 +2,7 @@ package upgrade
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -30,16 +28,12 @@ type sharedGroup struct {
 	published int // versions of each aggregate
 }
 
-// TestSharedGroup replaces a consumer of an earlier build and rolls back, so each build leads the group once.
+// TestSharedGroup replaces a consumer of the baseline and rolls back, so each build leads the group once.
 // Each build also rewinds to the other's bookmarks, which needs the same mark in their commits.
 func TestSharedGroup(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	source := filepath.Join(t.TempDir(), "old")
-	must.OK(t, os.CopyFS(filepath.Join(source, "cmd", "member"), os.DirFS("testdata/member")))
-	release{commit: "443e8586"}.extract(t, source)
-	runIn(t, source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/member")
-	old := filepath.Join(source, "bin", "member")
+	old := baselineProgram(t, "member")
 	current := testkit.Program(t, "test/upgrade/testdata/member")
 
 	g := newSharedGroup(t)

@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestStoredGuard checks that an earlier release's guard keeps working, and that this version can replace and remove it.
+// TestStoredGuard checks that a guard in the library's format 10 keeps working, and that this version can replace and remove it.
 func TestStoredGuard(t *testing.T) {
 	t.Parallel()
 	guard := outbox.RequireEventOptions{
@@ -59,10 +59,10 @@ func wantGuardFinding(t *testing.T, env []string, severity string) {
 	}
 }
 
-// migrateGuarded restores the database of testdata/guarded, and upgrades the library's tables.
+// migrateGuarded restores a database with a guard on its orders and with bookmarks, and upgrades the library's tables.
 func migrateGuarded(t *testing.T) *pgx.Conn {
 	t.Helper()
-	conn := testkit.Connect(t, release{commit: "9ad92851"}.restoreFixture(t, "guarded"))
+	conn := testkit.Connect(t, restoreDump(t, "9ad92851.guarded.sql"))
 	_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
 	must.OK(t, err)
 	return conn

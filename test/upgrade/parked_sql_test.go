@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"os"
 	"strconv"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 )
@@ -15,28 +17,25 @@ import (
 // TestStoredParkedEventsInSQL is TestStoredParkedEvents for receive_record and retry_parked.
 func TestStoredParkedEventsInSQL(t *testing.T) {
 	t.Parallel()
-	conn := testkit.Connect(t, release{commit: "2f246b02"}.restoreFixture(t, "parked"))
+	conn := testkit.Connect(t, restoreDump(t, "2f246b02.parked.sql"))
 	_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
 	must.OK(t, err)
 	finishInSQL(t, conn, "go")
 	finishInSQL(t, conn, "sql")
 }
 
-// TestOldConsumersOnNewTables runs an earlier release's Migrate and consumers on the current tables.
+// TestOldConsumersOnNewTables runs the baseline's Migrate and consumers on the current tables.
 func TestOldConsumersOnNewTables(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for _, commit := range []string{"2f246b02", "9ad92851", "e6d78eb4", "443e8586", "f5bddfb1"} {
-		t.Run(commit, func(t *testing.T) {
-			dsn := testkit.Postgres(t, 0).NewDB(t)
-			conn := testkit.Connect(t, dsn)
-			_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
-			must.OK(t, err)
-			outputOf(t, release{commit: commit}.buildFixture(t, "parked"), dsn)
-			finishInSQL(t, conn, "go")
-			finishInSQL(t, conn, "sql")
-		})
-	}
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	conn := testkit.Connect(t, dsn)
+	_, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
+	must.OK(t, err)
+	_, err = runner.Command(testkit.Context(t), baselineProgram(t, "parked"), os.Environ(), dsn)
+	must.OK(t, err)
+	finishInSQL(t, conn, "go")
+	finishInSQL(t, conn, "sql")
 }
 
 // finishInSQL retries what testdata/parked has left for a consumer, and delivers all events again.

@@ -31,11 +31,11 @@ func parkedEvent(n int) outbox.Message {
 	return m
 }
 
-// TestStoredParkedEvents checks that the events which an earlier release has parked are applied once, whole and in order.
+// TestStoredParkedEvents checks that the events which an earlier version has parked are applied once, whole and in order.
 func TestStoredParkedEvents(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	conn := testkit.Connect(t, release{commit: "2f246b02"}.restoreFixture(t, "parked"))
+	conn := testkit.Connect(t, restoreDump(t, "2f246b02.parked.sql"))
 	_, err := outbox.Migrate(ctx, conn, outbox.MigrateOptions{})
 	must.OK(t, err)
 

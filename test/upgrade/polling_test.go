@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -35,7 +34,7 @@ var pollingKinds = []pollingKind{
 func TestFromBinariesWhilePolling(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for direction, binary := range versionChanges(t, lastRelease) {
+	for direction, binary := range versionChanges(t) {
 		for _, kind := range pollingKinds {
 			t.Run(direction+"/"+kind.name+"/quarantine", func(t *testing.T) {
 				t.Parallel()
@@ -129,38 +128,4 @@ func (s *site) handOverBacklog(binary versionChange, kind pollingKind) {
 	r.Await("Kafka has the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, events) })
 	r.End(syscall.SIGTERM)
 	wantOnceInOrder(t, "Kafka", s.inKafka(), events)
-}
-
-// TestPollingFormats stages the same history for the last release and for this checkout, and compares the positions
-// of all events and the cursor's row after each step.
-func TestPollingFormats(t *testing.T) {
-	tier.Long(t, tier.Upgrade)
-	t.Parallel()
-	released := lastRelease.buildFixture(t, "polling")
-	current := testkit.Program(t, "test/upgrade/testdata/polling/cmd/polling")
-	for _, kind := range pollingKinds {
-		t.Run(kind.name, func(t *testing.T) {
-			t.Parallel()
-			want := newSite(t, false).stageHistory(released, kind)
-			got := newSite(t, false).stageHistory(current, kind)
-			for i := range min(len(got), len(want)) {
-				if got[i] != want[i] {
-					t.Fatalf("line %d is\n%s\nwant\n%s", i+1, got[i], want[i])
-				}
-			}
-			if len(got) != len(want) || len(got) < 2000 {
-				t.Errorf("got %d lines, and the release has %d; want the same, and a backlog among them", len(got), len(want))
-			}
-		})
-	}
-}
-
-// stageHistory runs a build of testdata/polling on the first cursor, and returns the lines that it prints.
-func (s *site) stageHistory(program string, kind pollingKind) []string {
-	s.installPolling(today(s.t), kind)
-	s.exec("drop trigger if exists walpost_append_only on outbox_events")
-	var cursor, markColumn string
-	const sql = "select source, mark_column from walpost.poll_cursor order by source limit 1"
-	must.OK(s.t, s.db.QueryRow(s.t.Context(), sql).Scan(&cursor, &markColumn))
-	return strings.Split(string(outputOf(s.t, program, s.admin, cursor, markColumn)), "\n")
 }

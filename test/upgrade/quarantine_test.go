@@ -36,7 +36,7 @@ var killPoints = []killPoint{
 func TestFromBinariesDuringRelease(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for direction, binary := range versionChanges(t, lastRelease) {
+	for direction, binary := range versionChanges(t) {
 		for _, point := range killPoints {
 			t.Run(direction+"/"+point.name, func(t *testing.T) {
 				t.Parallel()

@@ -42,7 +42,7 @@ func TestFromBinariesWithSchemaIDs(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
 	registry := apicurio.Start(t)
-	for direction, binary := range versionChanges(t, lastRelease) {
+	for direction, binary := range versionChanges(t) {
 		t.Run(direction, func(t *testing.T) {
 			s := newSite(t, false)
 			s.connector = true

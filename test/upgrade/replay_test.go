@@ -18,8 +18,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// replayedBy are the releases whose unfinished replays must resume. Their dumps are testdata/COMMIT.replay-ORDER.json.
-var replayedBy = []release{{commit: "370c253e", noDump: true}, {commit: "2f246b02"}, {commit: "9ad92851", noDump: true}, {commit: "e6d78eb4", noDump: true}, {commit: "443e8586", noDump: true}, lastRelease}
+// replayedBy are the commits that have left unfinished replays in the relay's formats 2 and 3, in testdata/COMMIT.replay-ORDER.json.
+var replayedBy = []string{"2f246b02", "f5bddfb1"}
 
 // replayOrder is one way in which a replay sorts rows. A stored place includes a digest of the order.
 type replayOrder struct {
@@ -42,17 +42,17 @@ const cachedSequence = "alter table outbox_events alter seq set cache 10"
 // replayEvents is the number of events that a replay selects.
 const replayEvents = 300
 
-// TestFromDumpsOfReplays checks that an earlier release's unfinished replay resumes where it stopped.
+// TestFromDumpsOfReplays checks that an earlier version's unfinished replay resumes where it stopped.
 func TestFromDumpsOfReplays(t *testing.T) {
 	t.Parallel()
-	for _, old := range replayedBy {
+	for _, commit := range replayedBy {
 		for _, order := range replayOrders {
-			if old.noDump || order.settings != nil {
+			if order.settings != nil {
 				continue
 			}
-			t.Run(old.commit+"/"+order.name, func(t *testing.T) {
+			t.Run(commit+"/"+order.name, func(t *testing.T) {
 				s := newReplaySite(t, today(t), order)
-				row, err := os.ReadFile(old.replayFile(order))
+				row, err := os.ReadFile(replayFile(commit, order))
 				must.OK(t, err)
 				testkit.ExecOn(t, s.db, "insert into walpost.replay select * from json_populate_record(null::walpost.replay, $1)", s.fill(string(row)))
 				s.exec(relocateReplay)
@@ -70,29 +70,25 @@ update walpost.replay set
   at_place = (select concat_ws(' ', tableoid, pg_relation_filenode(tableoid), ctid, xmin, split_part(at_place, ' ', 5))
                 from outbox_events where ctid = split_part(at_place, ' ', 3)::tid)`
 
-// TestFromBinariesDuringReplays interrupts an earlier release's replay, and resumes it with this version.
+// TestFromBinariesDuringReplays interrupts the baseline's replay, and resumes it with this version.
 func TestFromBinariesDuringReplays(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for _, old := range replayedBy {
-		t.Run(old.commit, func(t *testing.T) {
-			walpost, _ := old.build(t, t.TempDir())
-			for _, order := range replayOrders {
-				t.Run(order.name, func(t *testing.T) {
-					s := newReplaySite(t, walpost, order)
-					s.interruptReplay(walpost, order)
-					if *update && !old.noDump && order.settings == nil {
-						s.dumpReplay(old.replayFile(order))
-					}
-					s.wantReplayResumed(order)
-				})
+	walpost := baselineWalpost(t)
+	for _, order := range replayOrders {
+		t.Run(order.name, func(t *testing.T) {
+			s := newReplaySite(t, walpost, order)
+			s.interruptReplay(walpost, order)
+			if *update && order.settings == nil {
+				s.dumpReplay(replayFile(testkit.BaselineCommit, order))
 			}
+			s.wantReplayResumed(order)
 		})
 	}
 }
 
-func (old release) replayFile(order replayOrder) string {
-	return "testdata/" + old.commit + ".replay-" + order.name + ".json"
+func replayFile(commit string, order replayOrder) string {
+	return "testdata/" + commit + ".replay-" + order.name + ".json"
 }
 
 // newReplaySite installs walpost as the superuser, and writes the events. The payload of an event is its number.

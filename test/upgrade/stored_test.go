@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,20 +14,19 @@ import (
 	"github.com/walpost/walpost/test/upgrade/readback"
 )
 
-// storedBy are the releases that have filled every table with testdata/store. For each, testdata has the
-// dump COMMIT.store.sql, and in COMMIT.store.txt what that release reads from it.
-var storedBy = []release{{commit: "2f246b02"}, {commit: "9ad92851"}, {commit: "e6d78eb4"}, {commit: "443e8586"}, lastRelease}
+// storedBy are the commits that have filled every table of the relay's formats 2 and 3. For each, testdata has the dump
+// COMMIT.store.sql, and in COMMIT.store.txt what that commit read from it. When a Go name changes, rename its path
+// in that file, and keep the value.
+var storedBy = []string{"2f246b02", "f5bddfb1"}
 
 // TestStoredStateReadsTheSame checks that this version reads every field that an earlier one read, with the same value.
 func TestStoredStateReadsTheSame(t *testing.T) {
 	t.Parallel()
-	for _, old := range storedBy {
-		t.Run(old.commit, func(t *testing.T) {
-			ctx, files := t.Context(), "testdata/"+old.commit+".store"
-			if *update {
-				old.writeStoredState(t, files)
-			}
-			conn := testkit.Connect(t, restoreStoredState(t, files))
+	for _, commit := range storedBy {
+		t.Run(commit, func(t *testing.T) {
+			ctx := t.Context()
+			conn := testkit.Connect(t, restoreDump(t, commit+".store.sql"))
+			testkit.ExecOn(t, conn, ownTransactionIDs)
 			rows, _ := conn.Query(ctx, "select tablename from pg_tables where schemaname = 'walpost'")
 			tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 			must.OK(t, err)
@@ -36,7 +34,7 @@ func TestStoredStateReadsTheSame(t *testing.T) {
 				var filled bool
 				must.OK(t, conn.QueryRow(ctx, "select exists (select from walpost."+table+")").Scan(&filled))
 				if !filled {
-					t.Errorf("testdata/store left walpost.%s empty", table)
+					t.Errorf("the dump has no row in walpost.%s", table)
 				}
 			}
 
@@ -48,7 +46,7 @@ func TestStoredStateReadsTheSame(t *testing.T) {
 
 			got, err := readback.Lines(ctx, conn)
 			must.OK(t, err)
-			golden, err := os.ReadFile(files + ".txt")
+			golden, err := os.ReadFile("testdata/" + commit + ".store.txt")
 			must.OK(t, err)
 			for want := range strings.SplitSeq(strings.TrimSpace(string(golden)), "\n") {
 				if !slices.Contains(got, want) {
@@ -66,30 +64,3 @@ func TestStoredStateReadsTheSame(t *testing.T) {
 const ownTransactionIDs = `
 update walpost.checkpoint set written_by = pg_current_xact_id(), published_before = '460', next_before = null, next_lsn = null, newer_before = null;
 update walpost.readers set next_before = '470', next_lsn = '0/1000'`
-
-// restoreStoredState loads a dump into a new database, and returns its DSN.
-func restoreStoredState(t *testing.T, files string) string {
-	t.Helper()
-	dump, err := os.ReadFile(files + ".sql")
-	must.OK(t, err)
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	testkit.Exec(t, dsn, string(dump), ownTransactionIDs)
-	return dsn
-}
-
-// writeStoredState builds testdata/store against the release, and writes the dump and what the release reads from it.
-func (old release) writeStoredState(t *testing.T, files string) {
-	t.Helper()
-	source := filepath.Join(t.TempDir(), old.commit)
-	old.extract(t, source)
-	for to, from := range map[string]string{"cmd/store": "testdata/store", "test/upgrade/readback": "readback"} {
-		must.OK(t, os.RemoveAll(filepath.Join(source, to)))
-		must.OK(t, os.CopyFS(filepath.Join(source, to), os.DirFS(from)))
-	}
-	runIn(t, source, "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/store")
-	store := filepath.Join(source, "bin", "store")
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	outputOf(t, store, dsn, "write")
-	writeDump(t, files+".sql", "--schema", "walpost", dsn)
-	must.OK(t, os.WriteFile(files+".txt", outputOf(t, store, restoreStoredState(t, files), "read"), 0o644))
-}

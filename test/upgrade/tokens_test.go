@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// frozenTokens matches what released builds parse in a stored text. It must not follow a change of the code.
+// frozenTokens matches what the baseline parses in a stored text. It must not follow a change of the code.
 var frozenTokens = regexp.MustCompile(strings.Join([]string{
 	`^publication `,
 	`^\d+ events are published from the table`, ` that it has`, `unproven up to WAL byte \d+, because `,

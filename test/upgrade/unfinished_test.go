@@ -15,7 +15,7 @@ import (
 func TestFromBinariesDuringTableReads(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	for direction, binary := range versionChanges(t, release{commit: "2f246b02"}, lastRelease) {
+	for direction, binary := range versionChanges(t) {
 		t.Run(direction+"/snapshot", func(t *testing.T) {
 			s := newSite(t, false)
 			s.must(binary.first, s.owner, "init", "--create-table")

@@ -1,12 +1,12 @@
 // Package upgrade tests that this version continues from what earlier versions have stored.
 //
-// Tier 2 builds the earlier versions from git. Tier 1 starts from what they left behind, which is in
-// testdata. To write those files, as after adding a release:
+// Tier 2 builds [testkit.BaselineCommit] from Git, and tests the upgrade from it and the rollback to it. The programs in
+// testdata are compiled against both trees, so they import only the library.
 //
-//	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'Test(FromBinaries|StoredState)/COMMIT' -update
+// Tier 1 starts from the dumps in testdata, which are named after the commit that wrote them and never change. If a new
+// baseline has a new stored format, write its dumps with this command, and add them to the tests' lists:
 //
-// With -update, the tests that call restoreFixture write their own files too. Keep a new file only
-// if it differs from the others in more than times and ids.
+//	WALPOST_TEST_LONG=1 go test ./test/upgrade -run 'TestFromBinaries(DuringReplays)?$' -update
 package upgrade
 
 import (
@@ -28,28 +28,20 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// release is an earlier version of walpost.
-type release struct {
+// storedFormat is a dump of an installation: testdata/COMMIT.sql has its database, and COMMIT.jsonl its topic.
+type storedFormat struct {
 	commit   string
 	outdated bool // the relay's tables need an upgrade
-	grants   bool // init has --grant-relay
-	noDump   bool // its dump would equal the next release's, except for times and ids
 }
 
-var releases = []release{
-	{commit: "aa63580", outdated: true},
-	{commit: "855be634"},
-	{commit: "514e3bdd", grants: true},
-	{commit: "fdacea36", grants: true},
-	{commit: "370c253e", grants: true, noDump: true},
-	{commit: "2f246b02", grants: true},
-	{commit: "9ad92851", grants: true},
-	{commit: "e6d78eb4", grants: true},
-	{commit: "443e8586", grants: true},
-	lastRelease,
+// storedFormats has a dump for each format of the relay's tables and of the library's.
+var storedFormats = []storedFormat{
+	{commit: "aa63580", outdated: true}, // relay 1, library 1
+	{commit: "855be634"},                // relay 2, library 8
+	{commit: "9ad92851"},                // relay 3, library 10
+	{commit: "e6d78eb4"},                // relay 3, library 11
+	{commit: "443e8586"},                // relay 3, library 12
 }
-
-var lastRelease = release{commit: "f5bddfb1", grants: true}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
@@ -62,19 +54,9 @@ const (
 // total is the number of events when carryOn returns.
 const total = written + 10
 
-func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
-	for _, old := range releases {
-		t.Run(old.commit+"/superuser", func(t *testing.T) { test(t, old, false) })
-		t.Run(old.commit+"/least_privileges", func(t *testing.T) { test(t, old, true) })
-	}
-}
-
 func TestFromDumps(t *testing.T) {
 	t.Parallel()
-	for _, old := range releases {
-		if old.noDump {
-			continue
-		}
+	for _, old := range storedFormats {
 		t.Run(old.commit, func(t *testing.T) {
 			t.Parallel()
 			fromDump := func(t *testing.T, least bool) {
@@ -94,22 +76,24 @@ func TestFromDumps(t *testing.T) {
 func TestFromBinaries(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
-	programs := t.TempDir()
-	eachCase(t, func(t *testing.T, old release, least bool) {
-		s := newSite(t, least)
-		walpost, app := old.build(t, programs)
-		s.runOld(old, walpost, app)
-		if *update && least && !old.noDump {
-			s.dump(old)
-		}
-		r := s.carryOn(old, least)
+	walpost := baselineWalpost(t)
+	app := baselineProgram(t, "app")
+	for name, least := range map[string]bool{"superuser": false, "least_privileges": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, least)
+			s.runBaseline(walpost, app)
+			if *update && least {
+				s.dump()
+			}
+			r := s.carryOn(storedFormat{commit: testkit.BaselineCommit}, least)
 
-		// A rollback: the old relay works with the upgraded tables.
-		r.End(syscall.SIGTERM)
-		s.write(total+1, total+10)
-		s.awaitCheckpoint(s.start(walpost))
-		wantOnceInOrder(t, "Kafka after a rollback", s.inKafka(), total+10)
-	})
+			// A rollback: the baseline's relay works with the upgraded tables.
+			r.End(syscall.SIGTERM)
+			s.write(total+1, total+10)
+			s.awaitCheckpoint(s.start(walpost))
+			wantOnceInOrder(t, "Kafka after a rollback", s.inKafka(), total+10)
+		})
+	}
 }
 
 // TestRelayBeforeInit: a relay that may not upgrade its tables reports that, publishes, and takes
@@ -117,7 +101,7 @@ func TestFromBinaries(t *testing.T) {
 func TestRelayBeforeInit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, true)
-	s.restore(releases[0])
+	s.restore(storedFormats[0])
 	r := s.start(today(t))
 	confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
 	r.Await("the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
@@ -153,7 +137,7 @@ func (s *site) awaitHealthy(r *relaytest.Relay) {
 
 // carryOn continues with the relay and the library of this checkout. Only a relay that may not
 // alter outdated tables needs a step by hand.
-func (s *site) carryOn(old release, least bool) *relaytest.Relay {
+func (s *site) carryOn(old storedFormat, least bool) *relaytest.Relay {
 	t, ctx := s.t, s.t.Context()
 	if old.outdated {
 		s.wantOutdated()

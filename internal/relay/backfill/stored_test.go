@@ -16,8 +16,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// TestDoubtsGolden records each kind of doubt as it is stored. test/upgrade checks what this version and the last
-// release decide from these texts.
+// TestDoubtsGolden records each kind of doubt as it is stored. test/upgrade checks what walpost decides from
+// these texts.
 func TestDoubtsGolden(t *testing.T) {
 	t.Parallel()
 	var got string

@@ -1,5 +1,4 @@
-// Package readback prints what package checkpoint reads from the state that testdata/store has written.
-// It is compiled against earlier releases too, so it uses only exported names.
+// Package readback prints what package checkpoint reads from the dumps testdata/*.store.sql of the upgrade tests.
 package readback
 
 import (

@@ -1,4 +1,4 @@
-// Command app is a service that uses the library. The tests build it against each earlier version.
+// Command app is a service that uses the library. The tests build it against the baseline.
 //
 //	app DSN migrate
 //	app DSN write FROM TO   writes the events with these numbers, one per transaction

@@ -67,13 +67,19 @@ func deliverInGo(consumer *outbox.Consumer, n int, fails bool) {
 
 func deliverInSQL(n int, fails bool) {
 	r, headers := record(n)
-	args := []any{r.Topic, r.Offset, r.Key, r.Value, headers}
+	var names []string
+	var values [][]byte
+	for i := 0; i < len(headers); i += 2 {
+		names = append(names, headers[i])
+		values = append(values, []byte(headers[i+1]))
+	}
+	args := []any{r.Topic, r.Offset, r.Key, r.Value, names, values}
 	if fails {
-		must(conn.Exec(ctx, "select park_event('sql', $6, 'unknown currency', $1, 0, $2, $3, $4, $5)", append(args, headers[1])...))
+		must(conn.Exec(ctx, "select park_record('sql', $7, 'unknown currency', $1, 0, $2, $3, $4, $5, $6, now())", append(args, headers[1])...))
 		return
 	}
 	must(conn.Exec(ctx, `insert into effects (consumer, n)
-		select 'sql', get_byte(payload, 2) from receive_event('sql', $1, 0, $2, $3, $4, $5) where outcome = 'apply'`, args...))
+		select 'sql', get_byte(payload, 2) from receive_record('sql', $1, 0, $2, $3, $4, $5, $6, now()) where outcome = 'apply'`, args...))
 }
 
 func must[T any](value T, err error) T {
