@@ -29,10 +29,6 @@ func (s *servers) openGaps(ctx context.Context) ([]gap, error) {
 
 func (s *servers) readGaps(ctx context.Context, which string) (list []gap, err error) {
 	err = s.query(ctx, func(db *pgx.Conn) error {
-		var there bool
-		if err := db.QueryRow(ctx, `select to_regclass('walpost.gap') is not null`).Scan(&there); err != nil || !there {
-			return err
-		}
 		rows, err := db.Query(ctx, `select id, (from_lsn - '0/0')::int8, (coalesce(to_lsn, '7FFFFFFF/0') - '0/0')::int8, reason
 			from walpost.gap where slot = any($1) and `+which, s.stores())
 		if err != nil {

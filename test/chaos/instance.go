@@ -95,7 +95,6 @@ func (i *instance) launch() error {
 	process, err := runner.Start(proc.Spec{
 		Path: i.binary, Dir: filepath.Dir(i.logFile), Log: i.logFile, Line: i.watchLine,
 		Args: append(slices.Clone(i.args), "--dsn-file", i.dsnFile, "--brokers", i.brokers, "--kafka-request-timeout", i.timeout.String(), "--topic", i.topic),
-		// Variables and not flags: an older release passes over those that it does not know.
 		// In rounds of some minutes, more is held behind refused events than the default cap allows. No operator of the bench mends that.
 		Env: append(os.Environ(), "WALPOST_QUARANTINE_IN_A_ROW=0", "WALPOST_QUARANTINE_TOPIC_MISSING_AFTER=1s", "WALPOST_QUARANTINE_MAX_EVENTS=5000000"),
 	})

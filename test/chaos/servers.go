@@ -162,8 +162,7 @@ func (s *servers) prepare(ctx context.Context) error {
 		`create table set_aside (event_id text)`,
 		`create function note_set_aside() returns trigger language plpgsql security definer as $$
 			begin insert into public.set_aside values (new.event_id); return null; end $$`,
-		`do $$ begin if to_regclass('walpost.quarantine') is not null then
-			create trigger note after insert on walpost.quarantine for each row execute function note_set_aside(); end if; end $$`,
+		`create trigger note after insert on walpost.quarantine for each row execute function note_set_aside()`,
 	} {
 		if _, err := db.Exec(ctx, sql); err != nil {
 			return fmt.Errorf("%s: %w", sql, err)

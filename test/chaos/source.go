@@ -21,7 +21,7 @@ const (
 	sourcePoll = "poll"
 )
 
-// flags are those of all commands. An older release knows no source.
+// flags are those of all commands.
 func (s *servers) flags() []string {
 	flags := []string{"--slot", slotName, "--publication", slotName}
 	if s.polls {

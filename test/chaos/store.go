@@ -24,18 +24,9 @@ func replacement(version int) string { return fmt.Sprintf(`{"v": %d, "replaced":
 
 const replacedBecause = "replaced by the bench"
 
-// hasStore says whether there is a quarantine; an older release has none.
-func hasStore(ctx context.Context, db *pgx.Conn) (there bool, err error) {
-	err = db.QueryRow(ctx, `select to_regclass('walpost.quarantine') is not null`).Scan(&there)
-	return there, err
-}
-
 // readStore compares what it says with what is in Kafka.
 func (j *judge) readStore(ctx context.Context) error {
 	return j.bench.servers.query(ctx, func(db *pgx.Conn) error {
-		if there, err := hasStore(ctx, db); err != nil || !there {
-			return err
-		}
 		rows, err := db.Query(ctx, `select event_id, state, `+releasing+`,
 			coalesce(resolved_because = $2 or resolved_because = 'found in Kafka' and resolved_by is not null, false) from walpost.quarantine where slot = any($1) order by id`,
 			j.bench.servers.stores(), replacedBecause)
@@ -162,9 +153,6 @@ func (o *operator) follow(ctx context.Context) (held int, err error) {
 		var moving int
 		asked := time.Now() // the answer is of this moment, however long it takes
 		err := b.servers.query(ctx, func(db *pgx.Conn) error {
-			if there, err := hasStore(ctx, db); err != nil || !there {
-				return err
-			}
 			return db.QueryRow(ctx, followSQL, b.servers.stores()).Scan(&moving, &held)
 		})
 		if err != nil || moving == 0 {
@@ -253,9 +241,6 @@ func (o *operator) decide(ctx context.Context, r *rand.Rand) error {
 	var id, event string
 	var version int
 	err := o.bench.servers.query(ctx, func(db *pgx.Conn) error {
-		if there, err := hasStore(ctx, db); err != nil || !there {
-			return err
-		}
 		err := db.QueryRow(ctx, `select id::text, event_id, (convert_from(value, 'UTF8')::json->>'v')::int from walpost.quarantine
 			where slot = any($1) and state = 'refused' and reason <> '`+newerInKafka+`' and not `+releasing+` order by md5($2 || id) limit 1`, o.bench.servers.stores(), fmt.Sprint(r.Uint64())).Scan(&id, &event, &version)
 		if errors.Is(err, pgx.ErrNoRows) {
