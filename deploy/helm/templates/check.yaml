@@ -26,7 +26,7 @@ Argo CD renders every sync as an install, so it never gets this hook.
 
 {{- if $hasIdentity }}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "1" "helm.sh/hook-delete-policy" "before-hook-creation" }}
-{{- /* This is --before-upgrade as a variable: an older image would refuse the flag, and so block a downgrade. */}}
+{{- /* This variable stands for --before-upgrade. */}}
 {{- $env := list (dict "name" "WALPOST_BEFORE_UPGRADE" "value" "true") }}
 {{- $parts := dict "root" $ "db" $db "config" (print $name "-init") "account" $account "env" $env }}
 {{- /* init's labels and annotations turn a mesh's sidecar off. Those that select a cloud role stay the relay's. */}}
