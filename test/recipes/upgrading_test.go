@@ -8,7 +8,7 @@ import (
 )
 
 // TestUpgradingTheRelay upgrades tables that lack a column and an index, during a maintenance window.
-// Package test/upgrade has the binaries of earlier builds.
+// Package test/upgrade runs the baseline's binary.
 func TestUpgradingTheRelay(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
@@ -35,7 +35,7 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.stopRelay()
 	s.startRelay()
 
-	s.psql(ownerRole, manual.Read(t, "reference/earlier-builds.md", "Outbox tables").Block("create unique index"))
+	s.psql(ownerRole, manual.Read(t, "reference/outbox-checks.md", "Converting a table").Block("create unique index"))
 	s.wantRefused("23505", writerRole, `
 		insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'order', '1', 1, 'OrderChanged', '{}', now())`)
