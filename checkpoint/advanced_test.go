@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestI9AdvancedIsKept: the next relay knows what the last one had to compare. Tables of an older release do not keep that,
+// TestI9AdvancedIsKept: the next relay knows what the last one had to compare. Tables without the column advanced do not keep that,
 // and keep the checkpoint all the same. In a database from a dump, the ids of transactions say nothing.
 func TestI9AdvancedIsKept(t *testing.T) {
 	t.Parallel()
@@ -53,11 +53,11 @@ func TestI9AdvancedIsKept(t *testing.T) {
 	}
 	testkit.Exec(t, dsn, "alter table walpost.checkpoint drop column advanced")
 	if err := s.NoteAdvanced(t.Context(), gap); !errors.Is(err, checkpoint.ErrNoStore) {
-		t.Errorf("tables of an older release: %v", err)
+		t.Errorf("tables without the column: %v", err)
 	}
 	save()
 	if got := load(t, next); got.Advanced != nil || got.LSN != c.LSN {
-		t.Errorf("tables of an older release: %+v", got)
+		t.Errorf("tables without the column: %+v", got)
 	}
 }
 

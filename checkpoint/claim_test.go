@@ -192,9 +192,9 @@ func keepUnplaced(t *testing.T, s *checkpoint.Store, conn *pgx.Conn) {
 	}
 }
 
-// Tables of an older release are as good as none, until they are upgraded; what
+// Tables of version 1 are as good as none, until they are upgraded; what
 // is in them stays.
-func TestStoreOfAnOlderRelease(t *testing.T) {
+func TestStoreOfVersion1(t *testing.T) {
 	t.Parallel()
 	dsn, s, _ := twoStores(t)
 	testkit.Exec(t, dsn, "alter table walpost.checkpoint drop column owner, drop column epoch, drop column producers",
@@ -216,7 +216,7 @@ func TestStoreOfAnOlderRelease(t *testing.T) {
 }
 
 // TestI9RightOnTheGaps: a relay that may not read the gaps has no checkpoint, and is told so. Without its history, the
-// checkpoint would be taken for that of an older release, and no gap would be noticed. What the relay can do without
+// checkpoint would be taken for one of version 1, and no gap would be noticed. What the relay can do without
 // does not keep it from the checkpoint, also where one transaction has all statements.
 func TestI9RightOnTheGaps(t *testing.T) {
 	t.Parallel()

@@ -18,6 +18,23 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
+// CreateCursor creates walpost.poll_cursor, which takes the place of a slot for a polling relay.
+var CreateCursor = pollingSchema[0]
+
+// CreateWorkers creates walpost.poll_worker, through which instances divide a cursor's shares.
+var CreateWorkers = pollingSchema[1]
+
+var pollingSchema = splitStatements(readSQL("sql/schema/polling.sql"))
+
+// Leased is an SQL condition on walpost.poll_cursor: an instance has the lease. A lease lasts 10 seconds, so one that
+// ends much later was taken while the clock was wrong, and is void. That test uses clock_timestamp, because another
+// instance may have renewed its lease since this transaction began.
+const Leased = `(lease_until > now() and lease_until <= clock_timestamp() + interval '20 seconds')`
+
+// AnewSQL returns the end of a WITH statement that inserts a polling cursor under the name "made". It records a gap
+// if that cursor replaces an earlier one.
+func AnewSQL() string { return bind("noteRecreatedCursor", nil).sql() }
+
 // IsCursor reports whether a name is that of a polling cursor, and not of a slot.
 func IsCursor(name string) bool { return stored.Source(name).IsCursor() }
 

@@ -13,9 +13,9 @@ import (
 func TestI9CountOfADroppedTable(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]string{
-		"with its tables":          "recent = recent",
-		"from an earlier release":  "recent = '{}'",
-		"updated after a rollback": `recent = array['{"counted":[],"rows":1}']`,
+		"with its tables":            "recent = recent",
+		"without the list of tables": "recent = '{}'",
+		"updated after a rollback":   `recent = array['{"counted":[],"rows":1}']`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -54,7 +54,7 @@ type Deletions struct {
 	Busy []string
 	// Running identifies the open transactions.
 	Running []string
-	// Newest are rows, each a slot.Numbered as JSON, that are published once everything up to At is. The caller sets them.
+	// Newest are rows, each a stored.LastRow as JSON, that are published once everything up to At is. The caller sets them.
 	Newest []string
 }
 

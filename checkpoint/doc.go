@@ -10,7 +10,7 @@
 //   - I1: The mark passes a transaction only when it and all older ones are settled. Acknowledgements arrive
 //     in any order, so their maximum would not do.
 //   - I4: A keepalive position counts after everything that was received before it.
-//   - I5: The mark does not go back within a session. A new one may begin earlier (Rewind, Reset).
+//   - I5: The mark does not go back within a session. A new one may begin earlier (Rewind).
 //   - I7: Memory depends on the transactions with pending events, not on those settled after a stuck one.
 //
 // A Store keeps the mark, the Kafka offsets that belong to it, the gaps and the quarantine in the schema walpost
@@ -18,5 +18,5 @@
 //
 // The SQL is in the folder sql: the tables in sql/schema, their history in sql/migrations, and the statements
 // in files named after their subjects. statement.go describes the format. docs/reference/tables.md is generated
-// from the schema.
+// from the schema, and the condition Current is derived from it.
 package checkpoint

@@ -67,7 +67,7 @@ type Gap struct {
 	Messages bool
 	// Polled reports that the relay polls, so that only an operator can fill the gap.
 	Polled bool
-	// Marks names the mark column of a polled table. It is not stored: see OfMarks.
+	// Marks names the mark column of a polled table. It is not stored.
 	Marks Marks
 	// Apart reports that an operator must decide on each open gap separately.
 	Apart bool
@@ -114,14 +114,6 @@ type Wanted struct {
 
 // Marks names the column in which a polled table records when each row was published. Both names are quoted for SQL.
 type Marks struct{ Table, Column string }
-
-// OfMarks sets Marks in each of the gaps, and returns them.
-func OfMarks(gaps []Gap, marks Marks) []Gap {
-	for i := range gaps {
-		gaps[i].Marks = marks
-	}
-	return gaps
-}
 
 // OfMessages sets Messages in each of the gaps, and returns them.
 func OfMessages(gaps []Gap) []Gap {
@@ -214,9 +206,6 @@ func (g Gap) OfAnyAge() bool {
 func (g Gap) HoldsTopics() bool {
 	return stored.KindOf(g.Reason).WasPublished && !stored.ParseGapProblem(g.Problem).Backfilled
 }
-
-// NoRows precedes, in Problem, the names of lost topics to which no row is routed any more.
-const NoRows = stored.NoRows
 
 // NeedsReplay reports whether another backfill would publish nothing, because the rows are routed to other topics.
 func (g Gap) NeedsReplay() bool { return stored.ParseGapProblem(g.Problem).NeedsReplay }

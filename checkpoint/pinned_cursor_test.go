@@ -53,7 +53,7 @@ func TestPinnedCursors(t *testing.T) {
 		_, entry := p.newTable("outbox", "(n int)")
 		p.save(checkpoint.Checkpoint{LSN: 0x100, Tables: []string{entry}})
 		p.editCheckpoint("published_before = '9'")
-		p.exec("with made as (select $1::text as source, '7000' as system_identifier, 512::bigint as position, '' as mark_column), " + checkpoint.AnewSQL)
+		p.exec("with made as (select $1::text as source, '7000' as system_identifier, 512::bigint as position, '' as mark_column), " + checkpoint.AnewSQL())
 		p.wantGaps("0/100|0/200|slot_moved|9|"+entry, "from_lsn, to_lsn, reason, published_before, tables[1]")
 		p.wantCheckpoint("0/200", "lsn")
 	})

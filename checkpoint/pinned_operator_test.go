@@ -178,7 +178,6 @@ func TestPinnedOperator(t *testing.T) {
 		lost.Reason, lost.Detail = "", ""
 		p.wantEvent(3, lost)
 		p.wantRows("t|found in Kafka", "select resolved_by = session_user, resolved_because from walpost.quarantine where slot = $1 and resolved_at is not null")
-		p.want(new(p.event(3)))(checkpoint.ReadChanged(p.ctx, p.db, p.slot, checkpoint.EventName{Table: lost.Table, ID: "e3"}))
 		var changed []checkpoint.Quarantined
 		p.ok(checkpoint.EachChanged(p.ctx, p.db, p.slot, func(q *checkpoint.Quarantined) error {
 			changed = append(changed, *q)

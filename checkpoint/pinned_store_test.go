@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 type offsetMap = map[checkpoint.Partition]int64
@@ -61,7 +62,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 		}
 		p.ok(p.store.Save(p.ctx, want, false))
 		p.ok(p.store.Doubt(p.ctx, "a copy?"))
-		p.ok(p.store.WaitedInVain(p.ctx, []string{"leader", checkpoint.MissingTopic + "users"}))
+		p.ok(p.store.WaitedInVain(p.ctx, []string{"leader", stored.DeletedTopicPrefix + "users"}))
 		p.ok(p.store.CompareTo(p.ctx, 0x400))
 		p.want([]string{"orders", "users"}, inAnyOrder)(p.store.TopicsWithoutID(p.ctx, "other"))
 		p.ok(p.store.KeepTopicIDs(p.ctx, "other", map[string]string{"orders": "id1"}))

@@ -92,12 +92,6 @@ func (s *Store) Payload(ctx context.Context, id int64) ([]byte, error) {
 	})
 }
 
-// ReadChanged returns the published replacement of an event, or nil. A replacement's content is kept as long as the
-// outbox has its row.
-func ReadChanged(ctx context.Context, db Executor, slot string, e EventName) (*Quarantined, error) {
-	return first(readEvents(ctx, db, bind("readReplacedEvent", args{"slot": slot, "table": e.Table, "event_id": e.ID})))
-}
-
 // EachChanged calls each for every published replacement, the oldest first, with its ID, name, topic, partition, key and value.
 func EachChanged(ctx context.Context, db Executor, slot string, each func(*Quarantined) error) error {
 	return bind("listReplacements", args{"slot": slot}).run(ctx, db, visit(func(r *struct{ Quarantined }) error { return each(&r.Quarantined) }))

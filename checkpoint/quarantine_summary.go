@@ -78,14 +78,6 @@ func (r *QuarantineReason) Words() (why, hint string) {
 	return refusal.Cause, refusal.Hint
 }
 
-// NotTriedReason returns why an event with a detail was not even sent in its last release, or "" if it was sent.
-func NotTriedReason(detail string) string {
-	if d := stored.ParseQuarantineDetail(detail); d.NotTried {
-		return d.Latest.Stored()
-	}
-	return ""
-}
-
 // TooNew reports whether a timestamp that Kafka refused was too far in the future, and not too old.
 func (q *Quarantined) TooNew() bool { return q.Time.After(q.Since.Add(-time.Minute)) }
 
@@ -130,7 +122,7 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 		return q, err
 	}
 	pieces, err := one[int64](ctx, db, bind("sumPieces", args{"slot": slot}))
-	if ignoreNoStore(err) != nil { // earlier builds have no table of pieces
+	if ignoreNoStore(err) != nil { // version 1 of the schema lacks walpost.quarantine_part
 		return nil, err
 	}
 	q.Bytes += pieces

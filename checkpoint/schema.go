@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,9 +37,41 @@ func objectsCreatedBy(command string) (names []string) {
 	return names
 }
 
+// Current is an SQL condition: the schema has every table and required column, and the index and triggers that a relay needs.
+// ReadSchema reports the version.
+var Current = `(not exists (select from (values ` + requiredColumnsSQL() + `) t (name, columns)
+              where not columns::name[] <@ array(select attname from pg_attribute where attrelid = to_regclass(t.name) and not attisdropped))
+ and to_regclass('walpost.quarantine_due') is not null
+ and (select count(*) = 2 from pg_trigger where tgrelid = to_regclass('walpost.quarantine') and tgname in ('keep_truncated', 'keep_deleted')))`
+
+// Signed is an SQL condition: the server signs the entries of the operator log. A relay works without that.
+const Signed = `exists (select from pg_trigger where tgrelid = to_regclass('walpost.operator_log') and tgname = 'sign_operation')`
+
+var (
+	tableDefinition = regexp.MustCompile(`(?s)\ncreate table if not exists (\S+) \((.*?)\n\)`)
+	// columnDefinition matches a column with its comment. A table constraint has no comment.
+	columnDefinition = regexp.MustCompile(`\n  -- (.*)(?:\n  --.*)*\n  (\w+) `)
+)
+
+// requiredColumnsSQL returns a row of VALUES for each table: its name, and the columns whose comments do not begin
+// with "Optional.".
+func requiredColumnsSQL() string {
+	var rows []string
+	for _, table := range tableDefinition.FindAllStringSubmatch(readSQL("sql/schema/relay.sql"), -1) {
+		var names []string
+		for _, definition := range columnDefinition.FindAllStringSubmatch(table[2], -1) {
+			if !strings.HasPrefix(definition[1], "Optional.") {
+				names = append(names, definition[2])
+			}
+		}
+		rows = append(rows, fmt.Sprintf("\n  ('%s', '{%s}')", table[1], strings.Join(names, ",")))
+	}
+	return strings.Join(rows, ",")
+}
+
 // migrations are the files that take the tables from each version to the next, beginning at 0. A migration only adds,
-// so that an older relay keeps working. It is idempotent, so that running all of them restores what was dropped. A
-// released one never changes.
+// so that a relay works with tables of a later version. It is idempotent, so that running all of them restores what
+// was dropped. A released one never changes.
 var migrations, _ = fs.Glob(sqlFiles, "sql/migrations/*.sql")
 
 // Statements create the relay's tables in a new installation. The schema walpost must exist.

@@ -41,7 +41,6 @@ func variants(t *testing.T, name string) []query {
 	known := []feature{featureWAL, featureWALFile, featureLedger, featurePieces, featureTransaction}
 	list := []query{{name: name, texts: map[string]string{
 		"table": "walpost.gap", "tables": "walpost.gap", "role": "public", "slot": "'orders'", "comment": "a comment", "statements": "null",
-		"columns": "('walpost.gap', '{id}')",
 	}}}
 	for _, f := range submatches(anyCondition, name) {
 		if !slices.Contains(known, feature(f)) {
@@ -60,10 +59,10 @@ func createAllTables(t *testing.T, dsn string, schema []string) {
 
 func TestEveryStatementPrepares(t *testing.T) {
 	t.Parallel()
-	// The entries of constants.sql that are only parts of statements.
+	// The entries that are only parts of statements.
 	context := map[string]string{
-		"Current": "select %s", "Signed": "select %s", "sequenceBehind": "select %s", "Leased": "select %s from walpost.poll_cursor",
-		"AnewSQL": "with made as (select * from walpost.poll_cursor), %s",
+		"sequenceBehind":      "select %s",
+		"noteRecreatedCursor": "with made as (select * from walpost.poll_cursor), %s",
 	}
 	for _, major := range testkit.Majors(t) {
 		dsn := testkit.Postgres(t, major).NewDB(t)
@@ -110,7 +109,6 @@ func TestCallersMatchStatements(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	must.OK(t, err)
 	unused := maps.Clone(statements())
-	maps.DeleteFunc(unused, func(name string, _ []string) bool { return token.IsExported(name) })
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		code, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 		must.OK(t, err)
@@ -208,5 +206,31 @@ func TestMigrationsGiveTheSchema(t *testing.T) {
 	}
 	if diff := cmp.Diff(got[0], got[1]); diff != "" || len(got[0]) < 200 {
 		t.Errorf("%d objects (-sql/schema +sql/migrations):\n%s", len(got[0]), diff)
+	}
+}
+
+func TestCurrentRequiresAllButOptionalColumns(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, Statements()...)...)
+	conn := testkit.Connect(t, dsn)
+	rows, _ := conn.Query(t.Context(), `select table_name::text, column_name::text from information_schema.columns where table_schema = 'walpost'`)
+	columns, err := pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Table, Name string }])
+	must.OK(t, err)
+	var optional []string
+	for _, c := range columns {
+		tx, err := conn.Begin(t.Context())
+		must.OK(t, err)
+		_, err = tx.Exec(t.Context(), fmt.Sprintf("alter table walpost.%q rename column %q to renamed", c.Table, c.Name))
+		must.OK(t, err)
+		var current bool
+		must.OK(t, tx.QueryRow(t.Context(), "select "+Current).Scan(&current))
+		must.OK(t, tx.Rollback(t.Context()))
+		if current {
+			optional = append(optional, c.Table+"."+c.Name)
+		}
+	}
+	if diff := cmp.Diff([]string{"checkpoint.snapshot_progress"}, optional); diff != "" {
+		t.Errorf("optional columns (-want +got):\n%s", diff)
 	}
 }

@@ -33,7 +33,6 @@ var ErrGone = errors.New("the checkpoint was deleted, or its tables were recreat
 // restored and lost together with the WAL that they describe. A Store connects on demand. Its methods are safe for
 // concurrent use, and run one at a time.
 type Store struct {
-	lender
 	config       atomic.Pointer[pgx.ConnConfig]
 	slot         string
 	application  string
@@ -62,16 +61,12 @@ type Store struct {
 	refusedAgain []int64 // the events of the current release that Keep has stored again
 }
 
-// lender keeps the name of the embedded field unexported.
-type lender = pg.Lender
-
 // lostClaim is the epoch of a Store whose claim the database has lost. It matches no checkpoint.
 const lostClaim = -1
 
 // NewStore returns a Store without connecting.
 func NewStore(config *pgx.ConnConfig, slot, application string) *Store {
 	s := &Store{slot: slot, application: application}
-	s.lender = s.lendIdle
 	s.Move(config)
 	return s
 }
@@ -100,8 +95,8 @@ func (s *Store) Close(ctx context.Context) {
 	s.disconnect(ctx)
 }
 
-// lendIdle calls do with the connection if that is open and idle. It neither waits nor logs in.
-func (s *Store) lendIdle(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+// Borrow calls do with the connection if that is open and idle. It neither waits nor logs in.
+func (s *Store) Borrow(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
 	if !s.mu.TryLock() {
 		return errors.New("the checkpoint's connection is busy")
 	}

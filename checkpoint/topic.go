@@ -96,15 +96,11 @@ func WrittenTopics(ctx context.Context, db Executor, slot string) ([]string, err
 	return all[string](ctx, db, bind("listWrittenTopics", args{"slot": slot}))
 }
 
-// MissingTopic precedes, in an entry of Checkpoint.InVain, the name of a topic that the relay found deleted.
-const MissingTopic = stored.DeletedTopicPrefix
+// DeletedTopicsSQL selects the slot and name of each topic that had records, and that the slot's relay found deleted.
+var DeletedTopicsSQL = `select distinct o.slot, o.topic from walpost.checkpoint c join walpost.checkpoint_offset o using (slot)
+ where o.log_offset > 0 and ` + stored.DeletedTopicSQL("o.topic") + ` = any (c.in_vain)`
 
-// MissingTopics returns the topics that the last relay found deleted.
-func (c *Checkpoint) MissingTopics() (topics []string) {
-	return stored.ParseInVain(c.InVain).DeletedTopics
-}
-
-// ReadDeletedTopics returns those of a slot's MissingTopics that had records.
+// ReadDeletedTopics returns the topics that had records, and that a slot's relay found deleted.
 func ReadDeletedTopics(ctx context.Context, conn *pgx.Conn, slot string) ([]string, error) {
 	return all[string](ctx, conn, bind("listDeletedTopics", args{"slot": slot}))
 }

@@ -123,17 +123,6 @@ func (t *Tracker) Rewind(lsn pglogrepl.LSN) {
 	}
 }
 
-// Reset forgets all positions, for a WAL that has nothing to do with them. Nothing
-// may be pending.
-func (t *Tracker) Reset() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.pending > 0 {
-		panic(fmt.Sprintf("checkpoint: reset with %d events pending", t.pending))
-	}
-	t.mark, t.live, t.free, t.entries = 0, 0, nil, make([]entry, 1, 64)
-}
-
 // Mark is the low-water mark: nothing is pending at or below it.
 func (t *Tracker) Mark() pglogrepl.LSN {
 	t.mu.Lock()

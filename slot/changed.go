@@ -66,7 +66,7 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 // difference is the first one that Changed tells of.
 func (p *Published) difference(now *Published) *Error {
 	changed := func(kind error, format string, args ...any) *Error {
-		return withWay(&Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: changedHint})
+		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: changedHint}
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:
@@ -98,7 +98,7 @@ func (p *Published) difference(now *Published) *Error {
 		case is.OID != was.OID && is.Always:
 		case is.OID != was.OID:
 			return changed(ErrTable, "another table has replaced %s", was.Table)
-		case is.Membership != was.Membership || is.Version != was.Version && (is.Membership != 0 || was.Version != ""): // an older release kept none of a schema
+		case is.Membership != was.Membership || is.Version != was.Version && (is.Membership != 0 || was.Version != ""): // a stored mark may lack the Version of a table that is published through its schema
 			return changed(ErrPublication, "table %s was removed from publication %q and put back", was.Table, p.Name)
 		case was.hadAnotherName(is):
 			return changed(ErrTable, "table %s had another name for a while", was.Table)

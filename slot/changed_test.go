@@ -65,7 +65,7 @@ func TestI9AddedWhileARelayRan(t *testing.T) {
 		"made before ids began again":          {looked, 1<<32 - 9, false, true},
 		"its rows were not passed over":        {looked, 4, true, false},
 		"made since":                           {looked, 5, false, false},
-		"an older release has written no id":   {&Info{}, 4, false, false},
+		"the mark has no transaction id":       {&Info{}, 4, false, false},
 		"no relay has looked since it was set": {nil, 4, false, false},
 	} {
 		now := &Published{Publication: before.Publication, Tables: []PublishedTable{{Table: Table{"public", "b"}, OID: 12, Always: true, Made: tc.made}}}

@@ -15,11 +15,11 @@ func CheckName(name string) error {
 	if slotName.MatchString(name) {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrUnfit,
 		Text:     quote(name) + " is not a valid slot name",
 		HintText: "use at most 63 lowercase letters, digits and underscores",
-	})
+	}
 }
 
 // CheckSlot says why the relay cannot stream from the slot in this database,
@@ -29,7 +29,7 @@ func CheckSlot(info *Info, database string) error {
 		return notFound(info.Name, nil)
 	}
 	unfit := func(text string, hint *problem.Remedy) error {
-		return withWay(&Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, Fix: hint})
+		return &Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, Fix: hint}
 	}
 	const another = "choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop"
 	switch {
@@ -53,12 +53,12 @@ func CheckSlot(info *Info, database string) error {
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
 	case info.BeyondWAL:
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrLost,
 			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
 				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
 			Fix: recoverHint,
-		})
+		}
 	}
 	return nil
 }
@@ -83,12 +83,12 @@ func lostSlot(info *Info) *Error {
 	if info.ConfirmedFlushLSN != nil {
 		from = info.ConfirmedFlushLSN.String()
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
 		Fix: hint,
-	})
+	}
 }
 
 var recoverHint = problem.Describe("%q recreates the slot and backfills those events from the table; preview it with --plan", walpost.Recover)

@@ -23,7 +23,7 @@ func TestHintForChildren(t *testing.T) {
 		def, err := FindTable(t.Context(), conn, Table{Schema: "public", Name: name})
 		must.OK(t, err)
 		e, ok := errors.AsType[*Error](CheckChildren(t.Context(), conn, def.Table, def.OID, nil))
-		if !ok || e.Kind != ErrTable || strings.Contains(e.HintText, "drop table") != drops || strings.Contains(e.Text, "hypertable") == drops {
+		if !ok || e.Kind != ErrTable || strings.Contains(e.Hint(), "drop table") != drops || strings.Contains(e.Text, "hypertable") == drops {
 			t.Errorf("%s: %#v", name, e)
 		}
 	}

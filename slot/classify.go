@@ -34,11 +34,11 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return notFound(slot, pe)
 	case pe.Code == pgerrcode.UndefinedFile:
 		// The slot came from a copy of the data directory that is older than the WAL.
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
 			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", quote(slot), pe.Message),
 			Fix:  problem.Describe("%q recreates the slot and backfills the missing events from the table; preview it with --plan", walpost.Recover),
-		})
+		}
 	case pe.Code == pgerrcode.UndefinedObject:
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
@@ -47,7 +47,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
 				e.Text = info.runsOutText()
-				e.setHint(problem.Plain(info.runsOutHint()))
+				e.Fix = problem.Plain(info.runsOutHint())
 			}
 		}
 		return e
@@ -125,7 +125,7 @@ func (s *Stream) inUse(ctx context.Context, pe *pgconn.PgError) error {
 	if info, err := s.look(ctx); err == nil && info.Active {
 		return heldBy(info)
 	}
-	return withWay(&Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe})
+	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
 }
 
 const inUseHint = "another instance is active; this instance takes over when it stops"
@@ -143,11 +143,11 @@ func OnlyPrinted(info *Info) *Error {
 	if at == "" {
 		at = "the PostgreSQL host"
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
 		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),
 		HintText: "stop that relay. Printed events are not confirmed, so the publishing relay then takes the slot and receives all of them",
-	})
+	}
 }
 
 // Stranger says that a program has the slot that is no walpost; nil: none has, or it gives no name.
@@ -155,12 +155,12 @@ func Stranger(info *Info) *Error {
 	if !info.Active || info.HolderApplication == "" || strings.HasPrefix(info.HolderApplication, "walpost/") {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
 		Text: "walpost publishes nothing: another program is using slot " + quote(info.Name) + ". It is active" + holder(info),
 		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
 			Warn("If it is Debezium, follow docs/from-debezium.md instead, because stopping a connector with slot.drop.on.stop=true drops the slot"),
-	})
+	}
 }
 
 // heldBy is the refusal of a slot that is active.
@@ -172,16 +172,16 @@ func heldBy(info *Info) *Error {
 		return e
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
-		e := withWay(&Error{
+		e := &Error{
 			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + quote(info.Name) + " is being created" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish",
-		})
+		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
-			e.setHint(e.Remedy().Then("The oldest is %s; to end it: %s", p.name(), p.End()))
+			e.Fix = e.Remedy().Then("The oldest is %s; to end it: %s", p.name(), p.End())
 		}
 		return e
 	}
-	return withWay(&Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint})
+	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 
 // holder names the session that has the slot.
@@ -210,13 +210,13 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 }
 
 func notFound(slot string, cause error) *Error {
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
 		Text: fmt.Sprintf("slot %q does not exist", slot),
 		Fix: problem.Describe("for a first setup, run %q", walpost.Init).
 			OrElse(problem.Describe("if the slot was dropped or is missing on this server, %q recreates it and backfills the missing events from the table",
 				walpost.Recover)),
-	})
+	}
 }
 
 // WithoutTable gives an error the way out that there is where events are logical messages: nothing
@@ -227,13 +227,13 @@ func WithoutTable(err error) error {
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
-		e.setHint(problem.Do("%q recreates the slot; %s", walpost.Recover, lost))
+		e.Fix = problem.Do("%q recreates the slot; %s", walpost.Recover, lost)
 	case e.Kind == ErrNotFound:
-		e.setHint(problem.Describe("for a first setup, run %q", walpost.Init).
-			Or("if the slot was dropped or is missing on this server, %q recreates it; %s", walpost.Recover, lost))
+		e.Fix = problem.Describe("for a first setup, run %q", walpost.Init).
+			Or("if the slot was dropped or is missing on this server, %q recreates it; %s", walpost.Recover, lost)
 	case isSkipping(err):
-		e.setHint(problem.If("the publication is missing", "run %q to create it", walpost.Init).
-			Else(`If it exists, or the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`))
+		e.Fix = problem.If("the publication is missing", "run %q to create it", walpost.Init).
+			Else(`If it exists, or the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`)
 	}
 	return err
 }
@@ -259,11 +259,11 @@ func publicationGoneAt(publication, code string, cause error, where string) *Err
 }
 
 func publicationGone(publication, code string, cause error) *Error {
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrPublication, SQLState: code, Err: cause,
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
 		Fix: problem.If("the publication is missing",
 			"run %q to create it; the relay then skips that part of the WAL and backfills it from the table", walpost.Init).
 			Else("If it exists, or the error persists, stop the relay, run %q, start it again, and backfill with %q", walpost.SlotSkip, walpost.Recover),
-	})
+	}
 }

@@ -134,15 +134,15 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 		if len(tables) > 0 {
 			hint = hint.Warn("rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first")
 		}
-		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", Fix: hint})
+		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", Fix: hint}
 	}
 	if !p.Insert {
 		fix := "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert')"
-		return nil, withWay(&Error{
+		return nil, &Error{
 			Kind: ErrPublication,
 			Text: "publication " + quote(p.Name) + " does not publish inserts",
 			Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
-		})
+		}
 	}
 	published := &Published{Publication: *p, Waiting: c.selection.Waiting, Incomplete: c.selection.Err != nil}
 	defs, err := found.definitions(func(t Table) bool { return slices.Contains(c.selected, t) })

@@ -36,24 +36,24 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	conn.PgConn().CustomData()[versionKey] = version
 	switch {
 	case version < oldestVersion:
-		return 0, withWay(&Error{
+		return 0, &Error{
 			Kind:     ErrServer,
 			Text:     "PostgreSQL " + name + " is too old",
 			HintText: "upgrade to 14 or later",
-		})
+		}
 	case standby && version < 160000:
-		return 0, withWay(&Error{
+		return 0, &Error{
 			Kind:     ErrServer,
 			Text:     "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
 			HintText: "remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later",
-		})
+		}
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
-		return 0, withWay(&Error{
+		return 0, &Error{
 			Kind: ErrServer,
 			Text: "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
 			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
 				Or("on a managed service, use the provider's parameter instead"),
-		})
+		}
 	}
 	return version, nil
 }
@@ -78,12 +78,12 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 }
 
 func noFreeSlot(used, limit int, cause error) *Error {
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrServer,
 		Text:     fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
 		HintText: moreSlotsHint,
 		Err:      cause,
-	})
+	}
 }
 
 // DefaultWait is how long open transactions are waited for, unless the caller says it.
@@ -213,15 +213,15 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = ErrDenied
-		e.setHint(problem.Do("alter role %s replication (on a managed service, grant the provider's replication role), or have an administrator run the output of %q",
-			pg.QuoteIdent(conn.Config().User), walpost.InitPrint))
+		e.Fix = problem.Do("alter role %s replication (on a managed service, grant the provider's replication role), or have an administrator run the output of %q",
+			pg.QuoteIdent(conn.Config().User), walpost.InitPrint)
 		if lacking := pg.CheckDefaultRole(ctx, conn); lacking != nil {
 			e.Text += ": " + lacking.Text
-			e.setHint(lacking.Remedy())
+			e.Fix = lacking.Remedy()
 		}
 	case pgerrcode.DuplicateObject:
 		e.Kind = ErrInUse
-		e.setHint(problem.Do("another session created the slot at the same time; run the command again"))
+		e.Fix = problem.Do("another session created the slot at the same time; run the command again")
 	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
@@ -234,28 +234,28 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
 			e.Err = nil
 			e.Text = doing + `: decoding on a standby also requires wal_level "logical" on its primary`
-			e.setHint(problem.Do("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up"))
+			e.Fix = problem.Do("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up")
 		}
 	case pgerrcode.LockNotAvailable, pgerrcode.QueryCanceled:
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
-		e.setHint(problem.Do("wait for those transactions or terminate them, then run the command again"))
+		e.Fix = problem.Do("wait for those transactions or terminate them, then run the command again")
 		if opt.Standby {
-			e.setHint(problem.Do("on the primary, end any long-running transaction in pg_stat_activity and run select pg_log_standby_snapshot(), " +
+			e.Fix = problem.Do("on the primary, end any long-running transaction in pg_stat_activity and run select pg_log_standby_snapshot(), " +
 				"then run the command again").
-				Or("If --dsn also lists the primary, walpost identifies the transaction and calls the function automatically"))
+				Or("If --dsn also lists the primary, walpost identifies the transaction and calls the function automatically")
 		}
 		if oldest := waitedFor(ctx, conn); oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
-			e.setHint(problem.Plain(oldest.hint()))
+			e.Fix = problem.Plain(oldest.hint())
 		}
 		if opt.WaitFlag != "" {
-			e.setHint(e.Remedy().Then("%s sets a longer wait", opt.WaitFlag))
+			e.Fix = e.Remedy().Then("%s sets a longer wait", opt.WaitFlag)
 		}
 		if opt.Standby && paused(ctx, conn) {
 			lags := Lagging(ctx, conn)
 			e.Text = doing + ": " + lags.Text
-			e.setHint(lags.Remedy().Then("then run the command again"))
+			e.Fix = lags.Remedy().Then("then run the command again")
 		}
 	}
 	return e

@@ -226,14 +226,14 @@ func (c *Cursor) explain(err error) error {
 	case errors.Is(err, ErrTable):
 		return err
 	case state == pgerrcode.InsufficientPrivilege:
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
 			HintText: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
-		})
+		}
 	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
-		return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer rows at a time, or raise temp_file_limit"})
+		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer rows at a time, or raise temp_file_limit"}
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return withWay(&Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table's columns are " + c.def.names()})
+		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table's columns are " + c.def.names()}
 	}
 	return describe(doing, err)
 }
@@ -243,9 +243,6 @@ func (c *Cursor) Total() int64 { return c.total }
 
 // Order is how the rows are sorted.
 func (c *Cursor) Order() Order { return c.order.Order }
-
-// Time is the SQL that tells when a row was written; empty where the Selection does not ask.
-func (c *Cursor) Time() string { return c.time }
 
 // Place names the last row that Next has handed over, for Seek, and how the rows were sorted.
 func (c *Cursor) Place() string { return c.last }

@@ -55,7 +55,7 @@ func checkSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
 	refused, err := pg.CheckSelected(ctx, conn, names, false)
 	for _, name := range names {
 		if e := refused[name]; e != nil {
-			return withWay(&Error{Kind: ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e})
+			return &Error{Kind: ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
 		}
 	}
 	return err
@@ -113,11 +113,11 @@ func (f *foundTables) definitions(isSelected func(Table) bool) (defs []*Definiti
 			if isSelected(t.Table) {
 				continue
 			}
-			return nil, withWay(&Error{
+			return nil, &Error{
 				Kind:     ErrTable,
 				Text:     t.String() + " is not a table",
 				HintText: "specify the underlying table: views and foreign tables cannot be published",
-			})
+			}
 		}
 		defs = append(defs, &Definition{Table: t.Table, OID: t.OID, Partitioned: t.Kind == "p", Persistent: t.Persistent})
 	}
@@ -125,7 +125,7 @@ func (f *foundTables) definitions(isSelected func(Table) bool) (defs []*Definiti
 }
 
 const columnsSQL = `
-select attrelid, attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
+select attrelid, attname, format_type(atttypid, atttypmod), atttypid, atttypmod,
        coalesce((with recursive below (base, depth) as (
                    select typbasetype, 1 from pg_type where oid = atttypid and typtype = 'd'
                    union all select typbasetype, depth + 1 from below join pg_type on oid = base and typtype = 'd')

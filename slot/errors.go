@@ -35,11 +35,10 @@ var (
 type Error struct {
 	Kind     error
 	Text     string
-	HintText string // may be empty
-	HintSQL  string // the statement with which HintText begins, if a remark follows it
+	HintText string // the hint as plain text, used if Fix is nil; may be empty
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
-	// Fix is the remedy from which walpost renders HintText and HintSQL; nil: the hint is plain text.
+	// Fix is the hint as steps. It takes precedence over HintText.
 	Fix *problem.Remedy
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
 	At pglogrepl.LSN
@@ -47,11 +46,6 @@ type Error struct {
 	MessageEnd pglogrepl.LSN
 	// Unpublished is the outbox table that the publication lacks; nil: the error is another one.
 	Unpublished *Unpublished
-
-	// Way is a copy of HintText.
-	//
-	// Deprecated: Use HintText or Hint.
-	Way string
 }
 
 func (e *Error) Error() string {
@@ -66,10 +60,10 @@ func (e *Error) Error() string {
 }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way, e.Fix.String()) }
+func (e *Error) Hint() string { return e.Remedy().String() }
 
 // Remedy returns the hint as steps, for walpost's own output.
-func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.Hint())) }
+func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -82,8 +76,8 @@ func (e *Error) Unwrap() []error {
 // describeOnSlot is describe for a statement that needs the slot for itself.
 func describeOnSlot(name, doing string, err error) error {
 	if pg.SQLState(err) == pgerrcode.ObjectInUse {
-		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
-			HintText: "stop the program that streams from it"})
+		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
+			HintText: "stop the program that streams from it"}
 	}
 	return describe(doing, err)
 }

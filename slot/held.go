@@ -63,14 +63,14 @@ func (s *Stream) HeldBack() error {
 }
 
 func heldError(text string) *Error {
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
 		Text: "PostgreSQL withholds events until every standby in synchronized_standby_slots has received them: " + text,
 		Fix: problem.Do("start that standby or, unless it is a newer primary than this server, " +
 			"remove its slot from synchronized_standby_slots and reload the server").
 			Or("If a promoted server still lists its own former slot there, remove that entry; " +
 				"with Patroni leave the setting empty, and with CloudNativePG only the operator can change it"),
-	})
+	}
 }
 
 // lagsAfter is how long a standby of synchronized_standby_slots may lack WAL before it is named.
@@ -98,7 +98,7 @@ func (m *Monitor) inspectWithStandbys(ctx context.Context, conn *pgx.Conn) (*Inf
 		m.awaited = awaitedWAL{info.CurrentLSN, m.now()}
 	case m.now().Sub(m.awaited.since) > lagsAfter:
 		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q has not received WAL written before %s", lagging, m.awaited.since.UTC().Format(time.RFC3339)))
-		info.HeldBack.setHint(problem.If("the standby is running", "check its disk, network and log").Else("otherwise %s", info.HeldBack.Remedy()))
+		info.HeldBack.Fix = problem.If("the standby is running", "check its disk, network and log").Else("otherwise %s", info.HeldBack.Remedy())
 	}
 	return info, nil
 }

@@ -22,12 +22,6 @@ type History struct {
 	LSN      pglogrepl.LSN
 	// Server is a name that this server has until it is restarted. Empty: not known.
 	Server string
-
-	// Reach is the newest position of the events in flight, if it is beyond LSN. Open requires it
-	// to be in the server's WAL, too.
-	//
-	// Deprecated: Check it in StreamOptions.Begin.
-	Reach pglogrepl.LSN
 }
 
 // Diverged says whether a server has WAL that ours lacks. from is where their timelines part.

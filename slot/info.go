@@ -81,11 +81,11 @@ func (i *Info) IdleRisk() *Error {
 	if i == nil || i.IdleTimeout == "" {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrServer,
 		Text:     "PostgreSQL invalidates the slot if no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
 		HintText: "set it to 0, or to longer than a relay could ever be stopped or stalled, and reload the server; use max_slot_wal_keep_size to protect the disk",
-	})
+	}
 }
 
 // Pinner is the session or prepared transaction that keeps restart_lsn back.

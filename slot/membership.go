@@ -133,11 +133,11 @@ func (p *Publication) checkMembership(ctx context.Context, conn *pgx.Conn, table
 			case p.AllTables: // it has entries only for its EXCEPT clause
 				return p.excepts(ctx, conn, def, e.Rel)
 			case e.HasFilter:
-				return withWay(&Error{
+				return &Error{
 					Kind:     ErrPublication,
 					Text:     fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t.Table),
 					HintText: publishAnew(p.Name, t.Table),
-				})
+				}
 			case e.Covers && t.Membership == 0:
 				t.Membership, t.Version, t.Inherited = e.OID, e.Version, e.Rel != t.OID
 			}

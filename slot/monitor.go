@@ -61,7 +61,6 @@ type Observation struct {
 // it learns of a shutdown of the server at once: a walsender gets no such word
 // and would hold a fast shutdown up.
 type Monitor struct {
-	lender
 	opt         MonitorOptions
 	log         *zap.Logger
 	now         func() time.Time
@@ -82,9 +81,6 @@ type Monitor struct {
 	brokenReported bool
 	wake           context.CancelFunc // ends the wait of the session; nil while it works
 }
-
-// lender keeps the name of the embedded field unexported.
-type lender = pg.Lender
 
 // request is work for the monitor's connection.
 type request struct {
@@ -115,7 +111,6 @@ func NewMonitor(opt MonitorOptions) *Monitor {
 	}
 	m := &Monitor{opt: opt, log: opt.Log, now: opt.Now, requests: make(chan request, 16), serverMoved: make(chan struct{}, 1)}
 	m.opt.Config = m.bounded(opt.Config)
-	m.lender = m.ask
 	return m
 }
 
@@ -376,15 +371,15 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 		// renamed since, so the relay cannot find them.
 		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) {
 			replaced = append(replaced, was.Table)
-			changed = withWay(&Error{
+			changed = &Error{
 				Kind: ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
 				Fix: changedHint, Err: &ReplacedError{replaced},
-			})
+			}
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: changedHint})
+		changed = &Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: changedHint}
 	}
 	var change *PublicationChange
 	if changed != nil || published.Mark() != expected.Mark() {
@@ -581,7 +576,7 @@ func (m *Monitor) Root(ctx context.Context, relOID uint32) (root Table, publishe
 		root          Table
 		published, ok bool
 	}
-	err = m.ask(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+	err = m.Borrow(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, m.opt.StatementTimeout+time.Second)
 		defer cancel()
 		found.root, found.published, found.ok, err = Root(ctx, conn, m.opt.Publication, relOID)
@@ -599,7 +594,7 @@ func (m *Monitor) LookBehind(ctx context.Context, at pglogrepl.LSN) error {
 	if m.knows(at) {
 		return nil
 	}
-	return m.ask(ctx, m.lookUnlessKnown(at))
+	return m.Borrow(ctx, m.lookUnlessKnown(at))
 }
 
 func (m *Monitor) knows(at pglogrepl.LSN) bool {
@@ -627,8 +622,8 @@ func (m *Monitor) wakeUp() {
 	}
 }
 
-// ask has Run call do on its connection, and on the next one if that breaks.
-func (m *Monitor) ask(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+// Borrow has Run call do on its connection, and on the next one if that breaks.
+func (m *Monitor) Borrow(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
 	done := make(chan error, 1)
 	for {
 		select {

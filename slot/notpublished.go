@@ -31,10 +31,10 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 	if replaced == nil {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrTable, Text: fmt.Sprintf("a table %s was not in publication %q, and was then dropped or renamed", replaced[0], p.Name),
 		Fix: changedHint, Err: &ReplacedError{replaced},
-	})
+	}
 }
 
 // notPublished is the error of a table that is not in the publication. A relay that may not read the table cannot fill the gap
@@ -42,27 +42,27 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *Error {
 	publication := p.Name
 	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted()
-	e := withWay(&Error{
+	e := &Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
 		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
 		Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
-	})
+	}
 	if refusal, ok := errors.AsType[*Error](checkSelected(ctx, conn, def.Table)); ok {
 		e.Text += ", and " + refusal.Text
-		e.setHint(refusal.Remedy())
+		e.Fix = refusal.Remedy()
 		return e
 	}
 	if p.Update || p.Delete {
 		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {
-			e.setHint(problem.Do("%s, so its updates or deletes would fail in this publication. "+
-				"Give it one, or first run: alter publication %s set (publish = 'insert'). Then: %s", lacks.String(), pg.QuoteIdent(publication), e.Remedy()))
+			e.Fix = problem.Do("%s, so its updates or deletes would fail in this publication. "+
+				"Give it one, or first run: alter publication %s set (publish = 'insert'). Then: %s", lacks.String(), pg.QuoteIdent(publication), e.Remedy())
 		}
 	}
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
-		e.setHint(e.Remedy().Warn("to publish them before newer events, first run: grant select on %s to %s", def.quoted(), role))
+		e.Fix = e.Remedy().Warn("to publish them before newer events, first run: grant select on %s to %s", def.quoted(), role)
 	} else { // an administrator may be asking
-		e.setHint(e.Remedy().Warn("grant the relay SELECT on the table first, to publish them before newer events"))
+		e.Fix = e.Remedy().Warn("grant the relay SELECT on the table first, to publish them before newer events")
 	}
 	return e
 }

@@ -28,11 +28,11 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil
 	}
 	if len(before.Tables) == 0 && !before.Incomplete && len(tables) > 0 {
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrUnfit,
 			Text: fmt.Sprintf("slot %q is for logical messages: using it for table %s would lose those messages", name, tables[0]),
 			Fix:  problem.Do("to publish the messages, use --source message; to publish the table, create a separate slot with %q", walpost.InitSlot),
-		})
+		}
 	}
 	if before.Name == publication {
 		return nil // tables of one publication are missed where their rows come
@@ -59,10 +59,10 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	for i, t := range others {
 		list[i] = t.String()
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: using it for another outbox would lose those events", name, strings.Join(list, ", "), before.Name),
 		Fix: problem.Do("to publish that outbox, use --publication %s %s", shell.Quote(before.Name), shell.Flags("--table", list)).
 			Else("otherwise create a separate slot with %q", walpost.InitSlot),
-	})
+	}
 }

@@ -56,21 +56,21 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		switch t := tables[p.Root]; {
 		case p.Foreign:
 			detach := "alter table " + p.Parent.quoted() + " detach partition " + p.quoted()
-			return withWay(&Error{
+			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
 				Fix: problem.If("it is an archive", "detach it: %s", detach).
 					Else("if events are written to it, replace it with an ordinary partition: begin; %s; create table %s partition of %s %s; "+
 						"insert into %s overriding system value select * from %s; commit",
 						detach, Table{p.Schema, p.Name + "_logged"}.quoted(), p.Parent.quoted(), p.Bound, t.quoted(), p.quoted()),
-			})
+			}
 		case p.Unlogged:
 			fix := "alter table " + p.quoted() + " set logged"
-			return withWay(&Error{
+			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
 				Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
-			})
+			}
 		case p.Rewritten:
 			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.String()))
 			t.Rewritten = append(t.Rewritten, entry)

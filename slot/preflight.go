@@ -74,7 +74,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	if who == "" {
 		return nil
 	}
-	return withWay(&Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint})
+	return &Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
 }
 
 // addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
@@ -83,9 +83,9 @@ func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var pid int32
 	var application string
 	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
-		*held = withWay(&Error{
+		*held = &Error{
 			Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", quote(opt.Slot), pid, application), HintText: inUseHint,
-		})
+		}
 		return nil
 	})
 }
@@ -138,11 +138,6 @@ func ReadMark(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (string, e
 
 // checkTables looks at the publication and the tables as they are now. active is false while another instance has the slot.
 func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*Published, error) {
-	if opt.Check != nil {
-		if err := opt.Check(ctx, conn); err != nil {
-			return nil, err
-		}
-	}
 	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, complete: !opt.Connector, before: opt.Expected, noHistory: !active}
 	if opt.Expected == nil { // else the tables fitted then
 		c.fits = opt.Fits

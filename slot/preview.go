@@ -141,10 +141,10 @@ func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
 	statement := "set lock_timeout = '10s'; select pg_create_logical_replication_slot('" + name + "', 'pgoutput', true)"
 	_, err := repl.Exec(ctx, statement).ReadAll()
 	if pg.IsLocked(err) {
-		return "", withWay(&Error{
+		return "", &Error{
 			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
 			HintText: "try again when it has ended; pg_stat_activity shows it with a backend_xid",
-		})
+		}
 	}
 	if err != nil {
 		return "", describe("create a temporary slot", err)
@@ -163,10 +163,10 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bo
 		if !required {
 			return slot, nil
 		}
-		return "", withWay(&Error{
+		return "", &Error{
 			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
 			Text: "no replication slot is free for a temporary copy of slot " + quote(slot),
-		})
+		}
 	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
@@ -207,10 +207,10 @@ func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Messag
 func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
 	case pgerrcode.ObjectInUse:
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
 			HintText: moreSlotsHint,
-		})
+		}
 	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)
 	}

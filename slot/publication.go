@@ -75,7 +75,7 @@ type PublishedTable struct {
 	// unlogged and is logged again. TRUNCATE and VACUUM FULL leave it as it is.
 	Toast uint32
 	// Rewritten are the partitions that ALTER TABLE has written again, as it does with one that was
-	// unlogged and is logged again. In the mark of an older release it is nil. Suspect are those of
+	// unlogged and is logged again. It is nil if a stored mark lacks the field. Suspect are those of
 	// them for which no change of a column explains it.
 	Rewritten []string `json:",omitzero"`
 	Suspect   []string `json:"-"`
@@ -121,7 +121,7 @@ func (p *Published) OwnNames() bool {
 }
 
 // Looked is when the publication was read: every transaction older than OldestXID had ended before the WAL ended there, and
-// none from NextXID on. An older release has left no NextXID.
+// none from NextXID on. A stored mark may lack NextXID.
 type Looked struct {
 	LSN       pglogrepl.LSN
 	OldestXID string
@@ -226,11 +226,11 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 	if err != nil || len(others) == 0 {
 		return err
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrPublication,
 		Text:     fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
 		HintText: "if that is the outbox, omit --source message; if not, choose other names with --slot and --publication",
-	})
+	}
 }
 
 // checkColumns refuses a column list that leaves columns out. The stream looks then as if the
@@ -252,11 +252,11 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if len(hidden) == 0 {
 		return nil
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrPublication,
 		Text:     fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
 		HintText: publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap",
-	})
+	}
 }
 
 // publishAnew takes a row filter or a column list off. Other tables stay as they are.

@@ -52,11 +52,8 @@ func TestRefusedInformation(t *testing.T) {
 		}
 		s, err := snapshotOf(t, dsn, nil, "out", "unnumbered")
 		must.OK(t, err)
-		if kept, err := s.Kept(ctx, s.opt.Tables[0], nil, false); err != nil || kept.All {
-			t.Errorf("Kept() = %+v, %v", kept, err)
-		}
-		if err := s.Holes(ctx, s.opt.Tables[0], nil, true); !errors.Is(err, ErrTable) {
-			t.Errorf("Holes() = %v, want a doubt", err)
+		if anchor, err := s.Anchor(ctx, s.opt.Tables[0], nil); err != nil || anchor.Kept {
+			t.Errorf("Anchor() = %+v, %v", anchor, err)
 		}
 		if rows := append(s.rows(t, 0), s.rows(t, 1)...); !slices.Equal(rows, []string{"a", "b"}) {
 			t.Errorf("the snapshot has %q", rows)

@@ -33,8 +33,6 @@ type SnapshotOptions struct {
 	Existing bool
 	// NoSlot says that MakeSlot is not going to be called.
 	NoSlot bool
-	// NoHoles says that Holes is not going to be called, so the tables' sequences are not queried.
-	NoHoles bool
 	// Tables are those that Rows will be asked for.
 	Tables []*Definition
 	// Order is the column, or the expression, by which rows are sorted; empty: see
@@ -74,9 +72,7 @@ type Snapshot struct {
 	confirmed pglogrepl.LSN // of a slot that is there
 	standby   bool
 
-	tables    map[uint32]*tableState // by OID
-	numbers   map[uint32]numbers
-	restarted *time.Time // of the server that gives the numbers; nil: not known
+	tables map[uint32]*tableState // by OID
 }
 
 // OpenSnapshot waits until every transaction that was open before has ended,
@@ -194,7 +190,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 	if now, err := s.files(ctx); err != nil {
 		return err
 	} else if now != files {
-		return withWay(&Error{Kind: ErrInUse, Text: "a table was rewritten while the snapshot was taken", HintText: "no action is needed: the relay takes a new snapshot"})
+		return &Error{Kind: ErrInUse, Text: "a table was rewritten while the snapshot was taken", HintText: "no action is needed: the relay takes a new snapshot"}
 	}
 	if err := s.conn.QueryRow(ctx, "select now()").Scan(&s.taken); err != nil {
 		return describe("take a snapshot", err)
@@ -202,20 +198,16 @@ func (s *Snapshot) open(ctx context.Context) error {
 	return nil
 }
 
-// syncWithPrimary reads the sequences on the primary, and then waits until a standby has caught up with it. If the
-// primary is unknown, the standby's own sequences are read.
+// syncWithPrimary waits until a standby has caught up with its primary, if the DSN names that.
 func (s *Snapshot) syncWithPrimary(ctx context.Context) error {
 	if !s.standby || s.opt.Primary == nil {
-		return s.readSequences(ctx, s.conn)
+		return nil
 	}
 	primary, err := pg.Connect(ctx, s.opt.Primary, s.opt.Application)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = primary.Close(context.WithoutCancel(ctx)) }()
-	if err := s.readSequences(ctx, primary); err != nil {
-		return err
-	}
 	return s.awaitReplay(ctx, primary)
 }
 
@@ -233,10 +225,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return describe("take a snapshot", err)
 	}
 	if !ours {
-		e := withWay(&Error{Kind: ErrInUse, Text: "another instance is taking the snapshot for slot " + quote(s.opt.Slot), HintText: "no action is needed: this instance waits for the snapshot to finish"})
+		e := &Error{Kind: ErrInUse, Text: "another instance is taking the snapshot for slot " + quote(s.opt.Slot), HintText: "no action is needed: this instance waits for the snapshot to finish"}
 		if who, hint := pg.Holder(ctx, s.conn, snapshotLockName+s.opt.Slot); who != "" { // it may be none of ours
 			e.Text = e.Text + ": " + who
-			e.setHint(problem.Plain(hint))
+			e.Fix = problem.Plain(hint)
 		}
 		return e
 	}
@@ -245,10 +237,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return err
 	}
 	if info.Exists && !s.opt.Existing {
-		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " was created by another instance", HintText: "no action is needed: this instance waits for the slot"})
+		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " was created by another instance", HintText: "no action is needed: this instance waits for the slot"}
 	}
 	if info.Exists && info.Active {
-		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " is in use", HintText: "no action is needed: this instance waits for the slot"})
+		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " is in use", HintText: "no action is needed: this instance waits for the slot"}
 	}
 	s.standby = info.InRecovery
 	if info.ConfirmedFlushLSN != nil {
@@ -306,10 +298,10 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 	}
 	_, err := reader.Close()
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrTable, Err: err, Text: fmt.Sprintf("a row of %s has %d bytes, which exceeds the event size limit", def, long.ActualBodyLen),
 			HintText: "raise relay.max_event_bytes",
-		})
+		}
 	}
 	if err != nil {
 		return describe("read "+def.String(), err)
@@ -329,10 +321,10 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.DuplicateObject {
-			return withWay(&Error{
+			return &Error{
 				Kind: ErrInUse, Text: doing, SQLState: e.Code, Err: err,
 				HintText: "no action is needed: another instance created the slot, and this instance waits for it",
-			})
+			}
 		}
 		return createFailed(ctx, s.conn, CreateOptions{Name: s.opt.Slot, Wait: s.opt.Wait}, err)
 	}

@@ -24,12 +24,14 @@ type Anchor struct {
 // subtransactions is how far after a transaction's id the rows of its savepoints are looked for.
 const subtransactions = 64
 
+var neverTruncatedSQL = "select " + pg.NeverTruncated("$1::bigint::oid")
+
 // Anchor checks a table for rows from before WrittenSince. recent names the transaction published last
 // from each table, as "xid schema.table". For a table that it does not name, any older row counts.
 func (s *Snapshot) Anchor(ctx context.Context, def *Definition, recent []string) (Anchor, error) {
 	a := Anchor{NeverTruncated: true}
 	if !def.Partitioned {
-		if err := s.conn.QueryRow(ctx, wholeSQL, int64(def.OID)).Scan(&a.NeverTruncated); err != nil {
+		if err := s.conn.QueryRow(ctx, neverTruncatedSQL, int64(def.OID)).Scan(&a.NeverTruncated); err != nil {
 			return a, describe("check whether "+def.String()+" was truncated", err)
 		}
 	}

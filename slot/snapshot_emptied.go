@@ -43,11 +43,11 @@ func (r rowSet) countEmptied(ctx context.Context, column string) (n int64, condi
 
 // emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
 func emptiedError(n int64, def *Definition, column string) *Error {
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrTable,
 		Text:     fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, column),
 		HintText: "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)",
-	})
+	}
 }
 
 // PassEmptied leaves rows out of Rows that have lost their payloads with a dropped column, and tells of them; nil: there are none.
@@ -74,7 +74,7 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 		return err
 	}
 	e := emptiedError(n, c.def, column)
-	e.setHint(problem.Do("%s, and run this again", e.Remedy()).Or("or select other rows"))
+	e.Fix = problem.Do("%s, and run this again", e.Remedy()).Or("or select other rows")
 	return e
 }
 
@@ -85,7 +85,7 @@ func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, col
 		return err
 	}
 	e := emptiedError(n, def, column)
-	e.setHint(e.Remedy().Then("the relay then resumes").
-		Or("To list the rows: select * from %s where %s and %s", def.from(), waits, condition))
+	e.Fix = e.Remedy().Then("the relay then resumes").
+		Or("To list the rows: select * from %s where %s and %s", def.from(), waits, condition)
 	return e
 }

@@ -14,15 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// Numbered identifies the row up to which a table with increasing numbers is published. The digests of its values find
-// it again after a rewrite or a dump, which change all transaction ids.
-type Numbered struct {
-	Table  string            `json:"table"`
-	Column string            `json:"column"`
-	Number int64             `json:"number"`
-	Says   map[string]string `json:"says"` // the ValueDigest of each column
-}
-
 // ValueDigestBytes is how much of a value ValueDigest needs.
 const ValueDigestBytes = 64
 

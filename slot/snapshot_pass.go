@@ -189,10 +189,10 @@ func (p *Pass) Rows(ctx context.Context, def *Definition, each func(row [][]byte
 		return nil
 	})
 	if err == nil && p.resumed && *unread != (tally{}) {
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrInUse, Text: "the order of " + def.String() + " changed while the snapshot resumed",
 			HintText: "no action is needed: the relay takes a new snapshot",
-		})
+		}
 	}
 	return err
 }

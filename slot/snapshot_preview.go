@@ -7,9 +7,8 @@ import (
 )
 
 // PreviewSnapshot reads the tables as OpenSnapshot would, for an estimate. It takes no slot and no advisory lock, and
-// waits for no transaction, so it has no position in the WAL and must not be published from. It implies NoHoles.
+// waits for no transaction, so it has no position in the WAL and must not be published from.
 func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err error) {
-	opt.NoHoles = true
 	s := &Snapshot{opt: opt, tables: make(map[uint32]*tableState)}
 	if s.conn, err = pg.Connect(ctx, opt.Config, opt.Application); err != nil {
 		return nil, err

@@ -34,10 +34,10 @@ const readingSettings = "set idle_in_transaction_session_timeout = 0; set row_se
 func (s *Snapshot) refused(def *Definition, err error) error {
 	state := pg.SQLState(err)
 	if s.opt.Order != "" && state != pgerrcode.InsufficientPrivilege && strings.HasPrefix(state, "42") {
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
 			HintText: "name a column of the table, or an expression, in postgres.snapshot_order",
-		})
+		}
 	}
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.Kind != ErrDenied {
@@ -48,9 +48,9 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 		names[i] = def.quoted()
 	}
 	role := pg.QuoteIdent(s.conn.Config().User)
-	e.setHint(problem.Do("grant select on %s to %s", strings.Join(names, ", "), role))
+	e.Fix = problem.Do("grant select on %s to %s", strings.Join(names, ", "), role)
 	if strings.Contains(err.Error(), "row-level security") {
-		e.setHint(problem.Do("the snapshot must see all rows: alter role %s bypassrls, or run the relay as the table's owner", role))
+		e.Fix = problem.Do("the snapshot must see all rows: alter role %s bypassrls, or run the relay as the table's owner", role)
 	}
 	return e
 }

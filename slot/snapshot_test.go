@@ -341,8 +341,8 @@ func TestWraparound(t *testing.T) {
 		if diff := cmp.Diff(test.want, s.rows(t, 0)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
 		}
-		if k, err := s.Kept(t.Context(), s.opt.Tables[0], nil, false); err != nil || k.Older != (len(test.want) < len(all)) {
-			t.Errorf("%s: %+v, %v", test.name, k, err)
+		if anchor, err := s.Anchor(t.Context(), s.opt.Tables[0], nil); err != nil || anchor.Older != (len(test.want) < len(all)) {
+			t.Errorf("%s: %+v, %v", test.name, anchor, err)
 		}
 		c, err := cursorOf(t, connect(t, srv.DSN("postgres")), "out", Selection{WrittenBefore: test.xid})
 		must.OK(t, err)

@@ -17,10 +17,10 @@ import (
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pg.IsPluginRefused(err) {
-			return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, Fix: pg.Describe(err).Remedy()})
+			return &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, Fix: pg.Describe(err).Remedy()}
 		}
 		if pe.Code == pgerrcode.InsufficientPrivilege {
-			return withWay(&Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, Fix: deniedHint})
+			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, Fix: deniedHint}
 		}
 		return &pg.Error{Text: doing + ": " + err.Error(), Fix: pg.Describe(err).Remedy(), SQLState: pe.Code, Err: err}
 	}
@@ -32,7 +32,7 @@ var deniedHint = problem.Do("grant walpost's role the privilege named in the err
 
 // protocolError is for a message that no PostgreSQL sends.
 func protocolError(text string) *Error {
-	return withWay(&Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"})
+	return &Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"}
 }
 
 func quote(s string) string { return strconv.Quote(s) }

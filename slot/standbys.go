@@ -77,12 +77,12 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 		there, err := Inspect(ctx, conn, name)
 		_ = conn.Close(context.WithoutCancel(ctx))
 		if err == nil && there.Exists {
-			return withWay(&Error{
+			return &Error{
 				Text: fmt.Sprintf("two primaries are running: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
 				Fix: problem.Do("if applications use %s, for example after a test promotion, stop the newer primary or remove it from --dsn, "+
 					"and restart the relay; nothing is lost", old.Address).
 					Else("After a failover: stop %s, save the rows that exist only there, and run %q", old.Address, walpost.Recover),
-			})
+			}
 		}
 	}
 	return nil

@@ -35,6 +35,8 @@ type StreamOptions struct {
 	OnFree func()
 	// Begin decides where the session begins. Nil: at the slot's own position.
 	Begin Begin
+	// Consumer lets the session use protocol 2, which streams large transactions. If it is nil, the session uses protocol 1.
+	Consumer streaming.Consumer
 	// Tables must be in the publication; when Expected is set, the same ones as
 	// then.
 	Tables   []Table
@@ -43,10 +45,8 @@ type StreamOptions struct {
 	Select Selector
 	// Fits says at the first start whether a table's columns make an event.
 	Fits func(*Definition) error
-	// Check says whether the slot may be read, also while another instance has it; nil: it may.
-	Check func(context.Context, *pgx.Conn) error
 	// LastMark returns the Mark that the slot's last relay has stored, or "". It saves Open from reading the history
-	// of those tables again. It is called after Check, and its error refuses the slot likewise. It may be nil.
+	// of those tables again. Its error refuses the slot, also while another instance has it. It may be nil.
 	LastMark func(context.Context, *pgx.Conn) (string, error)
 	// Unmoved leaves the slot where it is: nothing is confirmed, wherever the
 	// stream starts.
@@ -62,17 +62,6 @@ type StreamOptions struct {
 	// Default 100 ms.
 	ConfirmInterval time.Duration
 	Log             *zap.Logger
-
-	// Known is the newest delivered position of this process. Streaming starts there even if the
-	// slot is older. Open returns ErrForeign if the server's WAL does not contain it.
-	//
-	// Deprecated: Use Begin.
-	Known History
-	// Remembered returns the position that an earlier process stored. Streaming starts there if it
-	// is the newest one and the server's WAL contains it. Otherwise it is ignored.
-	//
-	// Deprecated: Use Begin.
-	Remembered func() (History, error)
 }
 
 // Stream is one replication session on a slot.
@@ -153,10 +142,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
 	}
-	err := opt.beginAtKnown()
-	if err != nil {
-		return nil, err
-	}
+	var err error
 	side := opt.Conn
 	if opt.Conn = nil; side == nil { // the stream keeps opt
 		if side, err = pg.Connect(ctx, unprepared(opt.Config), opt.Application); err != nil {
@@ -235,11 +221,11 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 		return anotherServer("system identifiers %s and %s", info.SystemID, id.SystemID)
 	}
 	if id.XLogPos < info.position() {
-		return withWay(&Error{
+		return &Error{
 			Kind:     ErrForeign,
 			Text:     fmt.Sprintf("the slot's position %s is not in the WAL of the connected server (system identifier %s, at %s)", info.position(), id.SystemID, id.XLogPos),
 			HintText: "check that all hosts in the DSN belong to one cluster and include its primary",
-		})
+		}
 	}
 	s.slotAt, s.start, s.confirmed = info.position(), info.position(), info.position()
 	if s.opt.Begin != nil {
@@ -311,10 +297,10 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	}
 	s.walEnd = max(s.walEnd, end)
 	if now != s.slotAt {
-		return withWay(&Error{
+		return &Error{
 			Kind: ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while the relay was acquiring it", s.opt.Slot, s.slotAt, now),
 			HintText: "no action is needed: another instance was using the slot, and the relay retries",
-		})
+		}
 	}
 	return nil
 }

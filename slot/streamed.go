@@ -11,18 +11,16 @@ import (
 // streamed is a session's state for protocol 2. It belongs to the goroutine that calls Receive.
 type streamed struct {
 	assembler *streaming.Assembler // nil with protocol 1, and after a fallback
-	consumer  streaming.Consumer   // set with assembler
 	replay    []streaming.Message  // the rest of a committed transaction
 	sentAt    time.Time            // when the server sent that commit
 }
 
 // chooseProtocol returns pgoutput's protocol options. Releases before soundFrom do not reliably pass catalog changes on to open transactions.
 func (s *Stream) chooseProtocol(info *Info) []string {
-	consumer, ok := s.opt.Begin.(streaming.Consumer)
-	if !ok || !consumer.WantsStreaming() || info.PassesOver() || info.runsOut() {
+	if s.opt.Consumer == nil || !s.opt.Consumer.WantsStreaming() || info.PassesOver() || info.runsOut() {
 		return []string{"proto_version '1'"}
 	}
-	s.streamed = streamed{assembler: streaming.NewAssembler(info.ServerVersion, s.start), consumer: consumer}
+	s.streamed = streamed{assembler: streaming.NewAssembler(info.ServerVersion, s.start)}
 	return []string{"proto_version '2'", "streaming 'on'"}
 }
 
@@ -37,7 +35,7 @@ func (s *Stream) assemble(m Message) (err error) {
 	s.streamed.sentAt = m.ServerTime
 	s.streamed.replay, err = s.streamed.assembler.Add(m.WALStart, m.Data, m.Rest != nil)
 	if len(s.streamed.replay) > 0 {
-		if err := s.streamed.consumer.CheckCatalog(); err != nil {
+		if err := s.opt.Consumer.CheckCatalog(); err != nil {
 			return &streaming.FallbackError{Reason: streaming.CatalogChanged, LSN: m.WALStart, Cause: err}
 		}
 	}

@@ -44,7 +44,7 @@ func (r *slotReader) connect() {
 	cfg, err := pg.ParseDSN(r.srv.DSN("postgres"))
 	must.OK(r.t, err)
 	r.stream, err = Open(r.t.Context(), StreamOptions{
-		Config: cfg, Conn: r.side, Slot: r.name, Publication: "pub", Application: "walpost/test", Begin: r,
+		Config: cfg, Conn: r.side, Slot: r.name, Publication: "pub", Application: "walpost/test", Begin: r, Consumer: r,
 		Tables: []Table{{Schema: "public", Name: "outbox"}}, Messages: true,
 	})
 	must.OK(r.t, err)

@@ -100,7 +100,7 @@ func TestStreamedTransactions(t *testing.T) {
 func TestOnlySoundReleasesStream(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[int]bool{140017: false, 140018: false, 140019: true, 150013: false, 160010: true, 170005: false, 170006: true, 180000: true} {
-		s := &Stream{opt: StreamOptions{Begin: &slotReader{streams: true}}}
+		s := &Stream{opt: StreamOptions{Consumer: &slotReader{streams: true}}}
 		if options := s.chooseProtocol(&Info{ServerVersion: version}); (options[0] == "proto_version '2'") != want {
 			t.Errorf("version %d: options %q", version, options)
 		}

@@ -58,12 +58,6 @@ type Column struct {
 	Type    string // as format_type shows it
 	TypeOID uint32
 	TypeMod int32
-
-	// NotNull reports whether the column has a NOT NULL constraint.
-	//
-	// Deprecated: Query pg_attribute.attnotnull.
-	NotNull bool
-
 	BaseOID uint32 // the type below a domain; zero for other types
 }
 
@@ -151,33 +145,33 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err != nil || now == (Table{}) {
 		return err
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind:     ErrTable,
 		Text:     t.String() + " is " + now.String() + " now",
 		HintText: "use the new name for the relay and every command, then restart the relay: --table " + shell.Quote(now.String()),
-	})
+	}
 }
 
 func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err := Moved(ctx, conn, t); err != nil {
 		return err
 	}
-	return withWay(&Error{
+	return &Error{
 		Kind: ErrTable,
 		Text: "table " + t.String() + " does not exist",
 		Fix:  problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable),
-	})
+	}
 }
 
 // Check says whether the table can be an outbox: whether its changes reach the
 // WAL, and what fits, if not nil, says of its columns. The error is an *Error.
 func (d *Definition) Check(fits func(*Definition) error) error {
 	if !d.Persistent {
-		return withWay(&Error{
+		return &Error{
 			Kind:     ErrTable,
 			Text:     "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
 			HintText: "alter table " + d.quoted() + " set logged",
-		})
+		}
 	}
 	if fits == nil {
 		return nil
@@ -186,5 +180,5 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 	if err == nil {
 		return nil
 	}
-	return withWay(&Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err})
+	return &Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err}
 }

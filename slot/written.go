@@ -28,10 +28,10 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	case k.tracked:
 		return "pg_xact_commit_timestamp(xmin)", nil
 	}
-	return "", withWay(&Error{
+	return "", &Error{
 		Kind: ErrTable, Text: "cannot determine when the rows of " + def.String() + " were written",
 		HintText: "name a column of type timestamptz with --time-column; the table has " + def.names(),
-	})
+	}
 }
 
 // timeSQL returns a column as SQL, in the table's time zone if it has none of its own.
@@ -53,10 +53,10 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	if err != nil && !errors.Is(err, ErrTable) {
 		return "", err
 	}
-	return "", withWay(&Error{
+	return "", &Error{
 		Kind: ErrTable, Text: "no column records when the rows of " + def.String() + " were written",
 		HintText: "name a timestamp column in retention.time_column; the table has " + def.names(),
-	})
+	}
 }
 
 // IsCommitTime says that this SQL gives the time of the commit, which the server forgets after a while.
@@ -90,7 +90,7 @@ func (p *Published) Unchanged(mark string) error {
 	before := marked(mark)
 	for _, t := range p.Tables {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
-			return withWay(&Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"})
+			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"}
 		}
 	}
 	return p.ChangedSince(mark)

@@ -1,5 +1,6 @@
 -- name: loadCheckpoint
--- loadCheckpoint reads a checkpoint. It reads the columns that earlier builds lack through to_jsonb.
+-- loadCheckpoint reads a checkpoint. It reads through to_jsonb the columns that version 1 of the schema may lack, and
+-- snapshot_progress, which version 3 adds.
 --
 -- published_before is void in a row from a dump, which is older than the id that it stores. The two ids are close to each
 -- other, so the comparison also holds once their ages have wrapped around. pg_upgrade keeps transaction ids valid.

@@ -54,3 +54,25 @@ select instance, host, troubles from walpost.poll_worker where instance = @insta
 -- name: deleteWorker
 -- deleteWorker removes an instance.
 delete from walpost.poll_worker where source = @source and instance = @instance;
+
+-- name: noteRecreatedCursor
+-- noteRecreatedCursor completes a WITH statement that inserts a polling cursor under the name "made". If the checkpoint
+-- shows an earlier cursor, it records a gap and moves the checkpoint to the new cursor's position. With marks there is no
+-- gap, because the marks show what is published. After a dump it clears the publication's fingerprint, so that the
+-- table's new OID opens no second gap.
+anew as (
+  select slot, lsn, (to_hex(made.position >> 32) || '/' || to_hex(made.position & 4294967295))::pg_lsn as begins, made.mark_column,
+         array(select case when from_dump then {{stored.DumpedTable(t.name)}} else t.entry end from {{stored.Tables(checkpoint.tables)}} t
+                where from_dump or exists (select from pg_class c where c.oid = t.oid) or {{stored.MarkHasTable(publication, t.oid)}}) as tables,
+         case when not from_dump then published_before end as published_before, from_dump,
+         coalesce('; a relay last ran at ' || to_char(saved_at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'), '') as last
+    from made join walpost.checkpoint on slot = made.source and checkpoint.system_identifier in ('', made.system_identifier),
+         lateral (select coalesce(written_by::xid <> checkpoint.xmin, false) as from_dump) origin
+   where lsn > '0/0' or published_before is not null),
+noted as (
+  insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables, published_before)
+  select slot, lsn, begins, 'slot_moved', 'the cursor was recreated, and skips the events that were pending for the old one' || last, tables, published_before
+    from anew where mark_column = '')
+update walpost.checkpoint set lsn = anew.begins, publication = case when anew.from_dump and anew.mark_column = '' then '' else publication end,
+       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+  from anew where checkpoint.slot = anew.slot and checkpoint.lsn > '0/0';

@@ -141,7 +141,7 @@ select id from closed order by id;
 
 -- name: listOpenGaps
 -- listOpenGaps returns the open gaps, with what the catalog shows of their tables in the same snapshot. It reads the columns
--- that earlier builds lack through to_jsonb.
+-- that version 1 of the schema may lack through to_jsonb.
 select id, slot, from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, detail, coalesce(published_before::text, '') as published_before,
        noted_at, requested_at is not null as requested, problem, recent, tables as entries,
        coalesce((j ->> 'rows_read')::bigint, 0) as read, (j ->> 'deleted')::bigint as deleted, coalesce(j ->> 'counted_in', '') as counted_in,

@@ -82,7 +82,7 @@ select coalesce(sum(events), 0)::bigint as events, coalesce(sum(events) filter (
   from walpost.kafka_only where slot = @slot and closed_at is null;
 
 -- name: listKafkaOnly
--- listKafkaOnly returns the open entries. Earlier builds lack the column version.
+-- listKafkaOnly returns the open entries. Version 1 of the schema may lack the column "version".
 select topic, partition, log_offset as offset, events, event_id, key, record_time as time,
        coalesce((to_jsonb(k) ->> 'version')::bigint, 0) as version, uncertain, noted_at
   from walpost.kafka_only k where slot = @slot and closed_at is null order by topic, partition, log_offset;

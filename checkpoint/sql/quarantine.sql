@@ -119,14 +119,6 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
        case when length(value) <= @longest::integer then value end as value
   from walpost.quarantine where slot = @slot and id = any (@ids) and state in ('refused', 'behind', 'topic') order by id;
 
--- name: readReplacedEvent
--- readReplacedEvent returns the newest published replacement of an outbox row, while its content is kept.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
-       record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, value
-  from walpost.quarantine
- where slot = @slot and source_table = @table and event_id = @event_id and state = 'published' and resolved_by is not null and not is_row and headers <> '[]'
- order by id desc limit 1;
-
 -- name: readAlteredEvent
 -- readAlteredEvent returns a resolved event whose payload may differ from its row's: a published replacement, a discarded one, or a
 -- discarded row that yielded no record.

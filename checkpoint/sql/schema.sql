@@ -95,3 +95,9 @@ select setval(pg_get_serial_sequence('walpost.gap', 'id'),
        greatest(nextval(pg_get_serial_sequence('walpost.quarantine', 'id')), (select max(id) from walpost.quarantine))),
        setval(pg_get_serial_sequence('walpost.operator_log', 'id'),
        greatest(nextval(pg_get_serial_sequence('walpost.operator_log', 'id')), (select max(id) from walpost.operator_log)));
+
+-- name: sequenceBehind
+-- sequenceBehind is a condition: the next row of a table would get an id that is taken.
+case when has_sequence_privilege(pg_get_serial_sequence('{{table}}', 'id'), 'usage, select')
+       then (select coalesce(max(id) > coalesce(pg_sequence_last_value(pg_get_serial_sequence('{{table}}', 'id')::regclass), 0), false) from {{table}})
+       else false end;

@@ -7,7 +7,7 @@ update walpost.checkpoint set written_by = case when written_by::xid = checkpoin
 returning topic;
 
 -- name: readTemplate
--- readTemplate returns the column topic, which earlier builds lack.
+-- readTemplate returns the column topic, which version 1 of the schema may lack.
 select array(select jsonb_array_elements_text(to_jsonb(c) -> 'topic')) from walpost.checkpoint c where slot = @slot;
 
 -- name: listMisnamedTopics

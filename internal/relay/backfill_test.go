@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
@@ -165,11 +166,11 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}
 		})
 		open := b.relay.opt.Source.Open
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
 			b.mu.Lock()
 			b.slotAt = 100 // the server keeps what is confirmed when it likes
 			b.mu.Unlock()
-			return open(ctx, begin, expected)
+			return open(ctx, begin, expected, consumer)
 		}
 		b.start()
 		b.commit(row{id: "1", aggregate: "a"})

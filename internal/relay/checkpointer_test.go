@@ -18,6 +18,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -335,7 +336,7 @@ func withLeft(t *testing.T, l *left) *bench {
 	b.useKafka(leftKafka{l})
 	b.useStore(l)
 	open := b.relay.opt.Source.Open
-	b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+	b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
 		if err := begin.Before(); err != nil {
 			return nil, err
 		}
@@ -344,7 +345,7 @@ func withLeft(t *testing.T, l *left) *bench {
 			at = c.LSN
 		}
 		l.note("open, remembering %s", at)
-		return open(ctx, begin, expected)
+		return open(ctx, begin, expected, consumer)
 	}
 	return b
 }

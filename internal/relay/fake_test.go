@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
@@ -118,7 +119,7 @@ func (s *server) keepalive(lsn pglogrepl.LSN) pglogrepl.LSN {
 	return lsn
 }
 
-func (s *server) open(_ context.Context, begin slot.Begin, _ *slot.Published) (Stream, error) {
+func (s *server) open(_ context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (Stream, error) {
 	if err := begin.Before(); err != nil {
 		return nil, err
 	}

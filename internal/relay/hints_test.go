@@ -52,8 +52,6 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 			for _, to := range n.Lhs {
 				assigns = assigns || lastName(to) == "HintText" || lastName(to) == "Fix"
 			}
-		case *ast.CallExpr:
-			assigns = assigns || lastName(n.Fun) == "setHint"
 		case *ast.CompositeLit:
 			fields := make(map[string]ast.Expr)
 			for _, element := range n.Elts {

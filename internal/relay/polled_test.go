@@ -26,7 +26,9 @@ func TestHintOfAPolledGap(t *testing.T) {
 		if hint := g.Hint(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, "recover --source poll --give-up") {
 			t.Errorf("hint: %s", hint)
 		}
-		if hint := checkpoint.OfMarks([]checkpoint.Gap{g}, checkpoint.Marks{Table: "t", Column: "m"})[0].Hint(); strings.Contains(hint, "walpost replay") || !strings.Contains(hint, "update t set m = null where m >= 'TIME'") {
+		marked := g
+		marked.Marks = checkpoint.Marks{Table: "t", Column: "m"}
+		if hint := marked.Hint(); strings.Contains(hint, "walpost replay") || !strings.Contains(hint, "update t set m = null where m >= 'TIME'") {
 			t.Errorf("where rows have marks, which replay refuses: %s", hint)
 		}
 		if hint := g.Anew().Hint(); !strings.Contains(hint, "walpost replay --from") {

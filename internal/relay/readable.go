@@ -74,9 +74,9 @@ func firstReadable(bad, good pglogrepl.LSN, readable func(pglogrepl.LSN) (bool, 
 
 // readable says whether the server sends the first row whole that was committed between two positions.
 func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, error) {
-	stream, err := r.opt.Source.Open(ctx, lookAt(from), r.publication.current())
+	stream, err := r.opt.Source.Open(ctx, lookAt(from), r.publication.current(), nil)
 	for tries := 0; errors.Is(err, slot.ErrInUse) && tries < 100 && retry.Wait(ctx, 50*time.Millisecond) == nil; tries++ { // the session before
-		stream, err = r.opt.Source.Open(ctx, lookAt(from), r.publication.current())
+		stream, err = r.opt.Source.Open(ctx, lookAt(from), r.publication.current(), nil)
 	}
 	if err != nil {
 		return false, err

@@ -36,7 +36,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 	}
 	begin := &resume{term: t, loading: loading}
 	naming, stopNaming := r.status.whileNaming(intake) // a cursor's claim is a commit
-	stream, err := r.opt.Source.Open(naming, begin, r.publication.current())
+	stream, err := r.opt.Source.Open(naming, begin, r.publication.current(), begin)
 	stopNaming()
 	if err != nil {
 		r.opt.Metrics.StreamConnect("error")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -15,7 +16,8 @@ import (
 // that imitates one. Open and NewMonitor are required; the other functions may be nil.
 type Source struct {
 	// Open starts a session where begin says. The publication must be as expected, unless that is nil.
-	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error)
+	// If consumer is nil, the session does not stream large transactions.
+	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error)
 	// NewMonitor creates the monitor, which reports what happens to the publication and the server.
 	NewMonitor func(Watcher) Monitor
 

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -85,8 +86,8 @@ func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
 			return context.Cause(ctx)
 		}})
 		open := b.relay.opt.Source.Open
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
-			stream, err := open(ctx, begin, expected)
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+			stream, err := open(ctx, begin, expected, consumer)
 			return announcesClose{stream, closing}, err
 		}
 		b.start()

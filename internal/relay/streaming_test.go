@@ -34,11 +34,11 @@ func TestFallbackAndReturnToStreaming(t *testing.T) {
 		var asked []bool // whether each session wanted streaming
 		b.relay.opt.Source.Streaming = true
 		b.relay.opt.Source.CheckCatalog = func() error { return nil }
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
-			stream, err := b.open(ctx, begin, expected)
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+			stream, err := b.open(ctx, begin, expected, consumer)
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			if asked = append(asked, begin.(*resume).WantsStreaming()); len(asked) == 1 {
+			if asked = append(asked, consumer.WantsStreaming()); len(asked) == 1 {
 				stream = &fallingBack{Stream: stream}
 			}
 			return stream, err

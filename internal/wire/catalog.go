@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source"
 )
 
@@ -21,7 +20,7 @@ const (
 // queryCatalog runs a lookup of the pump on the monitor's connection, so that streaming needs no new login. It waits
 // while the monitor has no connection. If ctx ends first, do may still be running.
 func (w *wiring) queryCatalog(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
-	return pg.Borrow(ctx, w.slotMonitor, func(ctx context.Context, conn *pgx.Conn) error {
+	return w.slotMonitor.Borrow(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		return do(ctx, conn)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
@@ -57,9 +55,7 @@ func (w *wiring) listJobs() []job.Job {
 
 // openConnections returns lenders of the connections that the relay keeps open.
 func (w *wiring) openConnections() []pg.Lender {
-	open := []pg.Lender{func(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
-		return pg.Borrow(ctx, w.store, do)
-	}}
+	open := []pg.Lender{w.store.Borrow}
 	if w.slotMonitor != nil {
 		open = append(open, w.queryCatalog)
 	}

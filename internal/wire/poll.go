@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source"
@@ -25,7 +26,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 			w.zones.Observe(table, c, xid, committed)
 		}
 	}
-	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
+	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
 		w.spare.Close() // polling opens its own connections
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/topology"
@@ -28,8 +29,8 @@ func (w *wiring) useSlot(opt *relay.Options) {
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor
 	opt.Source.WatchHolder = w.watchHolder
-	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
-		return w.open(ctx, begin, expected, onFree)
+	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (relay.Stream, error) {
+		return w.open(ctx, begin, expected, consumer, onFree)
 	}
 	if opt.Source.Messages { // no table has the events
 		opt.Initial, opt.Backfill, opt.CountMissing = nil, nil, nil
@@ -52,7 +53,7 @@ func (w *wiring) warmUp(ctx context.Context) {
 	}
 }
 
-func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Published, onFree func()) (relay.Stream, error) {
+func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer, onFree func()) (relay.Stream, error) {
 	p := &w.opt.Config.Postgres
 	at := w.hosts.Config()
 	side, err := w.spare.Connect(ctx, at, w.name)
@@ -63,7 +64,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	defer func() { _ = side.Close(context.WithoutCancel(ctx)) }()
 	s, err := slot.Open(ctx, slot.StreamOptions{
 		Config: at, Conn: side, OnFree: onFree, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.outbox.Named, Select: w.selector, Expected: expected, Fits: w.fits,
+		Begin: begin, Consumer: consumer, Tables: w.outbox.Named, Select: w.selector, Expected: expected, Fits: w.fits,
 		Connector: w.outbox.Connector, Messages: w.outbox.Messages, Unmoved: w.confirmsNothing(),
 		LastMark: func(ctx context.Context, conn *pgx.Conn) (string, error) {
 			return source.OwnMark(ctx, conn, w.opt.Config, w.outbox.Adopted())

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -41,7 +42,7 @@ func TestRelayEndsByItself(t *testing.T) {
 		SlotName: "walpost", Store: emptyStore{}, Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
 		Source: relay.Source{
 			NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
-			Open: func(context.Context, slot.Begin, *slot.Published) (relay.Stream, error) {
+			Open: func(context.Context, slot.Begin, *slot.Published, streaming.Consumer) (relay.Stream, error) {
 				return nil, &slot.Error{Kind: slot.ErrForeign, Text: "another history"}
 			},
 		},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
@@ -119,7 +120,7 @@ type pollSession struct {
 }
 
 // openCursor is poll.Open: it takes the lease, and opens a window for the rows that are there.
-func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Published) (relay.Stream, error) {
+func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
 	if err := begin.Before(); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay"
@@ -64,7 +65,7 @@ func (i *instance) options() relay.Options {
 	return opt
 }
 
-func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published) (relay.Stream, error) {
+func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
 	if err := i.postgres.reach(ctx); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 
 // The privileges are asked for one by one: has_table_privilege takes a list for
 // any of it. A table that does not exist gives NULL.
-const protectionSQL = `
+var protectionSQL = `
 select to_regnamespace('walpost') is not null,
        to_regclass('walpost.checkpoint') is not null and to_regclass('walpost.checkpoint_offset') is not null,
        ` + checkpoint.Current + `,

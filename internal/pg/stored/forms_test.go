@@ -134,7 +134,7 @@ func TestInFlight(t *testing.T) {
 	entries := WithInFlight([]string{"6/0", "7/2"}, 1024)
 	equal(t, "encoded", [2]string(entries), [2]string{"6/0", "7/2/1024"})
 	equal(t, "decoded", ParseInFlight(entries), 1024)
-	equal(t, "an older build's", ParseInFlight([]string{"7/2"}), 0)
+	equal(t, "without the suffix", ParseInFlight([]string{"7/2"}), 0)
 	equal(t, "unknown producers", ParseInFlight(WithInFlight(nil, 1024)), 0)
 	producer, err := ParseProducer(entries[1])
 	must.OK(t, err)

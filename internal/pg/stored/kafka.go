@@ -22,8 +22,8 @@ func ParseProducer(entry string) (p Producer, err error) {
 	return p, nil
 }
 
-// WithInFlight appends a relay's in-flight bytes to the last entry of checkpoint.producers, as "id/epoch/bytes". Older
-// builds ignore the suffix and drop it with their first save, so it never describes records that they wrote.
+// WithInFlight appends a relay's in-flight bytes to the last entry of checkpoint.producers, as "id/epoch/bytes". The suffix
+// is optional. Every save replaces the column, so the suffix never describes the records of another relay.
 func WithInFlight(entries []string, bytes int64) []string {
 	if len(entries) > 0 && bytes > 0 {
 		entries[len(entries)-1] += fmt.Sprintf("/%d", bytes)

@@ -40,13 +40,13 @@ func WithLastTransaction(recent []string, table string, xid uint32) []string {
 	return append(others, strconv.FormatUint(uint64(xid), 10)+" "+table)
 }
 
-// LastRow identifies the row up to which a table with increasing numbers is published. It converts to slot.Numbered,
-// which describes the fields.
+// LastRow identifies the row up to which a table with increasing numbers is published. The digests of its values find
+// it again after a rewrite or a dump, which change all transaction ids.
 type LastRow struct {
 	Table  string            `json:"table"`
 	Column string            `json:"column"`
 	Number int64             `json:"number"`
-	Says   map[string]string `json:"says"`
+	Says   map[string]string `json:"says"` // the slot.ValueDigest of each column
 }
 
 // String returns the entry.

@@ -39,7 +39,7 @@ func StatsPeriodContinuesSQL(period, earlier string) string {
 // of a LastRow without a table, which every release keeps and copies into gaps.
 type CountedTables struct {
 	OIDs []uint32 `json:"counted"`
-	// Rows repeats the column, because an earlier release updates the column and leaves this entry.
+	// Rows repeats the column deleted. If the two differ, the column was updated without this entry, which is then outdated.
 	Rows int64 `json:"rows"`
 }
 

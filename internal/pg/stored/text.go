@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
-// The frozen tokens. walpost.gap and walpost.quarantine keep some facts only inside sentences, and released builds
-// parse or compare these phrases, so none may change. The text around them is free. Only this file reads them.
+// The frozen tokens. walpost.gap and walpost.quarantine keep some facts only inside sentences, which are found
+// in stored rows by these phrases, so none may change. The text around them is free. Only this file reads them.
 const (
 	separator = "; " // the first one ends a summary or a cause
 
@@ -51,7 +51,7 @@ const (
 )
 
 var (
-	// quotedCommand matches a command in a hint. Released builds add --gap to those of recover by their spelling.
+	// quotedCommand matches a command in a hint.
 	quotedCommand = regexp.MustCompile(`"walpost (?:'[^']*'|[^"])+"`)
 	// refusedTime matches a broker's words for INVALID_TIMESTAMP.
 	refusedTime = regexp.MustCompile(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)

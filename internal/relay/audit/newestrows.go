@@ -11,7 +11,7 @@ import (
 )
 
 // NewestRows are what the newest event of each table says. Once everything is published that was
-// committed before it, a checkpoint keeps it, as a slot.Numbered: a table that is rewritten, or
+// committed before it, a checkpoint keeps it, as a stored.LastRow: a table that is rewritten, or
 // comes from a dump, has other transaction ids, and the same rows.
 type NewestRows struct {
 	mu   sync.Mutex

@@ -112,5 +112,5 @@ func CreateSQL(name string, table slot.Table, marks, systemID string) string {
 		start = cursor.Origin.SQL() + "::pg_snapshot"
 	}
 	return fmt.Sprintf(createSQL, pg.QuoteLiteral(name), pg.QuoteLiteral(table.String()), pg.QuoteLiteral(marks),
-		systemID, start, position.Gap) + checkpoint.AnewSQL
+		systemID, start, position.Gap) + checkpoint.AnewSQL()
 }

@@ -95,7 +95,7 @@ func DeletedTopicHint(flags string) *problem.Remedy {
 
 // hadRecordsSQL counts the partitions of a topic that a relay has found missing. The offsets of another topic keep
 // a relay from publishing events twice after a crash, so they must stay.
-const hadRecordsSQL = `
+var hadRecordsSQL = `
 select count(*) from walpost.checkpoint_offset o
  where slot = $1 and topic = $2
    and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + topicMissing + `')

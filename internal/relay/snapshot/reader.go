@@ -56,7 +56,6 @@ func (r *Reader) readFingerprint(ctx context.Context, conn *pgx.Conn) (string, e
 // openSnapshot is slot.OpenSnapshot on the server of the session.
 func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
 	defer r.tellRunning(ctx)()
-	opt.NoHoles = true
 	if primary := r.Hosts.Writable(); primary != r.Hosts.Config() {
 		opt.Primary = primary
 	}

@@ -21,7 +21,7 @@ func SlotHolder(ctx context.Context, monitor *slot.Monitor, name string) int32 {
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	var pid int32
-	err := pg.Borrow(ctx, monitor, func(ctx context.Context, conn *pgx.Conn) error {
+	err := monitor.Borrow(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*holderTimeout) // this one closes the connection
 		defer cancel()
 		return pg.InquireRow(ctx, conn, holderSQL, name).Scan(&pid)

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -44,7 +43,7 @@ func Updates(cfg *config.Config, tables func() []slot.Table, monitor *slot.Monit
 		return nil
 	}
 	run := func(ctx context.Context, _ *job.Turn) ([]health.Finding, error) {
-		err := pg.Borrow(ctx, monitor, check)
+		err := monitor.Borrow(ctx, check)
 		return senders.findings(), err
 	}
 	// Cancelling a turn could close the connection, which the relay needs while it drains.

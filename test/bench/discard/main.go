@@ -26,6 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -120,7 +121,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		SlotName: opt.slot,
 		Instance: "discard",
 		Source: relay.Source{
-			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
+			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
 					Begin: begin, Tables: tables, Expected: expected, Fits: func(def *slot.Definition) error { return rows.CheckDefinition(def, rows.Fits(mapper, router), "") }, Log: log,
