@@ -310,7 +310,7 @@ func TestSuccessor(t *testing.T) {
 			testkit.Exec(t, dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at, closed_because) values ('"+tc.name+"', '0/210', '0/220', 'slot_moved', '', now(), '"+tc.later+"')")
 		}
 		got, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)
-		if found := got.Slot != ""; err != nil || found != (tc.name == "renamed") || found && (got.LSN != 0x300 || len(got.Tables) != 1) {
+		if found := got.Slot != ""; err != nil || found != (tc.name == "renamed") || found && got.LSN != 0x300 {
 			t.Errorf("%s: %+v, %v", tc.name, got, err)
 		}
 	}

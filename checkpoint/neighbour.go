@@ -27,10 +27,9 @@ func Neighbours(ctx context.Context, db Executor, slot string, oids []uint32, na
 
 // OtherSlot is a neighbour that publishes one table, or used to.
 type OtherSlot struct {
-	Slot   string
-	Reads  bool          // its relay is configured for the table, and is not known to be gone
-	Since  pglogrepl.LSN // it reads everything from this position on; the highest position if that is not known
-	Topics []string      // all topics that its relays have written to
+	Slot  string
+	Reads bool          // its relay is configured for the table, and is not known to be gone
+	Since pglogrepl.LSN // it reads everything from this position on; the highest position if that is not known
 }
 
 // OtherSlots returns the neighbours of a table, which is given as "oid schema.name". Those that read it come first.
@@ -89,9 +88,8 @@ func OthersSince(ctx context.Context, db Executor, slot string, oids []uint32, n
 
 // Successor is a slot that has published everything that another slot left unpublished.
 type Successor struct {
-	Slot   string // empty if there is no successor
-	LSN    pglogrepl.LSN
-	Tables []string // as in Checkpoint
+	Slot string // empty if there is no successor
+	LSN  pglogrepl.LSN
 }
 
 // SuccessorOf returns the slot that has published the tables of a slot from a position on.

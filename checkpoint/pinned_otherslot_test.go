@@ -35,7 +35,7 @@ func TestPinnedOtherSlots(t *testing.T) {
 		p.ok(p.store.Refilled(p.ctx, gaps, "1 events are published from the table, of 2 that it has"))
 		old.wantGaps("filled by slot successor", "closed_because")
 		p.save(checkpoint.Checkpoint{LSN: 0x300, Offsets: offsetMap{usersPartition: 20}})
-		p.want(checkpoint.Successor{Slot: p.slot, LSN: 0x300, Tables: []string{entry}})(checkpoint.SuccessorOf(p.ctx, p.db, old.slot, 0x100))
+		p.want(checkpoint.Successor{Slot: p.slot, LSN: 0x300})(checkpoint.SuccessorOf(p.ctx, p.db, old.slot, 0x100))
 		p.want(checkpoint.Successor{})(checkpoint.SuccessorOf(p.ctx, p.db, old.slot, 0xff))
 
 		p.ok(checkpoint.TakeBack(p.ctx, p.db, old.slot, 0x100, []string{p.slot}))
@@ -70,6 +70,6 @@ func TestPinnedOtherSlots(t *testing.T) {
 		want := []checkpoint.Neighbour{{Slot: "gone", Dropped: true}, {Slot: "live", Events: 2}}
 		p.want(want)(checkpoint.Neighbours(p.ctx, p.db, p.slot, []uint32{oid}, nil))
 		p.want(want)(checkpoint.Neighbours(p.ctx, p.db, p.slot, nil, []string{"public.shared"}))
-		p.want([]checkpoint.OtherSlot{{Slot: "live", Reads: true, Since: 0x180, Topics: []string{"users"}}, {Slot: "gone", Since: pglogrepl.LSN(1<<64 - 1)}})(p.store.OtherSlots(p.ctx, entry))
+		p.want([]checkpoint.OtherSlot{{Slot: "live", Reads: true, Since: 0x180}, {Slot: "gone", Since: pglogrepl.LSN(1<<64 - 1)}})(p.store.OtherSlots(p.ctx, entry))
 	})
 }

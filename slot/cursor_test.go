@@ -63,8 +63,8 @@ func TestCursor(t *testing.T) {
 		if err != nil {
 			t.Fatal(twoLines(err))
 		}
-		if c.Total() != 10 || c.Time() != `"at"` || !c.Order().Exact {
-			t.Errorf("%d rows by %s, %+v", c.Total(), c.Time(), c.Order())
+		if c.Total() != 10 || c.time != `"at"` || !c.Order().Exact {
+			t.Errorf("%d rows by %s, %+v", c.Total(), c.time, c.Order())
 		}
 		want("first", c.ids(t, 4), "3", "4", "5", "6")
 		if xmin := value[*string](t, other, "select backend_xmin::text from pg_stat_activity where application_name = 'walpost/test' and query like 'select t.%'"); xmin != nil {

@@ -79,8 +79,7 @@ select c.slot,
          or (here or c.saved_at > now() - interval '1 hour') and {{stored.MarkHasTable(c.publication, @oid::bigint)}} as reads,
        coalesce((select max(coalesce(to_lsn, 'FFFFFFFF/FFFFFFFF')) from walpost.gap g, {{stored.Tables(g.tables)}} t
                   where here and g.slot = c.slot and g.reason = 'publication_changed' and not t.dumped and t.oid::bigint = @oid::bigint),
-                'FFFFFFFF/FFFFFFFF')::text as since,
-       array(select distinct topic from walpost.checkpoint_offset o where o.slot = c.slot) as topics
+                'FFFFFFFF/FFFFFFFF')::text as since
   from walpost.checkpoint c,
        lateral (select exists (select from pg_replication_slots s
                                 where s.slot_name = c.slot and s.database = current_database() and s.wal_status is distinct from 'lost')) server (here)
@@ -114,7 +113,7 @@ on conflict do nothing;
 -- name: findSuccessor
 -- findSuccessor returns the slot that continued from a position of @slot: it has backfilled a slot_missing gap that begins at or
 -- before that position, and has no later gap that is open or was given up.
-select c.slot, c.lsn::text, c.tables from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = @slot
+select c.slot, c.lsn::text from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = @slot
  where c.slot <> @slot and c.in_doubt = '' and c.system_identifier = ours.system_identifier and c.installation = ours.installation
    and c.kafka_cluster = ours.kafka_cluster and c.kafka_cluster <> '' and (c.topic[1] = ours.topic[1]) is not false
    and exists (select from {{stored.Tables(c.tables)}} t join {{stored.Tables(ours.tables)}} o on t.oid = o.oid)

@@ -33,7 +33,7 @@ select not exists (select from walpost.quarantine where slot = @slot and state i
 select (select releasing from walpost.checkpoint where slot = @slot);
 
 -- name: listDecisions
--- listDecisions returns the resolved events that an operator has discarded or replaced. The conditions are those of readReplacedEvent and
+-- listDecisions returns the resolved events that an operator has discarded or replaced. The conditions are those of
 -- readAlteredEvent. A row that was discarded and then published after all is left out, because the configuration yields its event.
 select id, digest, source_table, event_id, commit_lsn = '0/0' as from_table, replaced,
        replaced or state = 'discarded' and (is_row or headers @> '[{"name": "walpost-replaced"}]') as altered

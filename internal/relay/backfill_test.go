@@ -324,7 +324,7 @@ func TestTableFromAnotherSlot(t *testing.T) {
 		l := &left{loaded: leftAt(100, 0), claimed: leftAt(100, 0)}
 		l.claimed.Producers = []checkpoint.Producer{{ID: 7}}
 		b := withLeft(t, l)
-		store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b", Topics: []string{"other"}}}}
+		store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b"}}}
 		b.useKafka(otherTopic{leftKafka{l}})
 		b.useStore(store)
 		b.relay.opt.Topics = func(string) bool { return true } // the router can name them all
