@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Names in the stored state.
@@ -42,7 +43,7 @@ func Lines(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	}
 	saved.Unpublished = nil // depends on the clock
 	l.as("Read")(saved, err)
-	l.as("MissingTopics")(saved.MissingTopics(), nil)
+	l.as("MissingTopics")(stored.ParseInVain(saved.InVain).DeletedTopics, nil)
 	for i, g := range saved.Gaps {
 		l.as(fmt.Sprint("Gap", i, ".FromDump"))(g.FromDump(), nil)
 		l.as(fmt.Sprint("Gap", i, ".HoldsTopics"))(g.HoldsTopics(), nil)
