@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/daemon"
@@ -165,12 +166,12 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 		return nil, err
 	}
 	d.atEnd(func(context.Context) error { logging.Flush(log); return nil })
-	opt := wire.Options{Config: cfg, Outbox: tables.Own(cfg), Metrics: wire.NewMetrics(cfg, "demo", ""), Stdout: d.stdout, ReadFile: os.ReadFile, Log: log}
+	opt := wire.Options{Config: cfg, Outbox: tables.Own(cfg), Metrics: wire.NewMetrics(cfg, "demo", ""), Stdout: d.stdout, ReadFile: smallfile.Read, Log: log}
 	instance, err := wire.New(opt)
 	if err != nil {
 		return nil, err
 	}
-	statusPage := page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile, Outbox: tables.Own(cfg)}, "demo", nil)
+	statusPage := page.New(&status.Gatherer{Config: cfg, ReadFile: smallfile.Read, Outbox: tables.Own(cfg)}, "demo", nil)
 	endpoint := daemon.NewEndpoint(opt, statusPage, func(error) {}) // Close returns the error
 	endpoint.Attach(instance)
 	if err := endpoint.Listen(); err != nil {

@@ -61,7 +61,7 @@ func (l *loader) checkDSN() {
 	}
 }
 
-// checkDriverFiles applies the size limit to the files that pgx reads by itself, and reports whether all are within it.
+// checkDriverFiles reports whether the files that the DSN names are within the size limit, and validly encoded.
 func (l *loader) checkDriverFiles() bool {
 	c, ok := splitDSN(l.cfg.Postgres.DSN)
 	if !ok {
@@ -76,8 +76,8 @@ func (l *loader) checkDriverFiles() bool {
 		if path == "" {
 			continue
 		}
-		if _, err := l.src.ReadFile(path); errors.Is(err, smallfile.ErrTooLarge) {
-			l.failAt(dsnKey, name+": "+fileFault(err), "correct the path")
+		if _, err := l.src.ReadFile(path); errors.Is(err, smallfile.ErrTooLarge) || errors.Is(err, smallfile.ErrEncoding) {
+			l.failAt(dsnKey, name+": "+fileFault(err), "correct the path or the file")
 			return false
 		}
 	}

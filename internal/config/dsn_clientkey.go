@@ -43,12 +43,21 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 
 // ParseDSNWithoutKey is like ParseDSN, but does not read the client's certificate and key.
 func ParseDSNWithoutKey(dsn string) (*pgx.ConnConfig, error) {
-	if c, ok := splitDSN(dsn); ok {
-		c.set("sslcert", "")
-		c.set("sslkey", "")
-		dsn = c.String()
+	c, ok := splitDSN(dsn)
+	if !ok {
+		return pg.ParseDSN(dsn)
 	}
-	return pg.ParseDSN(dsn)
+	c.set("sslcert", "")
+	c.set("sslkey", "")
+	rootFile := c.takeRootFile()
+	conn, err := pg.ParseDSN(c.String())
+	if err != nil {
+		return nil, err
+	}
+	if err := setRoots(conn, rootFile); err != nil {
+		return nil, err
+	}
+	return conn, nil
 }
 
 // resolve returns a parameter with libpq's precedence: the DSN, its service, the environment, and then fallback.

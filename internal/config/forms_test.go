@@ -170,7 +170,6 @@ func TestSettingsAsTyped(t *testing.T) {
 		{inEnv("WALPOST_KAFKA_SASL_PASSWORD=a$b${HOME}\r", "HOME=x").login(), password, "a$b${HOME}", ""},
 		{inEnv(`WALPOST_KAFKA_SASL_PASSWORD="hunter2"`).login(), password, `"hunter2"`, "quotes"},
 		{passwordFile("\ufeffa b\r\n\r\n \n"), password, "a b", ""},
-		{passwordFile("\xff\xfea\x00\r\x00\n\x00"), password, "a", ""},
 		{passwordFile("hunter2 \n"), password, "hunter2 ", "spaces"},
 		{inFile("kafka:\n  sasl:\n    password: |\n      a$$b$C\n").login(), password, "a$$b$C", ""},
 		{inFile("kafka.sasl.password: a${hunter2}").login(), password, "a${hunter2}", "is not set"},

@@ -385,14 +385,14 @@ func (l *loader) secret(o *Option, at any, path, origin, place string, from laye
 	read := func() (string, error) {
 		data, err := l.src.ReadFile(path)
 		if !o.literal() {
-			return bare(decode(data)), err
+			return bare(string(data)), err
 		}
-		return clean(decode(data)), err
+		return clean(string(data)), err
 	}
 	text, err := read()
 	if err != nil {
 		text := "there is no such file" // its name may be the secret
-		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EISDIR) || errors.Is(err, smallfile.ErrTooLarge) {
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EISDIR) || errors.Is(err, smallfile.ErrTooLarge) || errors.Is(err, smallfile.ErrEncoding) {
 			text = fileFault(err)
 		}
 		l.failAt(o.Name, text, "give the path of a readable file, not the secret itself")

@@ -1,32 +1,11 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"regexp"
 	"strings"
-	"unicode/utf16"
 )
 
 const byteOrderMark = "\ufeff"
-
-// decode returns a file's content as UTF-8. Windows PowerShell redirects output as UTF-16.
-func decode(data []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return string(data)
-	}
-	codes := make([]uint16, len(data)/2)
-	for i := range codes {
-		codes[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(codes))
-}
 
 var trailingLines = regexp.MustCompile(`[\r\n][ \t\r\n]*$`)
 

@@ -36,7 +36,7 @@ func (f *file) fail(line int, what, hint string) {
 // option or of a section. It does not look at values yet.
 func parseFile(path string, data []byte, options []Option) *file {
 	f := &file{path: path, values: map[string]entry{}}
-	data = []byte(reference.ReplaceAllStringFunc(decode(data), hideBraces.Replace))
+	data = []byte(reference.ReplaceAllStringFunc(string(data), hideBraces.Replace))
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var document, more yaml.Node
 	err := decoder.Decode(&document)

@@ -21,7 +21,6 @@ func TestReadJSON(t *testing.T) {
 			[]pair{{key: "name", value: "n", line: 1}, {key: "a", value: "x", line: 1}},
 		},
 		"answer of GET":      {`{"name": "n", "config": {"a": "x"}, "tasks": [{"connector": "n", "task": 0}], "type": "source"}`, []pair{{key: "name", value: "n", line: 1}, {key: "a", value: "x", line: 1}}},
-		"byte order mark":    {"\ufeff{\"a\": \"x\"}", []pair{{key: "a", value: "x", line: 1}}},
 		"escapes":            {`{"a": "\u00e9\n\"\\."}`, []pair{{key: "a", value: "é\n\"\\.", line: 1}}},
 		"twice":              {`{"a": "x", "a": "y"}`, []pair{{key: "a", value: "x", line: 1}, {key: "a", value: "y", line: 1}}},
 		"null":               {`{"a": null}`, []pair{{key: "a", line: 1, aside: "null is treated as unset"}}},

@@ -227,7 +227,8 @@ func (f *finder) embedded(m member) {
 	if m.value.kind != scalarNode || !strings.Contains(m.value.text, "connector.class") && !strings.Contains(m.value.text, "connector:") {
 		return
 	}
-	inner, err := readContent(m.key, []byte(m.value.text))
+	// kubectl copies a file into a ConfigMap with its byte order mark.
+	inner, err := readContent(m.key, []byte(strings.TrimPrefix(m.value.text, "\ufeff")))
 	if err != nil {
 		return // a script that has the word in it
 	}

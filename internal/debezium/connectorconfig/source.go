@@ -46,15 +46,12 @@ func readContent(name string, data []byte) (content, error) {
 	if len(data) > maxFile {
 		return content{}, &Error{Text: name + ": larger than 1 MiB", HintText: "pass a file that contains only the connector's configuration"}
 	}
-	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
 	text := bytes.TrimSpace(data)
 	ext := strings.ToLower(path.Ext(name))
 	isYAML := ext == ".yaml" || ext == ".yml" || ext != ".properties" && ext != ".json" && firstKey.Match(text)
 	switch {
 	case len(text) == 0:
 		return content{}, &Error{Text: name + ": the file is empty", HintText: jsonHint}
-	case !isYAML && (bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))):
-		return content{}, &Error{Text: name + ": the file is encoded in UTF-16", HintText: "save the file as UTF-8"}
 	case isTerraform(text):
 		return readTerraform(name, data)
 	case text[0] != '{' && !isYAML && ext != ".properties" && !json.Valid(text) && inText(text):

@@ -63,8 +63,6 @@ func TestRefusalOfAWorkerNamesItsCause(t *testing.T) {
 	for _, test := range []struct{ name, text, cause string }{
 		{"w.yaml", "spec:\n\tconfig: {}\n", "tabs"},
 		{"w.yaml", "spec:\n  a: b\n\tc: d\n", "tabs"},
-		{"w.properties", "\xff\xfea\x00=\x001\x00", "UTF-16"},
-		{"w.properties", "\xfe\xff\x00a\x00=\x001", "UTF-16"},
 		{"w.properties", "key.converter=String\nvalue.converter=\"" + classJSON + "\"\n", "remove the quotes"},
 	} {
 		_, _, err := readMap(t, map[string]string{"key.converter": absent, "value.converter": absent},
