@@ -283,8 +283,8 @@ func TestTakeoverPlan(t *testing.T) {
 		slot["first_unconfirmed_at"] != nil || stored["state"] != "unknown" || stored["place"] != nil || len(report["steps"].([]any)) < 5 {
 		t.Errorf("got %s", got.stdout)
 	}
-	if slot["backlog_bytes"] == nil || slot["backlog_bytes"] != slot["lag_bytes"] {
-		t.Errorf("the deprecated backlog_bytes is %v, and lag_bytes %v", slot["backlog_bytes"], slot["lag_bytes"])
+	if slot["lag_bytes"] == nil {
+		t.Errorf("lag_bytes is missing: %s", got.stdout)
 	}
 }
 

@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -368,10 +370,11 @@ func TestCleanupThatFails(t *testing.T) {
 	o.createTopic("order")
 	r := o.start("--retention-published", "24h", "--retention-interval", "1s", "--retention-time-column", "missing")
 	o.insertMany("order", 1, 1, 1)
-	s := r.await("what is wrong with the cleanup", func(s admin.Status) bool { return s.Cleanup != nil && s.Ready })
-	if detail := value(s.Cleanup.Detail); !strings.Contains(detail, `"missing" does not exist`) {
-		t.Error(detail)
-	}
+	r.await("a failed cleanup that names the missing column", func(s admin.Status) bool {
+		return s.Ready && slices.ContainsFunc(s.Findings, func(f admin.Finding) bool {
+			return f.Code == health.CleanupFailed && strings.Contains(value(f.Detail), `"missing" does not exist`)
+		})
+	})
 }
 
 // TestI9CleanupBesideAnotherRelay: two relays publish one table. What is deleted while the slot of the

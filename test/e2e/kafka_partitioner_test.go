@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -97,8 +98,8 @@ func TestPartitioners(t *testing.T) {
 			if len(placed) != keys {
 				t.Errorf("%d pairs of key and partition, want %d", len(placed), keys)
 			}
-			if s, ok := r.status(); !ok || s.Partitioner != nil {
-				t.Errorf("the relay with the right partitioner reports %+v", s.Partitioner)
+			if s, ok := r.status(); !ok || slices.Contains(s.Codes(), health.OtherPartitioner) {
+				t.Errorf("the relay with the right partitioner reports %v", s.Codes())
 			}
 			r.stop()
 

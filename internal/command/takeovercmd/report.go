@@ -40,8 +40,6 @@ type planSlot struct {
 	admin.Slot
 	// FirstUnconfirmed is when the first transaction was committed that will come.
 	FirstUnconfirmed *time.Time `json:"first_unconfirmed_at"`
-	// OldLagBytes repeats lag_bytes under its deprecated name.
-	OldLagBytes *int64 `json:"backlog_bytes"`
 }
 
 type planPublication struct {
@@ -71,7 +69,7 @@ type planProtection struct {
 func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: p.Steps,
-		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot), OldLagBytes: p.Slot.LagBytes},
+		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
 		Publication: planPublication{Name: p.Publication.Name, Others: command.TableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      command.TableNames(p.Tables),
 		Stored: planStored{

@@ -13,18 +13,19 @@ import (
 
 // Finding is an entry of a relay's list of findings. docs/reference/codes.md explains the codes.
 type Finding struct {
-	Code    health.Code   `json:"code"`
-	Alert   health.Alert  `json:"alert"`
-	Origin  health.Origin `json:"origin,omitempty"`
-	Subject string        `json:"subject,omitempty"` // tells findings with one code apart
-	Trouble
+	Code       health.Code    `json:"code"`
+	Alert      health.Alert   `json:"alert"`
+	Origin     health.Origin  `json:"origin,omitempty"`
+	Subject    string         `json:"subject,omitempty"` // tells findings with one code apart
+	Detail     *string        `json:"detail"`
+	Hint       *string        `json:"hint"`
 	HintLayout problem.Layout `json:"hint_layout,omitempty"`
 }
 
 // mostOfOneCode bounds the findings with the same code and alert in a Status.
 const mostOfOneCode = 3
 
-// addFindings fills in the list of findings, and the older fields that repeat one of them.
+// addFindings fills in the list of findings.
 func (s *Status) addFindings(from *health.Snapshot, flags problem.Flags) {
 	s.Findings = []Finding{}
 	count := map[Finding]int{}
@@ -36,27 +37,9 @@ func (s *Status) addFindings(from *health.Snapshot, flags problem.Flags) {
 		if f.Origin != "" { // a reader derives the other findings itself
 			entry.Subject = f.Subject
 		}
-		entry.Trouble = Trouble{Detail: text(f.Text)}
+		entry.Detail = text(f.Text)
 		entry.Hint, entry.HintLayout = render(f.Hint, flags)
 		s.Findings = append(s.Findings, entry)
-		for _, old := range s.olderFields() {
-			if old.code == f.Code {
-				*old.field = &entry.Trouble
-			}
-		}
-	}
-}
-
-type olderField struct {
-	code  health.Code
-	field **Trouble
-}
-
-// olderFields lists the fields that predate Findings. It gets no new entries.
-func (s *Status) olderFields() []olderField {
-	return []olderField{
-		{health.CleanupFailed, &s.Cleanup}, {health.ClockWrong, &s.Clock}, {health.HeadersAbsent, &s.Headers},
-		{health.OtherPartitioner, &s.Partitioner}, {health.RoutingDiffers, &s.Routing}, {health.CertificateInvalid, &s.Certificate},
 	}
 }
 
@@ -108,11 +91,6 @@ func (s *Status) Live() *diagnosis.Instance {
 			found := diagnosis.Received(f.Code, f.Origin, orEmpty(f.Detail), f.HintLayout.Restore(orEmpty(f.Hint)))
 			found.Subject = f.Subject
 			live.Reported = append(live.Reported, found)
-		}
-	}
-	for _, old := range s.olderFields() {
-		if t := *old.field; t != nil && s.Findings == nil { // a relay of an earlier release
-			live.Reported = append(live.Reported, diagnosis.Received(old.code, health.RelayOnly, orEmpty(t.Detail), problem.Plain(orEmpty(t.Hint))))
 		}
 	}
 	return live

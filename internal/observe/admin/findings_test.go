@@ -56,19 +56,7 @@ func TestFindingsFollowFromTheSnapshot(t *testing.T) {
 	}
 }
 
-func TestOlderFieldsOfFindings(t *testing.T) {
-	t.Parallel()
-	s := StatusFrom(health.Snapshot{Findings: []health.Finding{diagnosis.Received(health.ClockWrong, health.RelayOnly, "text", problem.Do("hint"))}}, nil)
-	if s.Clock == nil || *s.Clock.Detail != "text" || s.Cleanup != nil {
-		t.Fatalf("clock_wrong is %v, and cleanup_failed %v", s.Clock, s.Cleanup)
-	}
-	s.Findings = nil // as an earlier release sends it
-	if got := s.Live().Findings(); len(got) != 1 || got[0].Code != health.ClockWrong {
-		t.Errorf("got %v", got)
-	}
-}
-
-func TestNextStepReachesStatusAndAnOlderHintStaysWhole(t *testing.T) {
+func TestNextStepReachesStatusAndAHintWithoutLayoutStaysWhole(t *testing.T) {
 	t.Parallel()
 	hint := problem.Do("run %q", walpost.Init).Or("Or wait")
 	sent := StatusFrom(health.Snapshot{State: health.Holding, Reason: health.Publication, Hint: hint}, nil)
@@ -77,6 +65,6 @@ func TestNextStepReachesStatusAndAnOlderHintStaysWhole(t *testing.T) {
 	}
 	sent.HintLayout = ""
 	if next := sent.Live().Unready().Next; next.String() != hint.String() {
-		t.Errorf("an older relay's hint was cut to %q", next)
+		t.Errorf("a hint without a layout was cut to %q", next)
 	}
 }

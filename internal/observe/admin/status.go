@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Status is the contract of /status.json: fields are added, never renamed or
-// removed; null is what is not known. LSNs are strings, times RFC 3339 in UTC.
+// Status is the contract of /status.json, in which null stands for an unknown
+// value. LSNs are strings, times RFC 3339 in UTC.
 // Texts longer than 2 KiB are cut and end in "…".
 type Status struct {
 	At            time.Time         `json:"at"`
@@ -48,19 +48,12 @@ type Status struct {
 	Publication   *string           `json:"publication_mark"` // changes with every change of it, and is never cut
 	Protection    Protection        `json:"protection"`
 	Maintenance   *Maintenance      `json:"maintenance"`
-	Cleanup       *Trouble          `json:"cleanup_failed"` // published rows have not been deleted for long, or get no marks
 	CleanupWaits  *string           `json:"cleanup_waits"`  // why no row may be deleted at the moment, where the database cannot tell
 	MissingTopics []string          `json:"missing_topics"` // Kafka had them, and does not know them now
 	ClockSkew     *float64          `json:"clock_skew_seconds"`
-	Clock         *Trouble          `json:"clock_wrong"`    // a broker has refused the time of events
-	Headers       *Trouble          `json:"headers_absent"` // events lack headers, because their columns are gone
-	Certificate   *Trouble          `json:"certificate"`    // the client certificate for Kafka is not valid
-	WALGuard      *WALGuard         `json:"wal_guard"`      // null before the first look, and where the relay polls
+	WALGuard      *WALGuard         `json:"wal_guard"` // null before the first look, and where the relay polls
 	PollError     *string           `json:"poll_error"`
 	PolledAt      *time.Time        `json:"polled_at"`
-
-	Routing     *Trouble `json:"routing_differs"`   // a takeover by this standby would change the routing
-	Partitioner *Trouble `json:"other_partitioner"` // a topic had records that another partitioner placed
 
 	LastServerMessage *time.Time `json:"last_server_message"` // of PostgreSQL, on the stream
 	LastKafkaContact  *time.Time `json:"last_kafka_contact"`
@@ -100,8 +93,6 @@ type OwnSlot struct {
 	Slot
 	Timeline  *int32 `json:"timeline"`
 	Streaming bool   `json:"streaming"` // this instance has the slot
-	// OldConfirmedLSN repeats confirmed_lsn under its deprecated name.
-	OldConfirmedLSN *string `json:"confirmed_flush_lsn"`
 }
 
 // Cursor of a relay that polls, as it has written it last.
@@ -137,12 +128,6 @@ type WALGuard struct {
 	Stage  string  `json:"stage"`
 	Budget int64   `json:"budget_bytes"` // 0: there is none
 	Growth float64 `json:"growth_bytes_per_second"`
-}
-
-// Trouble is what does not work, and what mends it.
-type Trouble struct {
-	Detail *string `json:"detail"`
-	Hint   *string `json:"hint"`
 }
 
 // Positions of this instance.
@@ -279,7 +264,6 @@ func ownSlot(s health.Snapshot) OwnSlot {
 	out := OwnSlot{Streaming: s.SlotStreaming}
 	if s.Slot != nil {
 		out.Slot = SlotFrom(s.Slot)
-		out.OldConfirmedLSN = out.ConfirmedLSN
 	}
 	out.Name, out.SystemID = s.SlotName, text(s.SystemID)
 	if s.Timeline != 0 {
