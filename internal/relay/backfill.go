@@ -227,7 +227,7 @@ func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result bac
 
 // publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
 func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Rows, job *backfill.Job) (backfill.Result, error) {
-	if err := t.noteProgress(intake); err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // the tables of an older release lack the column
+	if err := t.noteProgress(intake); err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // schema version 2 lacks snapshot_progress
 		return backfill.Result{}, err
 	}
 	before := t.status.published.Load()

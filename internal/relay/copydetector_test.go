@@ -19,7 +19,7 @@ func TestTransactionalIDOfACursor(t *testing.T) {
 	if shop, billing := id("walpost.poll", "a", ""), id("walpost.poll", "b", ""); shop == billing || shop != id("walpost.poll", "a", "") || shop == id("walpost.poll", "a", "copy") {
 		t.Errorf("shop %q, billing %q, a copy of shop %q", shop, billing, id("walpost.poll", "a", "copy"))
 	}
-	if got := id("walpost", "a", ""); got != "walpost-7000-walpost" { // else a relay of the last release would not be fenced off
+	if got := id("walpost", "a", ""); got != "walpost-7000-walpost" { // a different id would not fence the relay that an upgrade replaces
 		t.Errorf("of a slot: %q", got)
 	}
 }

@@ -29,7 +29,7 @@ func (p *publication) checkAtStart(now *slot.Published, session *resume) *tableC
 	if json.Unmarshal([]byte(stored.Publication), &marked) == nil {
 		c.before = &marked
 	} else if c.selects != nil && len(stored.Tables) > 0 {
-		// An earlier build's snapshot or full backfill leaves only the list of the tables that it has read.
+		// A checkpoint whose publication column is empty has only the tables that a snapshot or a full backfill has read.
 		c.before = new(*now)
 		c.before.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t slot.PublishedTable) bool {
 			return !slices.Contains(stored.Tables, entry(t.OID, t.Table))

@@ -2,7 +2,7 @@
 -- the outbox tables, who also needs the CREATE privilege on the database.
 -- wal_level must be logical: alter system set wal_level = logical, and restart.
 -- From PostgreSQL 19 on, replica is enough.
--- This script upgrades the tables of an earlier version, and is safe to run again.
+-- This script upgrades outdated tables, and is safe to run again.
 
 -- Every publication FOR ALL TABLES also publishes walpost's tables, which can stop
 -- another connector or a subscriber. Prepare those first: see docs/reference/other-readers.md

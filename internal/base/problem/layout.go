@@ -9,7 +9,7 @@ import (
 )
 
 // Layout accompanies a rendered hint to another process, which restores the next step and the commands from it.
-// Earlier releases read only the hint, and pg_stat_activity has no room for a second copy. A Layout lists byte
+// People read the hint as it is, and pg_stat_activity has no room for a second copy. A Layout lists byte
 // offsets with dots between them: the hint's end, the next step's end, and the start and end of each command.
 type Layout string
 

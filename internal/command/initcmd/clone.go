@@ -88,7 +88,7 @@ func logAbandoned(ctx context.Context, s *command.Session, reason string) (*chec
 	}
 	entry, err := s.LogPlan(ctx, command.Operation{Reason: reason, Plan: []string{"leave to the original database, and never publish from this clone: " + given}})
 	if err != nil {
-		return nil, command.OptionalStore(err) // an older release has left no log, which init is about to create
+		return nil, command.OptionalStore(err) // the operator log is missing, and init is about to create it
 	}
 	return entry, nil
 }

@@ -51,7 +51,7 @@ func New(a *command.App) *cobra.Command {
 		Short: "Create the publication, the slot and optionally the table",
 		Long: `Create the publication, the replication slot and walpost's own tables. From then on,
 PostgreSQL retains WAL until the relay confirms it. It is safe to run init again,
-which also upgrades the tables of an earlier version.
+which also upgrades walpost's tables.
 
 The role must own the outbox tables and have CREATE on the database; a new slot needs REPLICATION.
 Alternatively, give the output of --print to your DBA. With --source poll that script

@@ -36,9 +36,9 @@ type Selection struct {
 	WithoutQuarantined bool `json:"without_quarantined,omitempty"`
 	// Fills is a compacted topic of the relay that was empty when the run began. No relay may run beside it.
 	Fills string `json:"fills,omitempty"`
-	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
+	// Rate is that of the run when it began, for a resumed one. It is nil if the stored plan lacks "rate".
 	Rate *float64 `json:"rate,omitempty"`
-	// RowTimes are the expressions that dated each table's rows when the run began, only to be compared. Older builds stored none.
+	// RowTimes are the expressions that dated each table's rows when the run began, only to be compared. A stored plan may lack "row_times".
 	RowTimes map[string]string `json:"row_times,omitempty"`
 	// Unread are the outbox tables that the run leaves out.
 	Unread []string `json:"tables_left_out,omitempty"`

@@ -127,7 +127,7 @@ func stallQuery(prefix string, found []health.Finding) string {
 	return sql
 }
 
-// fieldName returns the name of a field of the finding at index i. The first has the names that earlier releases read.
+// fieldName returns the name of a field of the finding at index i. The first finding's fields have no number.
 func fieldName(key string, i int) string {
 	if i == 0 {
 		return key

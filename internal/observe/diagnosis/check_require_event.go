@@ -22,7 +22,7 @@ type CheckGuard struct {
 	Columns      []string // empty for all
 	Warn         bool
 	Enabled      bool   // all of its triggers exist and fire
-	Outdated     bool   // an earlier build installed it
+	Outdated     bool   // its stored SQL differs from what require-event installs
 	BrokenOutbox string // an outbox whose trigger is missing or disabled
 }
 

@@ -45,7 +45,7 @@ func TestMemberUnderAnotherName(t *testing.T) {
 					case slices.Contains(names, "event_type"):
 						hidden = hidden && j > 0
 					}
-					// Applications send these two in the headers column, and released relays publish such rows.
+					// Applications send these two in the headers column, and the relay publishes such rows.
 					exempt := member != given && (member == "ce_type" || member == "event-type")
 					rel, c := setup(row...)
 					err := plan(t, table, rel).Event(c, &Event{})

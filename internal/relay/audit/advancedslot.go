@@ -39,7 +39,7 @@ import (
 //	this relay is stopped                         the next one compares
 //
 // The slot can be ahead of the checkpoint by 2 MB or three WAL segments after a kill, by 64 kB after "walpost drain" without a relay, and by 64 MB
-// after an older release. Events that Kafka has lost in that range look the same, so slot_moved can accompany kafka_lost.
+// if its saved_at is null. Events that Kafka has lost in that range look the same, so slot_moved can accompany kafka_lost.
 // Without DESCRIBE_CONFIGS, events older than their topic's oldest record are not judged: retention may have deleted them.
 
 // AdvancedSlot is that comparison.

@@ -20,7 +20,7 @@ func Parked(end pglogrepl.LSN) pglogrepl.LSN { return end - 3 }
 // IsParked reports whether a relay left the slot at this position.
 func IsParked(lsn pglogrepl.LSN) bool { return lsn%8 == 5 }
 
-// formerAhead is how far a slot can be ahead of a checkpoint that an older release wrote.
+// formerAhead is how far a slot can be ahead of a checkpoint without saved_at, as in schema version 1.
 const formerAhead = 64 << 20
 
 // notOurSlot returns why a slot that is ahead of the checkpoint cannot be the one that a relay confirmed,
@@ -28,7 +28,7 @@ const formerAhead = 64 << 20
 func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 	c := b.Stored
 	if c.SavedAt.IsZero() || b.gapKnown(found) {
-		return "", "", nil // an older release kept none of these rules; or the gap is known
+		return "", "", nil // these rules do not hold for a checkpoint without saved_at; or the gap is known
 	}
 	promoted, younger, err := createdAfterPromotion(c.Timeline, found)
 	switch {
@@ -83,7 +83,7 @@ func (b *Prior) unproven(found slot.Found) (bool, error) {
 	case b.Alone() && b.LostQuarantine == 0 && found.Slot <= max(b.MaxConfirmed, b.BackfilledTo):
 		// It was this process, or it has read all rows since. A backfill's claim alone says nothing of the slot.
 		return false, nil
-	case c.SavedAt.IsZero(): // an older release wrote the checkpoint
+	case c.SavedAt.IsZero(): // schema version 1 has no saved_at
 		return false, nil
 	case b.gapKnown(found):
 		return false, nil

@@ -206,7 +206,7 @@ var (
 		"The relay that has the slot publishes to a different cluster than this configuration names.",
 		problem.Do(`Stop that relay, or correct "kafka.brokers" here`)})
 	SchemaOutdated = define("schema", Kind{Postgres, Attention, Ticket, false, ByOwner, "walpost's tables need a migration",
-		"walpost's tables were created by an earlier release, or were dropped.",
+		"walpost's tables are outdated, or were dropped.",
 		problem.Do("Run %q as their owner", walpost.Init)})
 	PublicationChanged = define("publication_changed", Kind{Postgres, Loses, Page, false, ByOperator, "the publication was altered",
 		"The publication was altered since the relay last checked it.",

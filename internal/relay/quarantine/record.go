@@ -26,7 +26,8 @@ func RecordOf(entry *checkpoint.Quarantined) *sink.Record {
 	return r
 }
 
-// recordOf is RecordOf, corrected for entries of older versions, whose time can look as if the application chose it.
+// recordOf is RecordOf, corrected for stored entries whose record time is the commit time cut to milliseconds.
+// Such a time looks as if the application chose it.
 func (o *Options) recordOf(entry *checkpoint.Quarantined) *sink.Record {
 	r := RecordOf(entry)
 	r.Dated = r.Dated && !o.Undated

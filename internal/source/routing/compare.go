@@ -75,8 +75,8 @@ func (w *Watcher) Unchanged(ctx context.Context, tables []slot.Table) bool {
 	return err == nil && w.sameTopics(found.current, recorded)
 }
 
-// sameTopics reports whether recorded has the outbox's settings and the probed topics of current. Earlier releases
-// record only the settings.
+// sameTopics reports whether recorded has the outbox's settings and the probed topics of current. A stored routing
+// may have only the settings.
 func (w *Watcher) sameTopics(current, recorded routing) bool {
 	probed := recorded[probedWith] == recorded.settingsDigest()
 	compared := routing{}

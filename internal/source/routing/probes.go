@@ -75,7 +75,7 @@ func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slo
 }
 
 // compareProbes is probeRouting for known tables and written topics. It compares settings if recorded has no valid
-// probe of the tables, as after an earlier release.
+// probe of the tables.
 func (w *Watcher) compareProbes(recorded routing, tables []*decoder.Relation, written []string) (current routing, changes []string) {
 	settings := w.configuredRouting()
 	before := recorded.comparableTo(settings)
@@ -105,7 +105,7 @@ func (r routing) comparableTo(settings routing) routing {
 	stale := r[probedWith] != r.settingsDigest()
 	kept := maps.Clone(r)
 	maps.DeleteFunc(kept, func(name, value string) bool { return isProbe(name) && (stale || value == "") })
-	if stale && r["topic"] != "" && settings["topic"] != "" { // earlier releases leave a replaced connector's settings stored
+	if stale && r["topic"] != "" && settings["topic"] != "" { // a stored routing may still have a replaced connector's settings
 		delete(kept, routingTransforms)
 		delete(kept, topicRegex)
 	}

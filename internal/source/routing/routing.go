@@ -58,7 +58,7 @@ func firstValue(value string) string {
 	return cmp.Or(first, "none")
 }
 
-// configuredRouting returns the settings, which are all that earlier releases store and compare.
+// configuredRouting returns the routing settings, without the probes.
 func (w *Watcher) configuredRouting() routing {
 	// Own settings route like a connector with the default of these two.
 	r := routing{"kafka.partitioner": w.Config.Kafka.Partitioner, topicRegex: defaultTopicRegex, routingTransforms: ""}

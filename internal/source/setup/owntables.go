@@ -23,7 +23,8 @@ type ownTablesState struct {
 	renumber  bool   // a sequence would yield an id that is taken
 }
 
-// ownTablesSQL tells a dropped quarantine from an old release by the column releasing, which is younger than it.
+// ownTablesSQL tells a dropped quarantine from a schema that never had one: every schema with the column
+// checkpoint.releasing has a quarantine.
 const ownTablesSQL = `
 select to_regclass('walpost.checkpoint') is not null and to_regclass('walpost.checkpoint_offset') is not null,
        exists (select from unnest($1::text[]) name where to_regclass(name) is not null),

@@ -54,10 +54,10 @@ the application's database, as a role with the CREATE privilege on it.` + walHea
 	walHeading = `
 wal_level must be logical: alter system set wal_level = logical, and restart.
 From PostgreSQL 19 on, replica is enough.
-This script upgrades the tables of an earlier version, and is safe to run again.`
+This script upgrades outdated tables, and is safe to run again.`
 	pollingHeading = `Sets up walpost to poll an outbox. Run this script in the outbox database as the
 owner of the table, who also needs the CREATE privilege on the database.
-It upgrades the tables of an earlier version, and is safe to run again.
+It upgrades outdated tables, and is safe to run again.
 PostgreSQL 13 needs different syntax: on that version, run init without --print.`
 )
 
@@ -202,7 +202,7 @@ func ConsumerScript() (string, error) {
 		{comment: heading, sql: []string{"begin", whyTimeout + lockTimeoutSQL}},
 		{sql: []string{refuseForeignProcessedEventsSQL, noteConsumerRelationsSQL}},
 		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
-		{comment: "The remaining statements also upgrade the objects of an older version.", sql: statements[repeatable:]},
+		{comment: "The remaining statements also upgrade outdated objects.", sql: statements[repeatable:]},
 		{comment: "Default privileges must not open new tables and views to anonymous clients.", sql: []string{revokeOpenRoles(newConsumerRelationsSQL)}},
 		{sql: []string{"commit"}},
 	}), nil

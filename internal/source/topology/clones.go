@@ -234,7 +234,7 @@ func Group(systemID, databaseID, installation, slot string) string {
 }
 
 // isElsewhere says whether a member streams from another server, or from another database of this
-// one. One that only asks has no server in its name, and one of an older release no database.
+// one. One that only asks has no server in its name.
 //
 // The slots of one database may be on several standbys, and on their primary. So where one of the two
 // servers is a standby, only a relay of the same slot counts.
