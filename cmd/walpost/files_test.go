@@ -7,8 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/smallfile"
+	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -63,6 +67,51 @@ func TestLargeFilesAreRefused(t *testing.T) {
 		got := execute(t, []string{"WALPOST_CONFIG=" + write("faults.yaml", text)}, "config", "validate")
 		if n := strings.Count(got.stderr, "error: "); n != 21 || !strings.Contains(got.stderr, "only the first 20 errors") {
 			t.Errorf("%d errors: %.300s", n, got.stderr)
+		}
+	}
+}
+
+// TestFilesSavedOnWindows checks that every file of a configuration may have a byte order mark and CRLF.
+func TestFilesSavedOnWindows(t *testing.T) {
+	t.Parallel()
+	files, err := certs.Write(t.TempDir(), "relay")
+	must.OK(t, err)
+	for name, form := range map[string]encoding.Encoding{
+		"UTF-8":    unicode.UTF8BOM,
+		"UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
+		"UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	} {
+		save := func(name, text string) string {
+			saved, err := form.NewEncoder().String(strings.ReplaceAll(text, "\n", "\r\n"))
+			must.OK(t, err)
+			path := filepath.Join(t.TempDir(), name)
+			must.OK(t, os.WriteFile(path, []byte(saved), 0o600))
+			return path
+		}
+		resave := func(path string) string {
+			text, err := os.ReadFile(path)
+			must.OK(t, err)
+			return save("file.pem", string(text))
+		}
+		ca, cert, key := resave(files.CA), resave(files.ClientCert), resave(files.ClientKey)
+		env := []string{
+			"WALPOST_CONFIG=" + save("walpost.yaml", "kafka.brokers: [k:9092]\nkafka.client_id: zoë\nkafka.tls.enabled: true\n"),
+			"WALPOST_DSN_FILE=" + save("dsn", "host=db sslmode=verify-full sslrootcert="+ca+" sslcert="+cert+" sslkey="+key+"\n"),
+			"WALPOST_KAFKA_TLS_CA_FILE=" + ca, "WALPOST_KAFKA_TLS_CERT_FILE=" + cert, "WALPOST_KAFKA_TLS_KEY_FILE=" + key,
+		}
+		if got := execute(t, env, "config", "print"); got.code != cli.OK || !strings.Contains(got.stdout, "zoë") {
+			t.Errorf("%s: exit code %d, %s%s", name, got.code, got.stdout, got.stderr)
+		}
+
+		connector := save("connector.json", `{"connector.class": "PostgresConnector", "topic.prefix": "a", "database.hostname": "db",
+			"database.user": "u", "database.dbname": "shop", "plugin.name": "pgoutput", "table.include.list": "public.outbox",
+			"transforms": "outbox", "transforms.outbox.type": "io.debezium.transforms.outbox.EventRouter",
+			"slot.name": "${file:`+save("names.properties", "slot=provided\n")+`:slot}"}`)
+		worker := save("worker.properties", "bootstrap.servers=worker:9092\n"+
+			"key.converter=org.apache.kafka.connect.storage.StringConverter\nvalue.converter=org.apache.kafka.connect.storage.StringConverter\n")
+		got := execute(t, []string{"WALPOST_DEBEZIUM=" + connector, "WALPOST_DEBEZIUM_WORKER=" + worker}, "config", "print")
+		if got.code != cli.OK || !strings.Contains(got.stdout, "provided") || !strings.Contains(got.stdout, "worker:9092") {
+			t.Errorf("%s: exit code %d, %s%s", name, got.code, got.stdout, got.stderr)
 		}
 	}
 }
