@@ -245,7 +245,7 @@ func isElsewhere(name string, here *pg.Server, slot string) bool {
 	}
 	server, _, _ := strings.Cut(name, "_")
 	started, database, _ := strings.Cut(server, beforeDatabase)
-	return started != "" && (started != here.Started || database != "" && database != here.Database)
+	return started != "" && (started != here.Started || database != here.Database)
 }
 
 // tell records whether this protection works, and warns once if it does not.
