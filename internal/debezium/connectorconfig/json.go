@@ -25,7 +25,7 @@ type jsonReader struct {
 // readJSON reads one document.
 func readJSON(name string, data []byte) (*node, error) {
 	if !utf8.Valid(data) {
-		return nil, &Error{Text: name + ": not UTF-8", HintText: "save the file as UTF-8"}
+		return nil, notUTF8(name)
 	}
 	r := &jsonReader{name: name, data: data, dec: json.NewDecoder(bytes.NewReader(data))}
 	r.dec.UseNumber()

@@ -21,7 +21,7 @@ func readProperties(name string, data []byte, latin1 bool) ([]pair, error) {
 		}
 	} else {
 		if !utf8.Valid(data) {
-			return nil, &Error{Text: name + ": not UTF-8", HintText: "save the file as UTF-8"}
+			return nil, notUTF8(name)
 		}
 		text = []rune(string(data))
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/walpost/walpost/internal/base/problem"
 )
@@ -162,6 +163,11 @@ func (r *reading) content(name string, data []byte) (content, error) {
 	c, err := readContent(name, data)
 	c.substitute(r.env)
 	c.applyScript(r.env)
+	for _, p := range slices.Concat(c.connector, c.worker) {
+		if !utf8.ValidString(p.value) {
+			return content{}, notUTF8(name + ": " + p.key)
+		}
+	}
 	if at := slices.IndexFunc(c.connector, func(p pair) bool { return p.ofWorker }); at >= 0 {
 		c.connector, c.worker = c.connector[:at], slices.Concat(c.connector[at:], c.worker)
 	}

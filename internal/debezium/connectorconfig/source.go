@@ -107,6 +107,10 @@ func readContent(name string, data []byte) (content, error) {
 	return content{connector: pairs}, err
 }
 
+func notUTF8(place string) error {
+	return &Error{Text: place + ": not UTF-8", HintText: "save the file as UTF-8"}
+}
+
 // firstKey is how YAML begins, behind comments: with ---, a list, or a key and a colon. Properties have
 // an equals sign.
 var firstKey = regexp.MustCompile(`^(?:#[^\n]*\n\s*)*(?:---[ \t\r]*\n|- |["']?[\w./-]+["']?:(?:\s|$))`)

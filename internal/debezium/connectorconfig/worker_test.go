@@ -63,6 +63,8 @@ func TestRefusalOfAWorkerNamesItsCause(t *testing.T) {
 	for _, test := range []struct{ name, text, cause string }{
 		{"w.yaml", "spec:\n\tconfig: {}\n", "tabs"},
 		{"w.yaml", "spec:\n  a: b\n\tc: d\n", "tabs"},
+		{"w.yaml", "spec:\n  a: zo\xeb\n", "not UTF-8"},
+		{"w.env", "CONNECT_BOOTSTRAP_SERVERS=k:9092\nCONNECT_SSL_KEY_PASSWORD=zo\xeb\n", "not UTF-8"},
 		{"w.properties", "key.converter=String\nvalue.converter=\"" + classJSON + "\"\n", "remove the quotes"},
 	} {
 		_, _, err := readMap(t, map[string]string{"key.converter": absent, "value.converter": absent},

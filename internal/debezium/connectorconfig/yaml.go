@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -30,6 +31,9 @@ var parserText = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
 
 // readYAML reads all documents of a file.
 func readYAML(name string, data []byte) ([]*node, error) {
+	if !utf8.Valid(data) {
+		return nil, notUTF8(name)
+	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	r := &yamlReader{name: name}
 	var all []*node
