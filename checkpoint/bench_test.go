@@ -63,8 +63,8 @@ func BenchmarkMissingTopic(b *testing.B) {
 						State: checkpoint.StateTopic, Commit: pglogrepl.LSN(n * 16), Ordinal: 1, Digest: [16]byte(bytes.Repeat([]byte{byte(n), byte(n >> 8)}, 8)),
 						Reason: "UNKNOWN_TOPIC_OR_PARTITION", EventID: id, Table: "public.outbox_events", Topic: "outbox.event.order", Partition: -1,
 						Key: []byte(fmt.Sprint(n % 1000)), Value: []byte(payload), Time: time.Now(),
-						Headers: []checkpoint.Header{{"id", []byte(id)}, {"aggregate_type", []byte("order")}, {"event_type", []byte("Created")}, {"schema_version", []byte("1")},
-							{"occurred_at", []byte("2026-01-02 03:04:05.123456+00")}},
+						Headers: []checkpoint.Header{{Name: "id", Value: []byte(id)}, {Name: "aggregate_type", Value: []byte("order")}, {Name: "event_type", Value: []byte("Created")}, {Name: "schema_version", Value: []byte("1")},
+							{Name: "occurred_at", Value: []byte("2026-01-02 03:04:05.123456+00")}},
 					}
 				}
 				inserted := wal()

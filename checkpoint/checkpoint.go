@@ -12,21 +12,16 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Partition is a partition of a Kafka topic.
-type Partition struct {
-	Topic  string
-	Number int32
-}
+type Partition = codec.Partition
 
 // Producer is a Kafka producer id with its epoch.
-type Producer struct {
-	ID    int64
-	Epoch int16
-}
+type Producer = codec.Producer
 
 // Checkpoint is what a relay leaves for its successor. docs/reference/tables.md describes the columns behind it.
 type Checkpoint struct {
@@ -103,7 +98,7 @@ func (c *Checkpoint) Known() bool { return c != nil && (c.LSN > 0 || c.Published
 
 // producerEntries returns the value of the column producers.
 func (c *Checkpoint) producerEntries() []string {
-	entries := column(c.Producers, func(p *Producer) string { return stored.Producer(*p).String() })
+	entries := column(c.Producers, func(p *Producer) string { return stored.FormatProducer(p.ID, p.Epoch) })
 	return stored.WithInFlight(entries, c.InFlightBytes)
 }
 
@@ -177,11 +172,11 @@ func (r *checkpointRow) decode() (*Checkpoint, error) {
 		c.Unpublished = new(time.Duration(*r.UnpublishedSeconds * float64(time.Second)))
 	}
 	for _, entry := range r.ProducerEntries {
-		producer, err := stored.ParseProducer(entry)
+		id, epoch, err := stored.ParseProducer(entry)
 		if err != nil {
 			return nil, err
 		}
-		c.Producers = append(c.Producers, Producer(producer))
+		c.Producers = append(c.Producers, Producer{ID: id, Epoch: epoch})
 	}
 	c.InFlightBytes = stored.ParseInFlight(r.ProducerEntries)
 	if r.AdvancedJSON != nil {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Quarantined is an event in quarantine, as it would have been sent.
@@ -47,10 +49,7 @@ type Quarantined struct {
 }
 
 // Header is a header of a record.
-type Header struct {
-	Name  string
-	Value []byte
-}
+type Header = codec.Header
 
 // State is the state of an event in quarantine.
 type State string

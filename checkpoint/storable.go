@@ -90,9 +90,9 @@ func encodeHeaders(list []Header) string {
 
 func (h *storedHeader) decode() Header {
 	if h.Text != nil {
-		return Header{h.Name + string(h.NameBase64), []byte(*h.Text)}
+		return Header{Name: h.Name + string(h.NameBase64), Value: []byte(*h.Text)}
 	}
-	return Header{h.Name + string(h.NameBase64), h.Base64}
+	return Header{Name: h.Name + string(h.NameBase64), Value: h.Base64}
 }
 
 // suitsJSON reports whether a text is plain, and has few of the characters that take six bytes in JSON.

@@ -250,7 +250,7 @@ func TestNewPartitionIsSetAside(t *testing.T) {
 			err := r.Recover(r.ctx, Recovery{
 				Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: 50 * time.Millisecond}),
 				Register: func(_ context.Context, offsets map[Partition]int64) error {
-					if _, ok := offsets[Partition{"t", 1}]; ok {
+					if _, ok := offsets[Partition{Topic: "t", Number: 1}]; ok {
 						registered.Store(true)
 					}
 					return nil
@@ -366,7 +366,7 @@ func testStoredWithoutAnswer(t *testing.T) {
 	inDoubt := func() bool {
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		return r.topics.lane(Partition{"t", 1}).doubt != nil
+		return r.topics.lane(Partition{Topic: "t", Number: 1}).doubt != nil
 	}
 	for range 2 { // what comes after the first answer can fail
 		there, err := r.Stored(r.ctx, list)
@@ -425,10 +425,10 @@ func TestI2StoredInPart(t *testing.T) {
 				r.Released(true)
 				list = list[n:]
 			}
-			left, err := r.ScanAt(r.ctx, Partition{"t", 0}, 1)
+			left, err := r.dedup.ScanAt(r.ctx, Partition{Topic: "t", Number: 0}, 1)
 			var got []int
 			for i := range left {
-				got = append(got, number(t, left[i].Record))
+				got = append(got, number(t, Record{Key: left[i].Key, Value: left[i].Value, Headers: left[i].Headers}))
 			}
 			if err != nil || !slices.Equal(got, []int{2, 1, 2}) {
 				t.Errorf("events %v in Kafka, want 2, 1, 2: %v", got, err)

@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"cmp"
 	"errors"
 	"net"
 
@@ -25,9 +24,6 @@ const (
 	UnsupportedCompression = "UNSUPPORTED_COMPRESSION_TYPE"
 	NoSuchPartition        = "no_such_partition"
 )
-
-// Answered says whether the reason of a hold is an error code of Kafka, which only a broker that can be reached gives.
-func Answered(reason string) bool { return client.IsCode(reason) }
 
 // What holds records without an error of the cluster.
 var (
@@ -54,51 +50,7 @@ func notRegisteredFor(err error) client.Verdict {
 	return v
 }
 
-// IsPassing says whether Kafka may answer otherwise later, with nothing changed.
-func IsPassing(err error) bool { return client.Classify(err).Class == client.Passing }
-
-// IsDenied says that Kafka has refused because walpost's principal lacks a right.
-func IsDenied(err error) bool { return client.IsDenied(err) }
-
-// DeliveryError says why a record, a partition or a topic does not move.
-type DeliveryError struct {
-	Topic     string // empty: the whole cluster
-	Partition int32  // -1: the whole topic
-	Class     Class
-	Reason    string
-	Detail    string // the broker's or the library's words
-	HintText  string
-
-	// Way is a copy of HintText.
-	//
-	// Deprecated: Use HintText or Hint.
-	Way string
-
-	remedy *problem.Remedy
-}
-
-func (e *DeliveryError) Error() string {
-	return (&client.Error{Topic: e.Topic, Partition: e.Partition, Verdict: client.Verdict{Reason: e.Reason}, Detail: e.Detail}).Error()
-}
-
-// Hint is what to do about it; it may be empty.
-func (e *DeliveryError) Hint() string { return cmp.Or(e.HintText, e.Way) }
-
-// Remedy returns the hint as steps, for walpost's own output.
-func (e *DeliveryError) Remedy() *problem.Remedy { return cmp.Or(e.remedy, problem.Plain(e.Hint())) }
-
-func failure(topic string, partition int32, v client.Verdict, detail string) *DeliveryError {
-	hint := v.Hint.String()
-	return &DeliveryError{Topic: topic, Partition: partition, Class: Class(v.Class), Reason: v.Reason, Detail: detail, HintText: hint, Way: hint, remedy: v.Hint}
-}
-
-// exportError replaces the client's error types by those that this package documents.
-func exportError(err error) error {
-	if e, ok := err.(*client.Error); ok {
-		return failure(e.Topic, e.Partition, e.Verdict, e.Detail)
-	}
-	if e, ok := errors.AsType[*client.StalledError](err); ok {
-		return &problem.Error{Text: err.Error(), Fix: e.Remedy(), Err: &StalledError{*e}}
-	}
-	return err
+// failure returns the error that explains why a record, a partition or a topic is blocked.
+func failure(topic string, partition int32, v client.Verdict, detail string) *client.Error {
+	return &client.Error{Topic: topic, Partition: partition, Verdict: v, Detail: detail}
 }

@@ -34,27 +34,9 @@ func testNoClusterIDYet(t *testing.T) {
 	}
 }
 
-func TestDeliveryError(t *testing.T) {
+// TestReasonsMatchClient: the reasons are declared apart from the client, which produces them.
+func TestReasonsMatchClient(t *testing.T) {
 	t.Parallel()
-	for want, e := range map[string]DeliveryError{
-		`kafka: x (tls)`:                 {Partition: -1, Reason: "tls", Detail: "x"},
-		`topic "t": REASON`:              {Topic: "t", Partition: -1, Reason: "REASON", Detail: "REASON"},
-		`topic "t" partition 0: why (R)`: {Topic: "t", Reason: "R", Detail: "why"},
-	} {
-		if got := e.Error(); got != want {
-			t.Errorf("Error() = %q, want %q", got, want)
-		}
-	}
-}
-
-// TestExportedNamesMatchClient: the exported classes and reasons are declared apart from the client's, which produces them.
-func TestExportedNamesMatchClient(t *testing.T) {
-	t.Parallel()
-	for exported, class := range map[Class]client.Class{Passing: client.Passing, Poison: client.Poison, Permanent: client.Permanent, Unknown: client.Unknown, Fenced: client.Fenced} {
-		if Class(class) != exported {
-			t.Errorf("%v is %d here and %d in the client", class, exported, class)
-		}
-	}
 	for code, reason := range map[kafka.Error]string{
 		kafka.UnknownTopicOrPartition: TopicMissing, kafka.LeaderNotAvailable: NoLeader, kafka.OffsetNotAvailable: NoEnd,
 		kafka.MessageSizeTooLarge: MessageTooLarge, kafka.RecordListTooLarge: RecordListTooLarge, kafka.InvalidTimestamp: InvalidTimestamp,

@@ -10,12 +10,10 @@ import (
 
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
 // kafkaClient is the part of Kafka that sends requests. Its methods need neither Run nor Kafka.mu.
 type kafkaClient struct {
-	clientRef
 	opt      Options
 	log      *zap.Logger
 	observer Observer
@@ -26,16 +24,8 @@ type kafkaClient struct {
 	runEnded atomic.Bool // Run has returned
 }
 
-// clientRef keeps the name of the embedded field unexported.
-type clientRef = client.Ref
-
-// forClient returns the options that say how to connect.
-func (o *Options) forClient() client.Options {
-	return client.Options{
-		Brokers: o.Brokers, ClientID: o.ClientID, Security: o.Security.forClient(), RequestTimeout: o.RequestTimeout, Log: o.Log, Dial: o.Dial,
-		NoFence: o.NoFence,
-	}
-}
+// Client returns the producer's connection pool, for the relay's other requests.
+func (k *Kafka) Client() *client.Client { return k.client }
 
 // String names the brokers; it holds no credentials.
 func (k *kafkaClient) String() string { return "kafka " + strings.Join(k.opt.Brokers, ",") }
@@ -48,20 +38,11 @@ func (k *kafkaClient) disconnect() {
 	}
 }
 
-// CloseIdle ends the connections of a Kafka that was asked, and does not Run.
-func (k *kafkaClient) CloseIdle() { k.client.CloseIdle() }
-
 // WarmUp opens the connections and finds the coordinators that GroupMembers and Recover need.
 // Calling it is optional.
 func (k *Kafka) WarmUp(ctx context.Context, group, transactionalID string) {
 	defer k.disconnect()
 	k.client.WarmUp(ctx, group, transactionalID)
-}
-
-// Inspect serves "walpost check". It connects to every configured and advertised broker, then calls wanted and
-// queries those topics and ACLs. It changes nothing in the cluster, and the sink need not run.
-func (k *Kafka) Inspect(ctx context.Context, wanted func() kafkafacts.Wanted) kafkafacts.Cluster {
-	return k.client.Inspect(ctx, wanted, k.opt.Topics.Ask)
 }
 
 // GroupMembers lists the members of a group by the names that they gave to StayInGroup. The
@@ -78,12 +59,6 @@ func (k *Kafka) GroupMembers(ctx context.Context, group string, limit time.Durat
 		k.dedup.SetStartupSpent(budget.Spent())
 	}
 	return members, err
-}
-
-// ExplainGroupError says why the members of a group cannot be seen, and what to do about it.
-func (k *Kafka) ExplainGroupError(ctx context.Context, group string, err error) string {
-	cause, hint := k.client.ExplainGroupError(ctx, group, err)
-	return cause + "; " + hint.String()
 }
 
 // CallMembers makes the members of a group join it again. It gives the names of those that do, and

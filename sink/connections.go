@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // setCluster implements client.Options.OnCluster.
@@ -47,11 +48,6 @@ func (k *Kafka) isStuck() bool {
 	return stuck
 }
 
-// ToSlowBrokers is the hint for brokers that answer late.
-//
-// Deprecated: walpost does not print this text.
-const ToSlowBrokers = "if the brokers are slow, walpost gives them more time by itself; a higher kafka.request_timeout saves it the tries"
-
 // allowTime gives the slowest of the brokers as much time to set up a connection as its
 // answers need.
 func (k *Kafka) allowTime() {
@@ -71,7 +67,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 	err := k.client.CheckSingleCluster(call)
 	cancel()
 	if err != nil {
-		return exportError(err)
+		return err
 	}
 	for retry.Wait(ctx, k.timing.addresses) == nil {
 		call, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
@@ -96,7 +92,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 const Moved = "kafka_moved"
 
 // moved says so, and is nil where that is not so, or not known. The mutex is held.
-func (k *Kafka) moved() *DeliveryError {
+func (k *Kafka) moved() *client.Error {
 	if k.cluster == "" || k.namedCluster == "" || k.namedCluster == k.cluster || k.contact.outage != nil {
 		return nil
 	}

@@ -68,7 +68,7 @@ func (c *contact) onFailure(hold **Hold, v client.Verdict, err error) {
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.
-	h.closedOnce = !h.closedOnce && v.Reason == client.ReasonConnection && client.ClosedByBroker(err) && (client.IsDialFailure(h.Reason) || hold != &c.outage && Answered(h.Reason))
+	h.closedOnce = !h.closedOnce && v.Reason == client.ReasonConnection && client.ClosedByBroker(err) && (client.IsDialFailure(h.Reason) || hold != &c.outage && client.IsCode(h.Reason))
 	if h.closedOnce {
 		return
 	}
@@ -79,7 +79,7 @@ func (c *contact) onFailure(hold **Hold, v client.Verdict, err error) {
 	if h.noteLogged(v, h.Attempts) && !repeated {
 		c.log.Warn("Kafka request failed", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.Stringer("hint", v.Hint))
 	}
-	h.Class, h.Reason = Class(v.Class), v.Reason
+	h.Class, h.Reason = v.Class, v.Reason
 	h.Err = failure("", -1, v, client.ErrorText(err))
 }
 

@@ -34,7 +34,7 @@ func ran(t *testing.T, c *kfake.Cluster, records ...*Record) Producer {
 	r.submit(t, records...)
 	r.until(t, "everything acked", func() bool { return r.ackedTotal() == len(records) })
 	must.OK(t, r.stop())
-	return Producer{r.session.current.id, r.session.current.epoch}
+	return Producer{ID: r.session.current.id, Epoch: r.session.current.epoch}
 }
 
 // again submits records to a sink that has recovered, and returns what it sent.
@@ -74,7 +74,7 @@ func testI11OnlyOurOwnRecordsCount(t *testing.T) {
 	want(t, again(t, c, Recovery{Producers: []Producer{ours}}, records...), "2=the same", "3=ours")
 }
 
-// TestI11ContentDecidesWhereTheWriterIsNotKnown: a checkpoint of an older release, or
+// TestI11ContentDecidesWhereTheWriterIsNotKnown: a checkpoint without producers, or
 // another tool, left no producers.
 func TestI11ContentDecidesWhereTheWriterIsNotKnown(t *testing.T) {
 	t.Parallel()

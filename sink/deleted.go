@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"context"
 	"slices"
 
 	"go.uber.org/zap"
@@ -11,12 +10,6 @@ import (
 
 // A start doubts for long that a topic is deleted, see dedup.MetadataGrace. The next start gives that topic only the time of one that
 // was made a moment ago. Its offsets stay in the checkpoint: they tell what it lacks when it comes back.
-
-// UnknownTopics gives those of the topics that do not exist. It is for commands, whose principal may have fewer rights than
-// the relay's: a topic that we may not describe is not among them.
-func (k *Kafka) UnknownTopics(ctx context.Context, names []string) (unknown []string, err error) {
-	return k.client.UnknownTopics(ctx, names)
-}
 
 // updateDeleted adds the topics that a check found deleted, and removes those with ends. The mutex is held.
 func (d *lossDetector) updateDeleted(topics []string, ends map[client.Partition]client.Bounds) {

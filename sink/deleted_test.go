@@ -31,7 +31,7 @@ func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	plan := Recovery{Offsets: map[Partition]int64{{"t", 0}: 0, {"old", 0}: 0, {"old", 1}: 3}}
+	plan := Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "old", Number: 0}: 0, {Topic: "old", Number: 1}: 3}}
 	start := func() *rig {
 		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 		must.OK(t, r.Recover(r.ctx, plan))
@@ -49,7 +49,7 @@ func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	must.OK(t, c.CreateTopic("old", 2, nil))
 	r.send(t, "old", 1, "k")
 	r.drained(t)
-	if _, lost := r.Kafka.Lost()[Partition{"old", 1}]; !lost {
+	if _, lost := r.Kafka.Lost()[Partition{Topic: "old", Number: 1}]; !lost {
 		t.Error("the sink that runs does not notice what the topic lacks")
 	}
 	if deleted := r.Status().Deleted; len(deleted) > 0 {
@@ -59,7 +59,7 @@ func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	// The checkpoint may not say so yet, and a broker may not know the topic for a moment.
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "old", Err: kerr.UnknownTopicOrPartition, Count: 2})
 	r = start()
-	if _, lost := r.Kafka.Lost()[Partition{"old", 1}]; !lost || !fenced.Load() || len(plan.InVain.Topics) > 0 {
+	if _, lost := r.Kafka.Lost()[Partition{Topic: "old", Number: 1}]; !lost || !fenced.Load() || len(plan.InVain.Topics) > 0 {
 		t.Errorf("lost: %t, fenced: %t; the next start is told of %q", lost, fenced.Load(), plan.InVain.Topics)
 	}
 }
@@ -91,7 +91,7 @@ func testI9HiddenTopicCountsAsDeleted(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 3}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 3}}))
 	if deleted := r.Status().Deleted; !slices.Equal(deleted, []string{"t"}) {
 		t.Errorf("deleted: %q", deleted)
 	}

@@ -41,7 +41,8 @@
 // Kafka.mu, "the mutex" in comments, guards all these parts. A part refers to the parts that it uses,
 // never to Kafka; only the senders do.
 //
-// Scan, Find and LastValues read topics. They forward to the packages in internal/kafka.
+// The package is only the producer. Commands read Kafka through the packages in internal/kafka, which also
+// define the shared types: Partition, Header, Producer and Class are aliases, and a Hold's error is a client.Error.
 //
 // Why not the client library's Writer: it has no producer id and no sequence,
 // so a retry repeats or overtakes; after it gave up on a batch it sends the

@@ -191,7 +191,7 @@ func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka
 				case errors.Is(p.Error, kafka.UnknownTopicOrPartition) && unknown.Within(dedup.MetadataGrace):
 					retry = p.Error
 				case errors.Is(p.Error, kafka.UnknownTopicOrPartition), errors.Is(p.Error, kafka.TopicAuthorizationFailed):
-					bad[Partition{name, int32(p.Partition)}] = true
+					bad[Partition{Topic: name, Number: int32(p.Partition)}] = true
 				case errors.Is(p.Error, kafka.InvalidTopic):
 					refusing = append(refusing, name)
 				default:
@@ -223,7 +223,7 @@ func without(topics map[string][]kafka.AddPartitionToTxn, bad map[Partition]bool
 	left := make(map[string][]kafka.AddPartitionToTxn)
 	for name, partitions := range topics {
 		for _, p := range partitions {
-			if !bad[Partition{name, int32(p.Partition)}] {
+			if !bad[Partition{Topic: name, Number: int32(p.Partition)}] {
 				left[name] = append(left[name], p)
 			}
 		}
@@ -331,8 +331,8 @@ func IsFenced(err error) bool {
 	if _, ok := errors.AsType[*FencedError](err); ok {
 		return true
 	}
-	e, ok := errors.AsType[*DeliveryError](err)
-	return ok && e.Class == Fenced
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Verdict.Class == Fenced
 }
 
 // refusingTopicsError names the topics that cannot be part of a transaction.

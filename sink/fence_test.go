@@ -39,7 +39,7 @@ func testTopicRefusesFence(t *testing.T) {
 		return resp, nil, true
 	})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	offsets := map[Partition]int64{{"classic", 0}: 0, {"cheap", 0}: 0, {"cheap", 1}: 0}
+	offsets := map[Partition]int64{{Topic: "classic", Number: 0}: 0, {Topic: "cheap", Number: 0}: 0, {Topic: "cheap", Number: 1}: 0}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: offsets, Holds: accepts.Load}))
 	if n := refusals.Load(); n != 1 {
 		t.Errorf("the start waited for %d refusals, want 1", n)

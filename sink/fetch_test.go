@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/recordset"
 )
 
@@ -54,7 +55,7 @@ func TestAnswersWithoutRecords(t *testing.T) {
 				return resp, nil, true
 			})
 			var got []int64
-			_, err := r.Scan(r.ctx, ScanOptions{Topics: onlyA}, func(some []Scanned) error {
+			_, err := r.dedup.Scan(r.ctx, dedup.ScanOptions{Topics: onlyA}, func(some []dedup.Record) error {
 				mu.Lock()
 				defer mu.Unlock()
 				for i := range some {

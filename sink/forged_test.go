@@ -19,7 +19,7 @@ func TestForgedEpoch(t *testing.T) { virtual(t, testForgedEpoch) }
 func testForgedEpoch(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	r.sendAll(t, 10)
 	r.drained(t)
 	r.Kafka.mu.Lock()

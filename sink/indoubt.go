@@ -159,7 +159,7 @@ func (l *lane) resolve(c dedup.Digest) {
 // scanInDoubt scans a partition for its records in doubt, and releases the mutex meanwhile. It fails while the
 // partition lacks replicas, because Kafka hides the newest records then.
 func (k *Kafka) scanInDoubt(ctx context.Context, l *lane) error {
-	p, d := Partition{l.topic.name, l.partition}, l.doubt
+	p, d := Partition{Topic: l.topic.name, Number: l.partition}, l.doubt
 	from, topicLost := d.from, d.topicLost
 	k.mu.Unlock()
 	survey := k.dedup.BackgroundSurvey(nil)

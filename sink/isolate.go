@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/kafka/isolation"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -69,7 +70,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 	}
 	frozen, h := l.recordsInDoubt(), dedup.NewHasher()
 	l.maybeStored, l.laterBatches, l.needsNewEpoch = 0, nil, l.needsNewEpoch || frozen > 0
-	e, _ := errors.AsType[*DeliveryError](l.hold.Err)
+	e, _ := errors.AsType[*client.Error](l.hold.Err)
 	keys := make(map[uint64][]byte)
 	k.buffer.takeOut(&l.queue, l.topic.name, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
@@ -80,7 +81,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		}
 		if frozen > 0 {
 			frozen--
-			k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{l.topic.name, l.partition}])
+			k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{Topic: l.topic.name, Number: l.partition}])
 		}
 		k.quarantine.writer.add(set)
 	})
@@ -119,7 +120,7 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.quarantine.storeQueue(&l.queue, t.name, hold, func(r *Record) {
 			if frozen > 0 { // the last answer was lost: it may be there
 				frozen--
-				k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{l.topic.name, l.partition}])
+				k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{Topic: l.topic.name, Number: l.partition}])
 			}
 		})
 	}

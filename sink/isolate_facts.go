@@ -111,7 +111,7 @@ type reasonFacts struct{ topicWide, errorCode, tooFewReplicas bool }
 func (g *factGatherer) reason(reason string) reasonFacts {
 	f, known := g.reasons[reason]
 	if !known {
-		f = reasonFacts{isTopicWide(reason), Answered(reason), reason == client.ClassifyCode(kafka.NotEnoughReplicas).Reason}
+		f = reasonFacts{isTopicWide(reason), client.IsCode(reason), reason == client.ClassifyCode(kafka.NotEnoughReplicas).Reason}
 		g.reasons[reason] = f
 	}
 	return f

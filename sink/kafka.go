@@ -23,7 +23,7 @@ import (
 type Options struct {
 	Brokers  []string // host:port, required
 	ClientID string
-	Security Security
+	Security client.Security
 
 	// Compression is none, gzip, snappy, lz4 or zstd; default none.
 	Compression string
@@ -194,13 +194,14 @@ func New(opt Options) (*Kafka, error) {
 		retries:     retryQueue{wake: make(chan struct{}, 1)},
 		progress:    newProgress(),
 	}
-	connection := opt.forClient()
-	connection.Timing, connection.Freezes, connection.OnCluster = &k.timing.Timing, k.freezes.noteRunning, k.setCluster
 	var err error
-	if k.client, err = client.New(connection); err != nil {
+	k.client, err = client.New(client.Options{
+		Brokers: opt.Brokers, ClientID: opt.ClientID, Security: opt.Security, RequestTimeout: opt.RequestTimeout, Log: opt.Log, Dial: opt.Dial,
+		NoFence: opt.NoFence, Timing: &k.timing.Timing, Freezes: k.freezes.noteRunning, OnCluster: k.setCluster,
+	})
+	if err != nil {
 		return nil, err
 	}
-	k.clientRef = k.client.Ref()
 	k.dedup = newDedupReader(k)
 
 	// Each part refers only to the parts that it uses, and shares the mutex.
@@ -286,7 +287,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			if l != nil && k.isDelivered(r) {
 				k.mu.Unlock()
 				k.observer.AlreadyThere(1)
-				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true}})
+				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true}})
 				return nil
 			}
 			k.buffer.roomNeeded = 0
@@ -363,7 +364,7 @@ func (k *Kafka) Status() Status {
 		Lost:               len(k.losses.lost) > 0,
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
-		Producer:           Producer{k.session.owned.id, k.session.owned.epoch},
+		Producer:           Producer{ID: k.session.owned.id, Epoch: k.session.owned.epoch},
 		Deleted:            k.losses.deleted,
 		Certificate:        k.certificate,
 		Missing:            k.losses.missingTopics(),

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -224,14 +225,13 @@ func TestReach(t *testing.T) { virtual(t, testReach) }
 func testReach(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	r := newRig(t, c, nil)
-	defer r.CloseIdle()
-	if _, err := r.Reach(r.ctx, time.Minute); err != nil {
+	if _, err := r.client.Reach(r.ctx, time.Minute); err != nil {
 		t.Error(err)
 	}
-	r.CloseIdle()
+	r.client.CloseIdle()
 	r.network.setDown(true)
 	var hinted interface{ Hint() string }
-	if _, err := r.Reach(r.ctx, 100*time.Millisecond); !errors.As(err, &hinted) || !strings.Contains(err.Error(), "connection refused") {
+	if _, err := r.client.Reach(r.ctx, 100*time.Millisecond); !errors.As(err, &hinted) || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -283,8 +283,8 @@ func TestNoProducerIDs(t *testing.T) {
 				c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.UnsupportedVersion, Count: -1})
 			}
 			r := newRig(t, c, nil).start(t)
-			if h := r.holdOf(t, "", -1, "no_idempotent_producers"); h.Class != Permanent || !strings.Contains(h.Err.(*DeliveryError).HintText, "idempotent producers") {
-				t.Errorf("%v: %s", h.Class, h.Err.(*DeliveryError).HintText)
+			if h := r.holdOf(t, "", -1, "no_idempotent_producers"); h.Class != Permanent || !strings.Contains(h.Err.(*client.Error).Hint(), "idempotent producers") {
+				t.Errorf("%v: %s", h.Class, h.Err.(*client.Error).Hint())
 			}
 		})
 	}
@@ -348,9 +348,9 @@ func testFenced(t *testing.T) {
 		r.send(t, "t", p, "k")
 	}
 	err := r.Run(r.ctx)
-	var e *DeliveryError
-	if !errors.As(err, &e) || e.Class != Fenced || e.Topic != "t" || e.Partition != 2 || e.Hint() == "" {
-		t.Errorf("Run() = %v, want a fenced DeliveryError for t/2", err)
+	var e *client.Error
+	if !errors.As(err, &e) || e.Verdict.Class != Fenced || e.Topic != "t" || e.Partition != 2 || e.Hint() == "" {
+		t.Errorf("Run() = %v, want a fenced client.Error for t/2", err)
 	}
 }
 

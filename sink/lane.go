@@ -117,7 +117,7 @@ const unknownOffset = -1
 
 // onBatchAcked takes an acked batch off the lane. The mutex is held.
 func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
-	p := Partition{l.topic.name, l.partition}
+	p := Partition{Topic: l.topic.name, Number: l.partition}
 	// Without an offset, the checkpoint stays before the batch. A successor then reads more, and misses nothing.
 	end, known := k.progress.registered[p]
 	if offset >= 0 {
@@ -175,7 +175,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 
 // onBatchFailed decides what becomes of a batch that was not acked. The mutex is held.
 func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string, badRecord int) {
-	k.observer.BatchFailed(Class(v.Class), v.Reason, b.n)
+	k.observer.BatchFailed(v.Class, v.Reason, b.n)
 	if v.StaleMetadata {
 		k.askMetadata()
 	}
@@ -305,7 +305,7 @@ func (k *Kafka) holdLane(l *lane, v client.Verdict, detail string) {
 		k.log.Log(level, "partition blocked", zap.String("topic", h.Topic), zap.Int32("partition", h.Partition),
 			zap.Stringer("class", v.Class), zap.String("reason", v.Reason), zap.String("detail", detail), zap.Stringer("hint", v.Hint))
 	}
-	h.Class, h.Reason, h.Attempts = Class(v.Class), v.Reason, l.attempts
+	h.Class, h.Reason, h.Attempts = v.Class, v.Reason, l.attempts
 	h.Err = failure(h.Topic, h.Partition, v, detail)
 	h.Poison = nil
 	if v.Class == client.Poison {

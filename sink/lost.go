@@ -182,7 +182,7 @@ func (d *lossDetector) checkEnds(ctx context.Context) {
 func withFirst(had map[Partition]int64) map[Partition]int64 {
 	all := maps.Clone(had)
 	for p := range had {
-		first := Partition{p.Topic, 0}
+		first := Partition{Topic: p.Topic, Number: 0}
 		all[first] = had[first]
 	}
 	return all
@@ -196,7 +196,7 @@ const endsAtOnce = 10_000
 func (d *lossDetector) compareEnds(ctx context.Context, had map[Partition]int64) map[client.Partition]client.Bounds {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
-	ends, err := d.reader.CheckEnds(ctx, rekey[client.Partition](had))
+	ends, err := d.reader.CheckEnds(ctx, had)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
@@ -213,12 +213,4 @@ func (d *lossDetector) compareEnds(ctx context.Context, had map[Partition]int64)
 		}
 	}
 	return ends.Bounds
-}
-
-// Lacks looks once whether the partitions still reach up to their offsets, and gives one that does not; nil: all do. It is
-// for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. A topic that does not exist is left out,
-// and so is what we have no right to.
-func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
-	truncated, err := k.client.FindTruncated(ctx, rekey[client.Partition](had))
-	return (*Partition)(truncated), exportError(err)
 }

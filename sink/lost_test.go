@@ -41,9 +41,9 @@ func TestLostUnderTheSink(t *testing.T) {
 				r.drained(t)
 				var lost map[Partition]int64
 				r.until(t, "the loss", func() bool { lost = r.Lost(r.ctx); return len(lost) > 0 })
-				want := map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}
+				want := map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}
 				if partitions == 1 {
-					want[Partition{"t", 1}] = gone
+					want[Partition{Topic: "t", Number: 1}] = gone
 				}
 				if !maps.Equal(lost, want) {
 					t.Errorf("lost: %v, want %v", lost, want)
@@ -82,8 +82,8 @@ func testLossIsKept(t *testing.T) {
 	if grown := r.Progress(100); len(grown) > 0 {
 		t.Errorf("progress before the loss is told: %v", grown)
 	}
-	recover(map[Partition]int64{{"t", 0}: 3})
-	if lost, want := r.Kafka.Lost(), (map[Partition]int64{{"t", 0}: 0}); !maps.Equal(lost, want) {
+	recover(map[Partition]int64{{Topic: "t", Number: 0}: 3})
+	if lost, want := r.Kafka.Lost(), (map[Partition]int64{{Topic: "t", Number: 0}: 0}); !maps.Equal(lost, want) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 	r.ReplayOver(1)
@@ -100,7 +100,7 @@ func testLostWithoutNewRecords(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.ends = 10 * time.Millisecond
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{"t", 0}: 4, {"t", 1}: 4}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 4, {Topic: "t", Number: 1}: 4}}))
 	if lost := r.Lost(r.ctx); len(lost) > 0 {
 		t.Errorf("lost before anything was: %v", lost)
 	}
@@ -108,7 +108,7 @@ func testLostWithoutNewRecords(t *testing.T) {
 	must.OK(t, c.CreateTopic("t", 2, nil))
 	var lost map[Partition]int64
 	r.until(t, "the loss", func() bool { lost = r.Lost(r.ctx); return len(lost) > 0 })
-	if want := (map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}); !maps.Equal(lost, want) {
+	if want := (map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}); !maps.Equal(lost, want) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 }
@@ -135,13 +135,13 @@ func TestLostAndFilledByOthers(t *testing.T) {
 			}
 			if restarted {
 				must.OK(t, r.stop())
-				r = begin(map[Partition]int64{{"t", 0}: 5})
+				r = begin(map[Partition]int64{{Topic: "t", Number: 0}: 5})
 			} else {
 				ran(t, c, event("other", "a", "v", 1)) // others write here, too
 				r.until(t, "a look", func() bool {
 					r.Kafka.mu.Lock()
 					defer r.Kafka.mu.Unlock()
-					l := r.topics.lane(Partition{"t", 0})
+					l := r.topics.lane(Partition{Topic: "t", Number: 0})
 					return l.shared && l.looked == l.written
 				})
 			}
@@ -243,7 +243,7 @@ func testLookGoesOnAfterRetention(t *testing.T) {
 	looked := func() bool {
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		l := r.topics.lane(Partition{"t", 0})
+		l := r.topics.lane(Partition{Topic: "t", Number: 0})
 		return l.shared && l.looked == l.written
 	}
 	for range 3 {
@@ -266,14 +266,14 @@ func testLostBesideALeaderlessPartition(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.ends, r.timing.protect.Total = 10*time.Millisecond, time.Hour // longer than the test
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{"t", 0}: 4, {"t", 1}: 4}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 4, {Topic: "t", Number: 1}: 4}}))
 	var mended atomic.Bool
 	withoutLeader(c, &mended)
 	must.OK(t, c.DeleteTopic("t"))
 	must.OK(t, c.CreateTopic("t", 2, nil))
 	var lost map[Partition]int64
 	r.until(t, "the loss", func() bool { lost = r.Kafka.Lost(); return len(lost) > 0 })
-	if want := (map[Partition]int64{{"t", 0}: 0}); !maps.Equal(lost, want) {
+	if want := (map[Partition]int64{{Topic: "t", Number: 0}: 0}); !maps.Equal(lost, want) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 }
@@ -286,7 +286,7 @@ func testNotShownIsNotLost(t *testing.T) {
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", 0, "")
 	r.drained(t)
-	p := Partition{"t", 0}
+	p := Partition{Topic: "t", Number: 0}
 	r.Kafka.mu.Lock()
 	ours := r.topics.lane(p).written
 	r.Kafka.mu.Unlock()
@@ -302,11 +302,11 @@ func TestMadeAnewWithFewerPartitions(t *testing.T) { virtual(t, testMadeAnewWith
 func testMadeAnewWithFewerPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	away := Partition{"t", 1}
+	away := Partition{Topic: "t", Number: 1}
 	var registered atomic.Bool
 	recover := func(offset int64, others map[Partition]int64) map[Partition]int64 {
 		t.Helper()
-		offsets := map[Partition]int64{{"t", 0}: 0, away: offset}
+		offsets := map[Partition]int64{{Topic: "t", Number: 0}: 0, away: offset}
 		maps.Copy(offsets, others)
 		must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: offsets, Register: func(_ context.Context, new map[Partition]int64) error {
 			if _, there := new[away]; there {
@@ -319,8 +319,8 @@ func testMadeAnewWithFewerPartitions(t *testing.T) {
 	if lost := recover(0, nil); len(lost) > 0 {
 		t.Errorf("lost %v, and there was nothing", lost)
 	}
-	empty := Partition{"t", 2}
-	if lost, want := recover(4, map[Partition]int64{{"deleted", 0}: 4, empty: 0}), (map[Partition]int64{away: gone, empty: gone}); !maps.Equal(lost, want) {
+	empty := Partition{Topic: "t", Number: 2}
+	if lost, want := recover(4, map[Partition]int64{{Topic: "deleted", Number: 0}: 4, empty: 0}), (map[Partition]int64{away: gone, empty: gone}); !maps.Equal(lost, want) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 	asked := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets, kmsg.AddPartitionsToTxn}, Topic: "t", Partitions: []int32{1}, Err: kerr.UnknownTopicOrPartition, Count: -1})
@@ -347,11 +347,11 @@ func testLostWithItsPartition(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.ends = 10 * time.Millisecond
 	r.start(t)
-	away := Partition{"t", 1}
+	away := Partition{Topic: "t", Number: 1}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{away: 4}}))
 	must.OK(t, c.DeleteTopic("t"))
 	must.OK(t, c.CreateTopic("t", 1, nil))
-	if short, err := r.Lacks(r.ctx, map[Partition]int64{away: 4}); err != nil || short == nil || *short != away {
+	if short, err := r.client.FindTruncated(r.ctx, map[Partition]int64{away: 4}); err != nil || short == nil || *short != away {
 		t.Fatalf("a command finds %v, %v", short, err)
 	}
 	var lost map[Partition]int64

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/isolation"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -43,7 +44,7 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 // tell an operator to create the topic.
 func (m topicMap) creationFailure(name string) string {
 	if t := m[name]; t != nil && t.uncreatable && t.hold != nil {
-		if e, ok := errors.AsType[*DeliveryError](t.hold.Err); ok {
+		if e, ok := errors.AsType[*client.Error](t.hold.Err); ok {
 			return stored.Explain(e)
 		}
 	}

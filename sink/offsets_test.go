@@ -2,6 +2,8 @@ package sink
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -48,19 +51,19 @@ func onlyA(name string) bool { return name == "a" }
 func TestOffsetsSince(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		since Since
+		since dedup.Since
 		want  map[Partition]int64
 	}{
-		"before all":    {Since{Topics: onlyA, Time: noon.Add(-time.Hour)}, map[Partition]int64{{"a", 0}: 0, {"a", 1}: 0, {"a", 2}: 0}},
-		"exactly one":   {Since{Topics: onlyA, Time: noon.Add(2 * time.Hour)}, map[Partition]int64{{"a", 0}: 2, {"a", 1}: 1, {"a", 2}: 0}},
-		"between two":   {Since{Topics: onlyA, Time: noon.Add(150 * time.Minute)}, map[Partition]int64{{"a", 0}: 3, {"a", 1}: 1, {"a", 2}: 0}},
-		"behind all":    {Since{Topics: onlyA, Time: noon.Add(24 * time.Hour)}, map[Partition]int64{{"a", 0}: 5, {"a", 1}: 1, {"a", 2}: 0}},
-		"more by time":  {Since{Topics: onlyA, Time: noon.Add(time.Hour), Records: 2}, map[Partition]int64{{"a", 0}: 1, {"a", 1}: 0, {"a", 2}: 0}},
-		"the newest 2":  {Since{Topics: onlyA, Time: noon.Add(24 * time.Hour), Records: 2}, map[Partition]int64{{"a", 0}: 3, {"a", 1}: 0, {"a", 2}: 0}},
-		"all":           {Since{Topics: onlyA, All: true}, map[Partition]int64{{"a", 0}: 0, {"a", 1}: 0, {"a", 2}: 0}},
-		"another topic": {Since{Topics: func(name string) bool { return name == "b" }, Time: noon}, map[Partition]int64{{"b", 0}: 0}},
-		"all of none":   {Since{Topics: func(name string) bool { return name == "b" }, All: true}, map[Partition]int64{{"b", 0}: 0}},
-		"no topic":      {Since{Topics: func(string) bool { return false }, Time: noon}, nil},
+		"before all":    {dedup.Since{Topics: onlyA, Time: noon.Add(-time.Hour)}, map[Partition]int64{{Topic: "a", Number: 0}: 0, {Topic: "a", Number: 1}: 0, {Topic: "a", Number: 2}: 0}},
+		"exactly one":   {dedup.Since{Topics: onlyA, Time: noon.Add(2 * time.Hour)}, map[Partition]int64{{Topic: "a", Number: 0}: 2, {Topic: "a", Number: 1}: 1, {Topic: "a", Number: 2}: 0}},
+		"between two":   {dedup.Since{Topics: onlyA, Time: noon.Add(150 * time.Minute)}, map[Partition]int64{{Topic: "a", Number: 0}: 3, {Topic: "a", Number: 1}: 1, {Topic: "a", Number: 2}: 0}},
+		"behind all":    {dedup.Since{Topics: onlyA, Time: noon.Add(24 * time.Hour)}, map[Partition]int64{{Topic: "a", Number: 0}: 5, {Topic: "a", Number: 1}: 1, {Topic: "a", Number: 2}: 0}},
+		"more by time":  {dedup.Since{Topics: onlyA, Time: noon.Add(time.Hour), Records: 2}, map[Partition]int64{{Topic: "a", Number: 0}: 1, {Topic: "a", Number: 1}: 0, {Topic: "a", Number: 2}: 0}},
+		"the newest 2":  {dedup.Since{Topics: onlyA, Time: noon.Add(24 * time.Hour), Records: 2}, map[Partition]int64{{Topic: "a", Number: 0}: 3, {Topic: "a", Number: 1}: 0, {Topic: "a", Number: 2}: 0}},
+		"all":           {dedup.Since{Topics: onlyA, All: true}, map[Partition]int64{{Topic: "a", Number: 0}: 0, {Topic: "a", Number: 1}: 0, {Topic: "a", Number: 2}: 0}},
+		"another topic": {dedup.Since{Topics: func(name string) bool { return name == "b" }, Time: noon}, map[Partition]int64{{Topic: "b", Number: 0}: 0}},
+		"all of none":   {dedup.Since{Topics: func(name string) bool { return name == "b" }, All: true}, map[Partition]int64{{Topic: "b", Number: 0}: 0}},
+		"no topic":      {dedup.Since{Topics: func(string) bool { return false }, Time: noon}, nil},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			_, r := withHours(t)
@@ -70,7 +73,7 @@ func TestOffsetsSince(t *testing.T) {
 				t.Error(diff)
 			}
 			wantUsed := map[string]bool{}
-			if at, ok := test.want[Partition{"a", 0}]; ok && at < 5 {
+			if at, ok := test.want[Partition{Topic: "a", Number: 0}]; ok && at < 5 {
 				wantUsed["a"] = true
 			}
 			used, err := r.UsedTopics(r.ctx, test.since)
@@ -109,9 +112,9 @@ func TestOffsetsSinceWaits(t *testing.T) {
 				}
 				return nil, nil, false
 			})
-			got, err := r.OffsetsSince(r.ctx, Since{Topics: onlyA, Time: noon.Add(2 * time.Hour)})
+			got, err := r.OffsetsSince(r.ctx, dedup.Since{Topics: onlyA, Time: noon.Add(2 * time.Hour)})
 			must.OK(t, err)
-			if diff := cmp.Diff(map[Partition]int64{{"a", 0}: 2, {"a", 1}: 1, {"a", 2}: 0}, got); diff != "" {
+			if diff := cmp.Diff(map[Partition]int64{{Topic: "a", Number: 0}: 2, {Topic: "a", Number: 1}: 1, {Topic: "a", Number: 2}: 0}, got); diff != "" {
 				t.Error(diff)
 			}
 			if faults.Load() < 3 {
@@ -125,7 +128,7 @@ func TestOffsetsSinceWaits(t *testing.T) {
 // may fail. Then it is named, and the others are given. What the start does next waits no longer for it.
 func TestOffsetsSinceWithoutLeader(t *testing.T) {
 	t.Parallel()
-	for name, since := range map[string]Since{"time": {Time: noon}, "all": {All: true}, "records": {Records: 5}} {
+	for name, since := range map[string]dedup.Since{"time": {Time: noon}, "all": {All: true}, "records": {Records: 5}} {
 		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 			var never atomic.Bool
@@ -133,11 +136,11 @@ func TestOffsetsSinceWithoutLeader(t *testing.T) {
 			r := newRig(t, c, nil).start(t)
 			since.Topics = func(string) bool { return true }
 			got, err := r.OffsetsSince(r.ctx, since)
-			unread, ok := errors.AsType[*UnreadError](err)
-			if !ok || !cmp.Equal(unread.Partitions, []Partition{{"t", 1}}) || !strings.Contains(err.Error(), "t/1: the partition has no leader: start its broker") {
+			unread, ok := errors.AsType[*dedup.SkippedError](err)
+			if !ok || !cmp.Equal(slices.Collect(maps.Keys(unread.Skipped)), []Partition{{Topic: "t", Number: 1}}) || !strings.Contains(err.Error(), "t/1: the partition has no leader: start its broker") {
 				t.Fatalf("error %v", err)
 			}
-			if diff := cmp.Diff(map[Partition]int64{{"t", 0}: 0}, got); diff != "" {
+			if diff := cmp.Diff(map[Partition]int64{{Topic: "t", Number: 0}: 0}, got); diff != "" {
 				t.Error(diff)
 			}
 			if r.dedup.StartupSpent() < r.timing.protect.Total {

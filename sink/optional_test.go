@@ -36,7 +36,7 @@ func testFenceComesBack(t *testing.T) {
 		return resp, nil, true
 	})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	err := r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}, Holds: holds.Load})
+	err := r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}, Holds: holds.Load})
 	must.OK(t, err)
 	r.sendAll(t, 10)
 	r.drained(t)
@@ -69,7 +69,7 @@ func testFenceLostWhileRunning(t *testing.T) {
 		return resp, nil, true
 	})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	r.sendAll(t, 10)
 	r.drained(t)
 	gone.Store(true)
@@ -101,7 +101,7 @@ func TestCutOffInTheFence(t *testing.T) {
 			})
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			err := r.Recover(r.ctx, Recovery{
-				TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0},
+				TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0},
 				Rows: test.rows, Holds: func() bool { return !test.rows }, // the tables are read without a stream
 				Register: func(context.Context, map[Partition]int64) error {
 					if ours {
@@ -140,7 +140,7 @@ func testI10UnknownAnswerOfTheCoordinator(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.PermanentMin, r.timing.PermanentMax = time.Hour, time.Hour // longer than the test
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0}}))
 	if r.Status().Protection.Fence == "" {
 		t.Error("the status does not say that the fence is off")
 	}
@@ -171,7 +171,7 @@ func testShortTransactions(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.protect.Total = time.Hour // longer than the test
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0}}))
 	if off := r.Status().Protection.Fence; off != "" {
 		t.Errorf("fence off: %s", off)
 	}
@@ -188,7 +188,7 @@ func testWaitedInVain(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.protect.Total, r.timing.protectNew = time.Hour, time.Hour // longer than the test
 	r.start(t)
-	plan := Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}
+	plan := Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}
 	plan.InVain.Coordinator, plan.InVain.Leader = true, true
 	must.OK(t, r.Recover(r.ctx, plan))
 	if p := r.Status().Protection; !p.NoCoordinator || !p.NoLeader {
@@ -236,7 +236,7 @@ func testOneLimitForAll(t *testing.T) {
 	r.Kafka.mu.Lock()
 	r.dedup.SetStartupSpent(time.Hour) // on what was asked for before
 	r.Kafka.mu.Unlock()
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	if p := r.Status().Protection; p.Fence == "" || !strings.HasPrefix(p.Tail, "2 partitions") {
 		t.Errorf("what is off: %+v", p)
 	}
@@ -296,7 +296,7 @@ func testRenewedEpoch(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.renewFirst, r.timing.renewMost = 20*time.Millisecond, 20*time.Millisecond
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	for range 3 {
 		r.until(t, "a renewal", func() bool {
 			r.Kafka.mu.Lock()

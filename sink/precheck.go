@@ -142,7 +142,7 @@ func (c *prechecker) attempt(ctx context.Context) (again bool) {
 	// A broker that hangs must not delay the partitions of the others for long.
 	call, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed()/10)
 	defer cancel()
-	ends, _ := c.client.ListOffsets(call, client.Partitions(partitions), client.Latest) // after an error no partition has answered
+	ends, _ := c.client.ListOffsets(call, partitions, client.Latest) // after an error no partition has answered
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for t, a := range attempts {

@@ -7,15 +7,13 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Producer is who wrote a record, as the broker names it: every batch carries it.
 // Two instances never have the same id and epoch, not even when a copy of the
 // database makes them use the same transactional id.
-type Producer struct {
-	ID    int64
-	Epoch int16
-}
+type Producer = codec.Producer
 
 // others stands in a list for all whose ids are not known, and who wrote before those that are.
 var others = Producer{ID: -2}
@@ -65,7 +63,7 @@ func (r *Recovery) hasUnknownProducers() bool {
 // begin forgets what was before Recover.
 func (p *producers) begin(r *Recovery, own producer) {
 	p.register = r.RegisterProducers
-	p.before, p.own = r.Producers, []Producer{{own.id, own.epoch}}
+	p.before, p.own = r.Producers, []Producer{{ID: own.id, Epoch: own.epoch}}
 	p.unknown = r.hasUnknownProducers()
 	p.passed, p.outdated = false, false
 }

@@ -89,7 +89,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		if l.topic.name == k.quarantine.releasing || l.doubt != nil {
 			continue // if we are killed now, our successor must find what was released, or may be there
 		}
-		if _, replaying := k.progress.readEnds[Partition{l.topic.name, l.partition}]; replaying {
+		if _, replaying := k.progress.readEnds[Partition{Topic: l.topic.name, Number: l.partition}]; replaying {
 			// A replayed event can stand after one of a later transaction that the
 			// predecessor had written, if the topic has grown since. If we are killed
 			// now, our successor must still find both.
@@ -97,7 +97,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		}
 		passed := 0
 		for passed < len(l.batchEnds) && l.batchEnds[passed].commit < settled {
-			p := Partition{l.topic.name, l.partition}
+			p := Partition{Topic: l.topic.name, Number: l.partition}
 			grown[p] = max(grown[p], l.batchEnds[passed].offset)
 			passed++
 		}
@@ -135,7 +135,7 @@ func (k *Kafka) Foreign() (list []Partition) {
 
 // mayWrite reports whether the next relay would know that this one has written to the partition.
 func (p *progress) mayWrite(l *lane) bool {
-	_, known := p.registered[Partition{l.topic.name, l.partition}]
+	_, known := p.registered[Partition{Topic: l.topic.name, Number: l.partition}]
 	return p.register == nil || known
 }
 

@@ -131,7 +131,7 @@ func TestI11ProducerIsDurableBeforeItWrites(t *testing.T) {
 				c.KeepControl()
 				for _, b := range batches(req) {
 					epochs[b.ProducerEpoch] = true
-					if !known.has(Producer{b.ProducerID, b.ProducerEpoch}) {
+					if !known.has(Producer{ID: b.ProducerID, Epoch: b.ProducerEpoch}) {
 						early.Add(1)
 					}
 				}
@@ -194,7 +194,7 @@ func testProducersOfPredecessors(t *testing.T) {
 			plan.Producers = nil
 		}
 		must.OK(t, r.Recover(r.ctx, plan))
-		own := Producer{r.session.current.id, r.session.current.epoch}
+		own := Producer{ID: r.session.current.id, Epoch: r.session.current.epoch}
 		r.ReplayOver(10)
 		for range 4 {
 			r.Progress(10)
@@ -281,7 +281,7 @@ func TestProgressFollowsWhatIsSettled(t *testing.T) {
 			k.progress.onAcked(l, int64(n+1), uint64(n+1))
 		}
 		exact := int64(settled - 1)
-		if got := k.Progress(settled)[Partition{"t", 0}]; got > exact || got < exact-batches/8 {
+		if got := k.Progress(settled)[Partition{Topic: "t", Number: 0}]; got > exact || got < exact-batches/8 {
 			t.Fatalf("below transaction %d everything is settled: offset %d, want %d or a little less", settled, got, exact)
 		}
 	}

@@ -316,7 +316,7 @@ func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each f
 		return
 	}
 	q.buffer.queues--
-	e, _ := errors.AsType[*DeliveryError](hold.Err)
+	e, _ := errors.AsType[*client.Error](hold.Err)
 	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
 		if e != nil {

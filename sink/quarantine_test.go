@@ -341,7 +341,7 @@ func testReleaseThatIsNotNoted(t *testing.T) {
 	recover := func() {
 		t.Helper()
 		register := func(context.Context, map[Partition]int64) error { return nil }
-		must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{"t", 0}: 0}, Register: register}))
+		must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0}, Register: register}))
 		r.ReplayOver(1)
 		r.Progress(100)
 	}

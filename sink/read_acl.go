@@ -108,7 +108,7 @@ func (p *readACLProbe) reprobe(ctx context.Context, names []string) {
 	for _, name := range names {
 		if t := p.topics[name]; t != nil && len(partitions) < client.TopicsPerRequest {
 			t.looked = false
-			partitions = append(partitions, Partition{name, 0})
+			partitions = append(partitions, Partition{Topic: name, Number: 0})
 		}
 	}
 	p.mu.Unlock()

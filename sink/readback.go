@@ -135,7 +135,7 @@ func (k *Kafka) attemptReadBacks(ctx context.Context) (again bool) {
 
 // batchSearch describes a lane's unsettled batches. The lane's sender calls it with the mutex held.
 func (k *Kafka) batchSearch(l *lane) dedup.BatchSearch {
-	p := Partition{l.topic.name, l.partition}
+	p := Partition{Topic: l.topic.name, Number: l.partition}
 	s := dedup.BatchSearch{
 		Partition: p, Producer: codec.Producer{ID: l.producer.id, Epoch: l.producer.epoch}, Sequence: l.seq,
 		From: k.progress.registered[p], Sizes: slices.Concat([]int{l.maybeStored}, l.laterBatches),

@@ -66,7 +66,7 @@ func TestI1ReadBack(t *testing.T) {
 				r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "t", Err: c.fetch, Count: -1})
 			}
 			send()
-			if end := r.Progress(100)[Partition{"t", 0}]; end != int64(1+c.copies) || r.cluster.PartitionInfo("t", 0).HighWatermark != end {
+			if end := r.Progress(100)[Partition{Topic: "t", Number: 0}]; end != int64(1+c.copies) || r.cluster.PartitionInfo("t", 0).HighWatermark != end {
 				t.Errorf("the checkpoint's offset is %d and the partition's end %d, want %d", end, r.cluster.PartitionInfo("t", 0).HighWatermark, 1+c.copies)
 			}
 			if len(q.list) != c.quarantine {
@@ -112,7 +112,7 @@ func testI11FindBatches(t *testing.T) {
 		"other content":        {change: func(s *dedup.BatchSearch) { s.Digests[1] = unsent }, fails: true},
 		"the first is missing": {change: func(s *dedup.BatchSearch) { s.From = 3 }, fails: true},
 	} {
-		s := dedup.BatchSearch{Partition: Partition{"t", 0}, Sequence: 1, From: 1, Sizes: []int{2, 2}, Digests: slices.Clone(digests[1:])}
+		s := dedup.BatchSearch{Partition: Partition{Topic: "t", Number: 0}, Sequence: 1, From: 1, Sizes: []int{2, 2}, Digests: slices.Clone(digests[1:])}
 		s.Producer.ID, s.Producer.Epoch = r.session.current.id, r.session.current.epoch
 		c.change(&s)
 		got := r.dedup.FindBatches(r.ctx, []dedup.BatchSearch{s})[0]

@@ -13,8 +13,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
+
+// newReader returns a reader like a command's.
+func newReader(t *testing.T, brokers []string) *dedup.Reader {
+	t.Helper()
+	c, err := client.New(client.Options{Brokers: brokers, RequestTimeout: 5 * time.Second, Dial: dialVirtual})
+	must.OK(t, err)
+	t.Cleanup(c.CloseIdle)
+	return dedup.NewReader(c)
+}
 
 // write puts key=value records into a partition; "-" stands for null.
 func write(t *testing.T, c *kfake.Cluster, partition int, records ...string) {
@@ -55,8 +66,8 @@ func testLastValues(t *testing.T) {
 		response.ErrorCode = 6 // NOT_LEADER_OR_FOLLOWER
 		return response, nil, true
 	})
-	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second, Dial: dialVirtual}
-	got, err := LastValues(t.Context(), opt, "offsets", func(key []byte) bool { return string(key) != "other" })
+	reader := newReader(t, c.ListenAddrs())
+	got, err := reader.LastValues(t.Context(), "offsets", func(key []byte) bool { return string(key) != "other" })
 	must.OK(t, err)
 	want := map[string][]byte{"a": []byte("2"), "b": []byte("1"), "c": nil, "d": {}, "e": []byte("2")}
 	if !cmp.Equal(got, want) {
@@ -67,8 +78,8 @@ func testLastValues(t *testing.T) {
 func TestLastValuesOfNoTopic(t *testing.T) { virtual(t, testLastValuesOfNoTopic) }
 func testLastValuesOfNoTopic(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
-	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second, Dial: dialVirtual}
-	if _, err := LastValues(t.Context(), opt, "offsets", func([]byte) bool { return true }); !errors.Is(err, ErrNoTopic) {
+	reader := newReader(t, c.ListenAddrs())
+	if _, err := reader.LastValues(t.Context(), "offsets", func([]byte) bool { return true }); !errors.Is(err, client.ErrNoTopic) {
 		t.Errorf("got %v", err)
 	}
 	if got := c.TopicInfo("offsets"); got != nil {
@@ -80,7 +91,7 @@ func TestLastValuesWithoutABroker(t *testing.T) { virtual(t, testLastValuesWitho
 func testLastValuesWithoutABroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	_, err := LastValues(ctx, Options{Brokers: []string{"127.0.0.1:1"}, Dial: dialVirtual}, "offsets", func([]byte) bool { return true })
+	_, err := newReader(t, []string{"127.0.0.1:1"}).LastValues(ctx, "offsets", func([]byte) bool { return true })
 	if err == nil || !strings.Contains(err.Error(), `read topic "offsets"`) {
 		t.Errorf("got %v", err)
 	}
@@ -92,8 +103,7 @@ func testScanWithoutALeader(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	withoutLeader(c, new(atomic.Bool))
 	r := newRig(t, c, nil)
-	t.Cleanup(r.CloseIdle)
-	_, err := r.Scan(r.ctx, ScanOptions{Topics: func(string) bool { return true }}, func([]Scanned) error { return nil })
+	_, err := r.dedup.Scan(r.ctx, dedup.ScanOptions{Topics: func(string) bool { return true }}, func([]dedup.Record) error { return nil })
 	var hinted interface{ Hint() string }
 	if !errors.As(err, &hinted) || r.ctx.Err() != nil {
 		t.Fatalf("Scan() = %v; the test's time: %v", err, r.ctx.Err())

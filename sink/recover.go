@@ -13,11 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// Partition of a topic.
-type Partition struct {
-	Topic  string
-	Number int32
-}
+// Partition identifies a partition.
+type Partition = codec.Partition
 
 // Recovery is what a relay needs to know of its predecessors before it
 // publishes.
@@ -40,13 +37,9 @@ type Recovery struct {
 	// IgnoreTraces matches another tool's records without the headers traceparent, tracestate and baggage, which it
 	// may have omitted or filled with a span of its own.
 	IgnoreTraces bool
-	// KeySchemaID and ValueSchemaID say where records have a schema registry's id, which can differ between two sends.
+	// SchemaIDs say where records have a schema registry's id, which can differ between two sends.
 	// An event whose id is a UUID and that has no exact copy also matches a copy that differs only in these ids.
-	KeySchemaID, ValueSchemaID struct {
-		Prefix int    // the length of a prefix of a zero byte and the id
-		Header string // the name of a header with the id
-		JSON   bool   // the id is the first member of a JSON object, schemaId
-	}
+	SchemaIDs codec.SchemaIDs
 	// InFlightBytes is the largest Options.LimitBytes of the predecessors whose records may come again. It lets
 	// Progress pass the scanned records before ReplayOver. Leave it zero unless they all submitted the same
 	// records as this sink will, in the same order.
@@ -117,7 +110,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	own := producerIDs(r.Producers, k.session.producers.own)
 	k.mu.Unlock()
 	survey := k.dedup.Survey(budget.NextStep(r.InVain.Leader))
-	led, err := survey.AwaitLeaders(ctx, rekey[client.Partition](r.Offsets), r.InVain.Topics, shortly)
+	led, err := survey.AwaitLeaders(ctx, r.Offsets, r.InVain.Topics, shortly)
 	if err != nil {
 		return err
 	}
@@ -126,7 +119,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		r.TransactionalID = ""
 	}
 	f := &fence{session: &k.session, id: r.TransactionalID, off: noFence, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
-	session, err := f.raise(ctx, rekey[Partition](led))
+	session, err := f.raise(ctx, led)
 	if err != nil {
 		return err
 	}
@@ -135,9 +128,9 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	budget.NextStep(false)
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
-		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: rekey[client.Partition](r.Inherited),
-		IgnoreTraces: r.IgnoreTraces, SchemaIDs: codec.SchemaIDs{Key: r.KeySchemaID, Value: r.ValueSchemaID},
-		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: rekey[client.Partition](r.Skip),
+		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: r.Inherited,
+		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs,
+		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: r.Skip,
 	})
 	if err != nil {
 		return err
@@ -163,7 +156,9 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.session.transactionalID = f.id
 	k.session.unanswered = false
 	k.replay = newReplay(&r, tail, compare, replaced.list)
-	ends, lost := rekey[Partition](tail.Ends), rekey[Partition](tail.Lost)
+	ends := maps.Clone(tail.Ends) // the sink changes both maps, and the tail is read again later
+	lost := make(map[Partition]int64)
+	maps.Copy(lost, tail.Lost)
 	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.LastOwn
 	maps.Copy(k.progress.registered, lost)
 	maps.Copy(k.progress.registered, ends)
@@ -178,7 +173,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.session.fenceOff, k.session.noCoordinator = f.off, f.inVain
 	k.scanOff, k.quotaSlowed = tail.Incomplete(), tail.Skipped.Throttled()
 	k.losses.deleted = tail.Skipped.DeletedTopics(tail.Ends)
-	k.session.unfenced, k.session.withoutFence, k.session.recovery = rekey[Partition](tail.Skipped.Offline()), nil, &r
+	k.session.unfenced, k.session.withoutFence, k.session.recovery = tail.Skipped.Offline(), nil, &r
 	if f.id == "" && r.TransactionalID != "" {
 		k.session.withoutFence = &r
 	}
@@ -240,19 +235,4 @@ func (k *Kafka) ClusterID(ctx context.Context) (string, error) {
 		return err
 	})
 	return id, err
-}
-
-// Reach is ClusterID for commands, whose user waits. Its error says why the cluster does not answer.
-func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string, err error) {
-	call, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	if cluster, err = k.ClusterID(call); err == nil || ctx.Err() != nil {
-		return cluster, err
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.contact.sessionHold != nil {
-		return "", k.contact.sessionHold.Err
-	}
-	return "", failure("", -1, client.Classify(err), client.ErrorText(err))
 }

@@ -102,7 +102,7 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 	if register != nil {
 		for _, t := range r.topics {
 			for _, l := range t.lanes {
-				p := Partition{t.name, l.partition}
+				p := Partition{Topic: t.name, Number: l.partition}
 				switch _, known := r.progress.registered[p]; {
 				case known:
 				case onlyNeeded && l.queue.count == 0:
@@ -185,7 +185,7 @@ func (k *Kafka) onRegistered(offsets map[Partition]int64, unknown map[Partition]
 func endOffsets(ctx context.Context, c *client.Client, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
 	var answers map[client.Partition]client.Offset
 	err = c.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
-		answers, err = c.ListOffsets(call, client.Partitions(partitions), client.Latest)
+		answers, err = c.ListOffsets(call, partitions, client.Latest)
 		return err
 	})
 	ends, unknown = make(map[Partition]int64), make(map[Partition]error)

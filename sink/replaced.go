@@ -14,7 +14,7 @@ const ReplacedHeader = "walpost-replaced"
 // mostReplaced is how many bytes of such records a start keeps.
 const mostReplaced = 16 << 20
 
-// Replaced is a record that an older relay has published in place of an event.
+// Replaced is a record that a predecessor has published in place of an event.
 type Replaced struct {
 	*Record
 	EventID []byte
@@ -33,7 +33,7 @@ func (c *replacedRecords) collect(p client.Partition, fetched *codec.Record) {
 	if !slices.ContainsFunc(fetched.Headers, func(h codec.Header) bool { return h.Name == ReplacedHeader }) {
 		return
 	}
-	r := exportRecord(p, fetched)
+	r := Record{Topic: p.Topic, Partition: p.Number, Key: fetched.Key, Value: fetched.Value, Headers: fetched.Headers, Time: fetched.Time}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bytes+r.Cost() > mostReplaced {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -16,7 +15,7 @@ const ReplayHeader = "walpost-replay"
 func Digest(r *Record) [16]byte { return dedup.NewHasher().Sum(r.content()) }
 
 func (r *Record) content() dedup.Content {
-	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)}
+	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: r.Headers}
 }
 
 // replay is the time after Recover in which PostgreSQL resends events that a predecessor may have

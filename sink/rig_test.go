@@ -91,6 +91,7 @@ func newRig(t testing.TB, c *kfake.Cluster, change func(*Options)) *rig {
 	k, err := New(opt)
 	must.OK(t, err)
 	k.timing = fastTiming()
+	t.Cleanup(k.client.CloseIdle) // tests also use the client without Run
 	r.Kafka = k
 	return r
 }

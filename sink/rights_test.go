@@ -32,7 +32,7 @@ func testRightsTakenAway(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.rights = 10 * time.Millisecond
 	r.start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	r.sendAll(t, 10)
 	r.drained(t)
 	if p := r.Status().Protection; p != (Protection{}) {

@@ -10,12 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // replayed is the same record, published again on purpose.
 func replayed(r *Record) *Record {
 	c := r.clone()
-	c.Headers = append(c.Headers, Header{ReplayHeader, []byte("run")})
+	c.Headers = append(c.Headers, Header{Name: ReplayHeader, Value: []byte("run")})
 	return c
 }
 
@@ -48,21 +51,21 @@ func testFind(t *testing.T) {
 		"long after":   {first.Time.Add(time.Hour), 10, 0},
 		"at that time": {first.Time, 10, 2},
 	} {
-		s := NewSearch(test.limit)
+		s := dedup.NewSearch(test.limit, codec.SchemaIDs{})
 		for i, record := range []*Record{first, second, third} {
-			if s.Add(record) != (i < test.limit) {
+			if s.Add(record.content(), false) != (i < test.limit) {
 				t.Errorf("%s: record %d is remembered, or not", name, i)
 			}
 		}
-		if found, all := r.Find(r.ctx, s, test.since); found != test.want || !all {
+		if found, all := r.dedup.Find(r.ctx, s, test.since); found != test.want || !all {
 			t.Errorf("%s: found %d, all %t; want %d", name, found, all, test.want)
 		}
 	}
 	over, cancel := context.WithCancel(r.ctx)
 	cancel()
-	s := NewSearch(10)
-	s.Add(first)
-	if found, all := r.Find(over, s, time.Time{}); found != 0 || all {
+	s := dedup.NewSearch(10, codec.SchemaIDs{})
+	s.Add(first.content(), false)
+	if found, all := r.dedup.Find(over, s, time.Time{}); found != 0 || all {
 		t.Errorf("without time: found %d, all %t", found, all)
 	}
 }
@@ -86,7 +89,7 @@ func testLook(t *testing.T) {
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "hidden", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	got, err := r.DescribeTopics(r.ctx, []string{"plain", "empty", "last", "missing", "hidden"})
 	const day = 24 * time.Hour
-	want := map[string]TopicInfo{
+	want := map[string]dedup.TopicInfo{
 		"plain": {Exists: true, Keeps: 7 * day, Tombstones: day}, "empty": {Exists: true, Empty: true, Keeps: 7 * day, Tombstones: day},
 		"last": {Exists: true, Compacted: true, Keeps: time.Hour, Bounded: true, Tombstones: day}, "hidden": {Hidden: true},
 	}

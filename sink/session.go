@@ -194,7 +194,7 @@ func (s *session) update(ctx context.Context) error {
 // adopt stores a producer in the checkpoint, and only then lets lanes write with it.
 func (s *session) adopt(ctx context.Context, next producer) error {
 	s.mu.Lock()
-	s.producers.own = append(s.producers.own, Producer{next.id, next.epoch})
+	s.producers.own = append(s.producers.own, Producer{ID: next.id, Epoch: next.epoch})
 	if n := len(s.producers.own); n > maxProducers {
 		s.producers.own = slices.Delete(s.producers.own, 0, n-maxProducers)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // ByKey as a Record's Partition means: the partition that Options.Partitioner
@@ -26,11 +27,8 @@ type Tag struct {
 	Commit uint64
 }
 
-// Header of a record. A nil Value is Kafka's null.
-type Header struct {
-	Name  string
-	Value []byte
-}
+// Header is a record header.
+type Header = codec.Header
 
 // Record is what is to be delivered. Submit copies it: the caller may reuse
 // every slice as soon as Submit has returned.
@@ -58,11 +56,6 @@ type Ack struct {
 	AlreadyInKafka bool
 	// Quarantined says that they are not in Kafka, but kept.
 	Quarantined bool
-
-	// Replay is a copy of AlreadyInKafka.
-	//
-	// Deprecated: Use AlreadyInKafka.
-	Replay bool
 }
 
 // Sink delivers records and keeps the order of Submit per partition.
@@ -86,18 +79,16 @@ type Sink interface {
 }
 
 // Class is what can be done about a failed delivery.
-type Class uint8
+type Class = client.Class
 
-// The failure classes of docs and metrics.
+// The classes of failures.
 const (
-	Passing   Class = iota + 1 // retried for ever
-	Poison                     // the record is refused until it or a setting changes
-	Permanent                  // needs a change of configuration or rights
-	Unknown                    // unclassified; treated as permanent
-	Fenced                     // another producer took over: stop
+	Passing   = client.Passing
+	Poison    = client.Poison
+	Permanent = client.Permanent
+	Unknown   = client.Unknown
+	Fenced    = client.Fenced
 )
-
-func (c Class) String() string { return client.Class(c).String() }
 
 // Status of a sink.
 type Status struct {

@@ -27,6 +27,3 @@ func resolve(by codec.Partitioner, partition int32, key []byte, partitions int) 
 	}
 	return partition
 }
-
-// PartitionOf is the partition that ByKey means with the default partitioner, of a topic with so many.
-func PartitionOf(key []byte, partitions int) int32 { return codec.PartitionOf(key, partitions) }

@@ -127,7 +127,7 @@ func testTailOfTopicMadeAnew(t *testing.T) {
 	after := recovered(t, c, 1_000_000)
 	after.sendAll(t, 8)
 	after.nothingSent(t)
-	if lost := after.Lost(after.ctx); len(lost) != 2 || lost[Partition{"t", 0}] != 0 {
+	if lost := after.Lost(after.ctx); len(lost) != 2 || lost[Partition{Topic: "t", Number: 0}] != 0 {
 		t.Errorf("losses: %v", lost)
 	}
 }
@@ -174,7 +174,7 @@ func testTailGivenUpUnderQuota(t *testing.T) {
 		predecessor(t, c, 8)
 		throttle(c, 1<<30, rest)
 		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-		must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+		must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 		r.ReplayOver(1)
 		if off := r.Status().Protection.Tail; !strings.Contains(off, "consumer_byte_rate") {
 			t.Errorf("tail off: %q, want the quota", off)

@@ -39,7 +39,7 @@ func (h *Hold) IsThrottled() bool {
 func (b *broker) quota() Hold {
 	v := throttled
 	return Hold{
-		Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: b.throttledSince,
+		Partition: -1, Class: v.Class, Reason: v.Reason, Since: b.throttledSince,
 		Err: failure("", -1, v, fmt.Sprintf("broker %d throttles walpost for %s because of a quota", b.id, time.Until(b.throttled).Round(time.Millisecond))),
 	}
 }

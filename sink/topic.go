@@ -455,7 +455,7 @@ func (k *Kafka) repartition(t *topic) bool {
 func (k *Kafka) needsNoPlace(r *Record) bool {
 	if k.isDelivered(r) {
 		k.buffer.records--
-		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true})
+		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true})
 		return true
 	}
 	return k.quarantine.divert(r)
@@ -533,7 +533,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	if k.quarantine.heldTopic(t.name) { // its records go there from now on
 		k.quarantine.why[t.name] = v.Reason
 	}
-	t.hold.Class, t.hold.Reason = Class(v.Class), v.Reason
+	t.hold.Class, t.hold.Reason = v.Class, v.Reason
 	t.hold.Attempts++
 	if unreachable { // the quarantine goes by the hold's reason, and the operator by the error's
 		v = cause

@@ -164,7 +164,7 @@ func testMissingTopicHolds(t *testing.T) {
 	r.send(t, "t", ByKey, "k")
 	r.send(t, "other", ByKey, "k")
 	h := r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION")
-	var e *DeliveryError
+	var e *client.Error
 	if h.Class != Permanent || !errors.As(h.Err, &e) || !strings.Contains(e.Hint(), "--topic t") {
 		t.Errorf("hold %+v, want a permanent one that says how to create it", h)
 	}
@@ -210,8 +210,8 @@ func testTopicsAreCreatedUpToALimit(t *testing.T) {
 		r.drained(t)
 	}
 	r.send(t, "c", ByKey, "k")
-	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(h.Err.(*DeliveryError).HintText, "topics.create_limit") {
-		t.Errorf("hint %q", h.Err.(*DeliveryError).HintText)
+	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(h.Err.(*client.Error).Hint(), "topics.create_limit") {
+		t.Errorf("hint %q", h.Err.(*client.Error).Hint())
 	}
 }
 
@@ -525,7 +525,7 @@ func TestToLeader(t *testing.T) {
 }
 
 func hintOf(h Hold) string {
-	e, _ := errors.AsType[*DeliveryError](h.Err)
+	e, _ := errors.AsType[*client.Error](h.Err)
 	return e.Hint()
 }
 

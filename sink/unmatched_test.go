@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -34,7 +35,7 @@ func TestUnmatched(t *testing.T) {
 				t.Errorf("the newest record is of %s", newest)
 			}
 			look := func() (ready bool, ids []string) {
-				ready, err := r.Unmatched(r.ctx, func(list []Unmatched) error {
+				ready, err := r.Unmatched(r.ctx, func(list []dedup.OwnEvent) error {
 					for _, u := range list {
 						if string(u.Key) != map[int64]string{5: "e", 6: "b"}[u.Offset] {
 							t.Errorf("%s is the key of offset %d", u.Key, u.Offset)

@@ -105,7 +105,7 @@ func (w *lossHolds) apply(t *topic) {
 	switch waits := w.has(t.name); {
 	case waits && t.hold == nil:
 		v := client.Verdict{Class: client.Permanent, Reason: RecordsLost, Hint: recordsLostHint}
-		w.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
+		w.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: v.Class, Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
 		w.limiter.log("waits", zap.WarnLevel, "topic paused: "+recordsLostText, zap.String("topic", t.name), zap.Stringer("hint", v.Hint))
 		signal(w.refresh)
 	case !waits && t.heldForLoss():

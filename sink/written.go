@@ -23,7 +23,7 @@ type written struct {
 // onAcked remembers an acknowledged batch. The mutex is held.
 func (d *lossDetector) onAcked(l *lane, offset int64) {
 	l.written = written{offset, l.producer.id, l.producer.id >= 0}
-	if l.looked = d.expectedBatch(Partition{l.topic.name, l.partition}); !l.looked.known {
+	if l.looked = d.expectedBatch(Partition{Topic: l.topic.name, Number: l.partition}); !l.looked.known {
 		l.looked = l.written
 	}
 }
@@ -49,7 +49,7 @@ const writtenAtOnce = 200
 
 // suspect makes run verify a lane's last batch. The mutex is held.
 func (d *lossDetector) suspect(l *lane) {
-	p := Partition{l.topic.name, l.partition}
+	p := Partition{Topic: l.topic.name, Number: l.partition}
 	if _, waits := d.suspects[p]; waits || !l.written.known {
 		return
 	}

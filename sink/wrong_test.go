@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // hugeAnswer announces two thousand million of whatever it should have.
@@ -62,7 +64,7 @@ func testManySmallBatches(t *testing.T) {
 		r.drained(t)
 	}
 	next := int64(0)
-	if _, err := r.Scan(r.ctx, ScanOptions{Topics: func(string) bool { return true }}, func(some []Scanned) error {
+	if _, err := r.dedup.Scan(r.ctx, dedup.ScanOptions{Topics: func(string) bool { return true }}, func(some []dedup.Record) error {
 		for _, s := range some {
 			if s.Offset != next {
 				t.Errorf("offset %d behind %d", s.Offset, next-1)

@@ -29,7 +29,7 @@ var folderOrder = []string{
 // mayImport says which of our packages a package may import. A package that is
 // not listed fails the test: what it may import has to be decided. No entry may go against folderOrder.
 var mayImport = map[string][]string{
-	"checkpoint":         {"internal/pg", "internal/pg/stored"},
+	"checkpoint":         {"internal/kafka/codec", "internal/pg", "internal/pg/stored"},
 	"decoder":            {},
 	"outbox":             {},
 	"outbox/outboxkafka": {"outbox"},
@@ -37,7 +37,7 @@ var mayImport = map[string][]string{
 	"outbox/outboxprom":  {"outbox"},
 	"outbox/outboxtest":  {"outbox"},
 	"sink": {
-		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/isolation", "internal/kafka/kafkafacts", "internal/pg/stored",
+		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/isolation", "internal/pg/stored",
 	},
 	"sink/sinktest": {"sink"},
 	"slot":          {"internal/pg", "internal/pg/stored", "internal/pg/streaming"},
@@ -152,8 +152,8 @@ var mayImport = map[string][]string{
 
 	"internal/debezium": {
 		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
-		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
-		"internal/record/route", "internal/record/tables", "sink", "slot",
+		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/dedup",
+		"internal/pg", "internal/record/route", "internal/record/tables", "sink", "slot",
 	},
 	"internal/debezium/catalog": {"internal/debezium/column", "internal/pg"},
 	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
@@ -219,7 +219,7 @@ var mayImport = map[string][]string{
 	"internal/pg/stored":    {},
 	"internal/pg/streaming": {},
 
-	"internal/record/event":   {"decoder", "internal/config/template"},
+	"internal/record/event":   {"decoder", "internal/config/template", "internal/kafka/codec"},
 	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "slot"},
 	"internal/record/zone":    {"decoder", "internal/pg", "slot"},
 	"internal/record/route": {
@@ -245,8 +245,8 @@ var mayImport = map[string][]string{
 		"internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "internal/relay/quarantine", "sink", "slot",
 	},
 	"internal/relay/audit": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
-		"internal/record/route", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route",
+		"internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/backfill": {
 		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
@@ -265,13 +265,13 @@ var mayImport = map[string][]string{
 	"internal/relay/poll/scan":     {"internal/pg", "internal/relay/poll/cursor", "slot"},
 	"internal/relay/poll/window":   {"internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/quarantine": {
-		"checkpoint", "decoder", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg/stored", "internal/record/event", "internal/record/route",
-		"internal/record/rowchange", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg/stored", "internal/record/event",
+		"internal/record/route", "internal/record/rowchange", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/zone", "slot"},
 	"internal/relay/snapshot": {
-		"checkpoint", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping", "internal/record/route",
-		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/continuity",
+		"checkpoint", "internal/config", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
+		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill", "internal/relay/continuity",
 		"internal/relay/retention", "sink", "slot",
 	},
 
@@ -294,10 +294,9 @@ var mayImport = map[string][]string{
 	"internal/source/setup":  {"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot"},
 	"internal/source/shares": {"checkpoint", "internal/config", "internal/observe/diagnosis", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
-		"checkpoint", "internal/config", "internal/debezium/takeover",
-		"internal/pg", "internal/pg/stored", "internal/record/route", "internal/record/rows", "internal/record/tables",
-		"internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
-		"internal/source/topology", "sink", "slot",
+		"checkpoint", "internal/config", "internal/debezium/takeover", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route",
+		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health", "internal/relay/job", "internal/relay/snapshot",
+		"internal/source/readers", "internal/source/setup", "internal/source/topology", "sink", "slot",
 	},
 	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay",
@@ -309,7 +308,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/wire": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec",
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
 		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/pg/streaming",
 		"internal/record/route", "internal/record/rows", "internal/record/tablecheck",

@@ -12,10 +12,10 @@ import (
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -164,8 +164,8 @@ func (c *connector) StreamTranslator(lend pg.Lender) (route.Translator, *route.H
 	return t, heartbeat, nil
 }
 
-func (c *connector) Delivered() *sink.Since {
-	since := &sink.Since{Topics: c.topics}
+func (c *connector) Delivered() *dedup.Since {
+	since := &dedup.Since{Topics: c.topics}
 	if c.opt.Spec.Router.FieldEventTimestamp != "" && !c.opt.Spec.Server {
 		since.Records = lookBack
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -306,7 +306,7 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 	if errors.Is(err, slot.ErrTable) || classify(err).reason == health.MappingMismatch {
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
-	if silent, ok := errors.AsType[*sink.UnreadError](err); ok { // all events of these partitions would be sent again
+	if silent, ok := errors.AsType[*dedup.SkippedError](err); ok { // all events of these partitions would be sent again
 		return t.abandonBackfill(ctx, gaps, silent, problem.Do("then %q. %s", walpost.Recover, client.NoLeaderAdvice))
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -306,7 +307,7 @@ func (b besides) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, er
 // otherTopic is a Kafka in which another slot has written the topic "other", and this one has written t.
 type otherTopic struct{ leftKafka }
 
-func (o otherTopic) OffsetsSince(_ context.Context, since sink.Since) (map[sink.Partition]int64, error) {
+func (o otherTopic) OffsetsSince(_ context.Context, since dedup.Since) (map[sink.Partition]int64, error) {
 	found := make(map[sink.Partition]int64)
 	for _, name := range []string{"t", "other", "of another program"} {
 		if since.Topics(name) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -45,12 +46,12 @@ type left struct {
 	plan       sink.Recovery
 	gaps       []checkpoint.Gap
 	grown      map[sink.Partition]int64
-	unmatched  []sink.Unmatched
+	unmatched  []dedup.OwnEvent
 	kafkaOnly  []checkpoint.KafkaOnly
 	cluster    *string // the id of Kafka; nil: k
 	lost       map[sink.Partition]int64
-	hidden     bool             // offsets were saved before a gap was
-	silent     []sink.Partition // do not tell what they have
+	hidden     bool          // offsets were saved before a gap was
+	silent     dedup.Skipped // do not tell what they have
 	since      map[sink.Partition]int64
 	foreign    []sink.Partition
 	timeline   int32 // of the last checkpoint
@@ -136,7 +137,7 @@ func (l *left) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) 
 func (l *left) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
 	return nil, nil
 }
-func (l *left) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+func (l *left) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
 	return nil, nil
 }
 func (l *left) KeepDeleted(context.Context, checkpoint.Deletions) error      { return nil }
@@ -180,7 +181,7 @@ func (l *left) NoteKafkaOnly(_ context.Context, list []checkpoint.KafkaOnly) err
 
 func (l *left) KafkaOnly(context.Context) (k checkpoint.KafkaOnlySummary, err error) { return k, nil }
 
-func (l *left) Unmatched(_ context.Context, each func([]sink.Unmatched) error) (bool, error) {
+func (l *left) Unmatched(_ context.Context, each func([]dedup.OwnEvent) error) (bool, error) {
 	return true, each(l.unmatched)
 }
 
@@ -267,9 +268,9 @@ func (l *left) ClusterID(context.Context) (string, error) {
 	return "k", nil
 }
 
-func (l *left) OffsetsSince(_ context.Context, s sink.Since) (map[sink.Partition]int64, error) {
+func (l *left) OffsetsSince(_ context.Context, s dedup.Since) (map[sink.Partition]int64, error) {
 	if len(l.silent) > 0 {
-		return make(map[sink.Partition]int64), &sink.UnreadError{Partitions: l.silent}
+		return make(map[sink.Partition]int64), &dedup.SkippedError{Skipped: l.silent}
 	}
 	since := maps.Clone(l.since)
 	maps.DeleteFunc(since, func(p sink.Partition, _ int64) bool { return s.Topics != nil && !s.Topics(p.Topic) })
@@ -281,7 +282,7 @@ func (l *left) OffsetsSince(_ context.Context, s sink.Since) (map[sink.Partition
 func TestSilentPartitionStopsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &left{loaded: leftAt(50, 0), claimed: leftAt(50, 0), silent: []sink.Partition{{Topic: "t", Number: 1}}}
+		l := &left{loaded: leftAt(50, 0), claimed: leftAt(50, 0), silent: dedup.Skipped{{Topic: "t", Number: 1}: errors.New("no leader")}}
 		l.loaded.KafkaCluster, l.claimed.KafkaCluster = "other", "other"
 		b := withLeft(t, l)
 		b.start()

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
@@ -107,8 +108,8 @@ func (t *term) kafkaReaches(ctx context.Context, partitions []stored.SnapshotPar
 		topics[p.Topic] = true
 	}
 	afterAllRecords := time.Date(10000, time.January, 1, 0, 0, 0, 0, time.UTC)
-	ends, err := t.kafka.OffsetsSince(ctx, sink.Since{Time: afterAllRecords, Topics: func(name string) bool { return topics[name] }})
-	if _, partial := errors.AsType[*sink.UnreadError](err); err != nil && !partial {
+	ends, err := t.kafka.OffsetsSince(ctx, dedup.Since{Time: afterAllRecords, Topics: func(name string) bool { return topics[name] }})
+	if _, partial := errors.AsType[*dedup.SkippedError](err); err != nil && !partial {
 		return false, t.sinkError(ctx, err)
 	}
 	return !slices.ContainsFunc(partitions, func(p stored.SnapshotPartition) bool { return ends[partitionOf(p)] < p.End }), nil

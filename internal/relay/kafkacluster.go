@@ -76,7 +76,7 @@ func (c *checkpointer) noteLost(to pglogrepl.LSN) {
 	}
 	c.noting.Store(true)
 	defer c.noting.Store(false)
-	lost := storedOffsets(c.kafka.Lost())
+	lost := c.kafka.Lost()
 	if len(lost) == 0 {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/audit"
@@ -144,7 +145,7 @@ type Options struct {
 	KeepRows func(context.Context) (release func(), err error)
 	// InDatabase says which events the database has; certain is false where that cannot be told
 	// of the others, because the outbox tables may not be read. May be nil.
-	InDatabase func(context.Context, []sink.Unmatched) (there []bool, certain bool, err error)
+	InDatabase func(context.Context, []dedup.OwnEvent) (there []bool, certain bool, err error)
 	// NewerTopics extends the search for lost events to topics that the checkpoint lacks. May be nil.
 	NewerTopics *audit.NewerTopics
 	// Timed says that no record's time is before its commit.
@@ -154,10 +155,10 @@ type Options struct {
 	// Predecessor says where another tool, which kept no checkpoint of ours, may
 	// have left events that come again; nil: nowhere. It is looked at after
 	// Initial. May be nil itself.
-	Predecessor func() *sink.Since
+	Predecessor func() *dedup.Since
 	// Narrow leaves topics out in which no event can be that comes again. It is asked before Predecessor's topics are
 	// looked at, while the relay has the slot. May be nil.
-	Narrow func(context.Context, *sink.Since) *sink.Since
+	Narrow func(context.Context, *dedup.Since) *dedup.Since
 	// Topics are those in which events may be, where nothing tells which were written. May be nil.
 	Topics func(name string) bool
 	// CopyDetector finds relays of copies of the database. May be nil.

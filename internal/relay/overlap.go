@@ -69,7 +69,7 @@ func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint
 	topics := make(map[string]bool)
 	var toRead int64
 	for _, p := range c.progress.Partitions {
-		from := left.Offsets[checkpoint.Partition(partitionOf(p))]
+		from := left.Offsets[partitionOf(p)]
 		for _, r := range p.Ranges {
 			switch {
 			case r.Overlap:
@@ -86,7 +86,7 @@ func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint
 	if toRead <= dedup.DefaultMaxEvents {
 		return offsets
 	}
-	newest, err := c.t.kafka.OffsetsSince(ctx, sink.Since{All: true, Topics: func(name string) bool { return topics[name] }})
+	newest, err := c.t.kafka.OffsetsSince(ctx, dedup.Since{All: true, Topics: func(name string) bool { return topics[name] }})
 	if err != nil && ctx.Err() == nil {
 		c.t.log.Warn("cannot find the snapshot's newest records; events committed since the slot was created may be duplicated", zap.Error(err))
 	}

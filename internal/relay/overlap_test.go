@@ -18,7 +18,7 @@ import (
 // newestRecords is a Kafka whose newest records begin at offset 7 of the selected topics.
 type newestRecords struct{ Kafka }
 
-func (newestRecords) OffsetsSince(_ context.Context, since sink.Since) (map[sink.Partition]int64, error) {
+func (newestRecords) OffsetsSince(_ context.Context, since dedup.Since) (map[sink.Partition]int64, error) {
 	found := map[sink.Partition]int64{}
 	for _, topic := range []string{"ours", "other"} {
 		if since.Topics(topic) {
@@ -112,7 +112,7 @@ func TestSnapshotStartsOverAfterLostRecords(t *testing.T) {
 func TestResumedSnapshotScansEarlierStream(t *testing.T) {
 	t.Parallel()
 	term := setup(t).relay.current()
-	term.opt.Predecessor = func() *sink.Since { return &sink.Since{All: true} }
+	term.opt.Predecessor = func() *dedup.Since { return &dedup.Since{All: true} }
 	term.resumed = &stored.SnapshotProgress{}
 	if got := term.afterOtherTool(t.Context(), &scanPlan{}, &checkpoint.Checkpoint{LSN: 100}); len(got) != 1 || !got[0].lower {
 		t.Errorf("after a stream, the scan is widened by %+v, want lower offsets", got)

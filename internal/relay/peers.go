@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -21,18 +22,16 @@ func (t *term) includePeers(ctx context.Context, plan *sink.Recovery, peers []*c
 	topics := make(map[string]bool)
 	for _, peer := range peers {
 		anyProducer = anyProducer || len(peer.Producers) == 0
-		for _, p := range peer.Producers {
-			plan.Producers = append(plan.Producers, sink.Producer(p))
-		}
+		plan.Producers = append(plan.Producers, peer.Producers...)
 		for p := range peer.Offsets {
-			if _, known := plan.Offsets[sink.Partition(p)]; !known {
+			if _, known := plan.Offsets[p]; !known {
 				topics[p.Topic] = true
 			}
 		}
 	}
 	if len(topics) > 0 {
 		// The application may choose the timestamps, so the scan also goes back by records. Each event takes at least one position.
-		since := &sink.Since{Topics: func(name string) bool { return topics[name] }, All: from.tables || from.stored == nil || from.stored.Unpublished == nil}
+		since := &dedup.Since{Topics: func(name string) bool { return topics[name] }, All: from.tables || from.stored == nil || from.stored.Unpublished == nil}
 		if !since.All {
 			since.Time = t.now().Add(-*from.stored.Unpublished - continuity.ClockDifference)
 			since.Records = max(int64(from.walEnd-from.history.LSN), leastPeerRecords)

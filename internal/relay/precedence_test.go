@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -156,7 +157,7 @@ func sceneWith(t *testing.T, names ...string) *scene {
 }
 
 func (s *scene) addHold(h sink.Hold) {
-	h.Since, h.Err = s.now.Add(-time.Minute), &sink.DeliveryError{Reason: h.Reason}
+	h.Since, h.Err = s.now.Add(-time.Minute), &client.Error{Verdict: client.Verdict{Reason: h.Reason}}
 	s.kafka.status.Holds = append(s.kafka.status.Holds, h)
 }
 
@@ -178,7 +179,7 @@ var conditions = map[string]func(*scene){
 	},
 	"publication": func(s *scene) { s.observed.PublicationErr = slot.ErrPublication },
 	"standstill":  func(s *scene) { s.observed.Info.Standstill = &slot.Standstill{Since: s.now.Add(-time.Minute)} },
-	"moved":       func(s *scene) { s.kafka.status.Moved = &sink.DeliveryError{Reason: sink.Moved} },
+	"moved":       func(s *scene) { s.kafka.status.Moved = &client.Error{Verdict: client.Verdict{Reason: sink.Moved}} },
 	"unpublished": func(s *scene) { s.observed.SelectionErr = errors.New("a table is not published") },
 	"gap": func(s *scene) {
 		s.store.gaps = []checkpoint.Gap{{ID: 1, Reason: checkpoint.SlotMoved}}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // A tenant's table can be restored from its dump while it is already published, so that its history arrives through the
@@ -30,7 +30,7 @@ func (r *Relay) rescan(intake, delivery context.Context) error {
 }
 
 // wholeTopics returns the topics that this slot has written to, if the scan must read them from their beginning.
-func (t *term) wholeTopics(plan *scanPlan) *sink.Since {
+func (t *term) wholeTopics(plan *scanPlan) *dedup.Since {
 	if t.kind != fromStream || !t.scanWhole.Load() {
 		return nil
 	}
@@ -38,5 +38,5 @@ func (t *term) wholeTopics(plan *scanPlan) *sink.Since {
 	for p := range plan.Offsets {
 		topics[p.Topic] = true
 	}
-	return &sink.Since{All: true, Topics: func(name string) bool { return topics[name] }}
+	return &dedup.Since{All: true, Topics: func(name string) bool { return topics[name] }}
 }

@@ -119,16 +119,14 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 	if err := c.keepAdvanced(ctx); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	for _, p := range c.kafka.Foreign() {
-		c.foreign = append(c.foreign, checkpoint.Partition(p))
-	}
+	c.foreign = append(c.foreign, c.kafka.Foreign()...)
 	c.foreign = slices.DeleteFunc(c.foreign, func(p checkpoint.Partition) bool {
 		_, registered := claim.unsaved[p] // since a write that failed
 		return registered
 	})
 	saving := claim.unsaved
 	if mark == 0 && !c.otherHistory { // the rest is progress, and waits for its position
-		saving = storedOffsets(offsets)
+		saving = offsets
 	}
 	progress, tables, h := len(saving) > 0, c.tables.entries(), c.status.history()
 	idleReserve := c.nextIdleReserve(mark, progress)
@@ -194,18 +192,10 @@ func (c *claim) add(offsets map[sink.Partition]int64) {
 		c.unsaved = map[checkpoint.Partition]int64{}
 	}
 	for p, offset := range offsets {
-		if was, ok := c.unsaved[checkpoint.Partition(p)]; !ok || was < offset {
-			c.unsaved[checkpoint.Partition(p)] = offset
+		if was, ok := c.unsaved[p]; !ok || was < offset {
+			c.unsaved[p] = offset
 		}
 	}
-}
-
-func storedOffsets(offsets map[sink.Partition]int64) map[checkpoint.Partition]int64 {
-	stored := make(map[checkpoint.Partition]int64, len(offsets))
-	for p, offset := range offsets {
-		stored[checkpoint.Partition(p)] = offset
-	}
-	return stored
 }
 
 // noteDelivered saves that everything below lsn, where a new slot begins, is delivered. Without that the
@@ -259,10 +249,7 @@ func (c *checkpointer) registerProducers(ctx context.Context, producers []sink.P
 	if err := c.writeLock.LockContext(ctx); err != nil {
 		return err
 	}
-	c.producers = nil
-	for _, p := range producers {
-		c.producers = append(c.producers, checkpoint.Producer(p))
-	}
+	c.producers = slices.Clone(producers)
 	c.writeLock.Unlock()
 	return c.current().register(ctx, nil)
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
@@ -58,23 +59,19 @@ func planScan(f scanFacts) scanPlan {
 	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID && !c.Original:
 		plan.otherHistory = true
 	case c != nil:
-		for p, offset := range c.Offsets {
-			plan.Offsets[sink.Partition(p)] = offset
-		}
+		maps.Copy(plan.Offsets, c.Offsets)
 		plan.producers = c.Producers
 		// A position that the server does not have must not stay until the WAL has grown to it.
 		// After pg_upgrade the offsets still show what Kafka has lost meanwhile.
 		plan.otherHistory = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
 		plan.keepOffsets = plan.otherHistory
 	}
-	for _, p := range slices.Concat(plan.producers, f.unstored) {
-		plan.Producers = append(plan.Producers, sink.Producer(p))
-	}
+	plan.Producers = slices.Concat(plan.producers, f.unstored)
 	for p, offset := range f.older {
-		if own, ok := plan.Offsets[sink.Partition(p)]; !ok || offset < own {
-			plan.Offsets[sink.Partition(p)] = offset
+		if own, ok := plan.Offsets[p]; !ok || offset < own {
+			plan.Offsets[p] = offset
 			if !sink.Complete(plan.Producers) {
-				plan.Inherited[sink.Partition(p)] = true
+				plan.Inherited[p] = true
 			}
 		}
 	}
@@ -99,16 +96,14 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
-	ids := route.SchemaIDsOf(t.opt.Translator).Varying
-	plan.KeySchemaID = ids.Key
-	plan.ValueSchemaID = ids.Value
+	plan.SchemaIDs = route.SchemaIDsOf(t.opt.Translator).Varying
 	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
 		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
 	}
 	c.otherHistory = c.otherHistory || plan.otherHistory
 	// The next term scans what a backfill sends, so it needs the backfill's offsets in place of the dropped ones.
 	if plan.keepOffsets || c.otherHistory && len(facts.older) > 0 {
-		t.claim.unsaved = storedOffsets(plan.Offsets)
+		t.claim.unsaved = maps.Clone(plan.Offsets)
 	}
 	if stored != nil && stored.Timeline != facts.history.Timeline {
 		c.otherTimeline = true
@@ -127,7 +122,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 
 // widening adds partitions to a scan.
 type widening struct {
-	since *sink.Since // nil: none
+	since *dedup.Since // nil: none
 	// lower says that an offset replaces a higher one of the checkpoint, and raise a lower one.
 	lower, raise bool
 	// anyProducer says that the records of other producers count there.
@@ -171,7 +166,7 @@ func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *check
 	// A takeover leaves no producers: the other tool has published since our offsets, which may be weeks
 	// old. What comes again is after both offsets, so the higher one will do.
 	outdated := published && len(stored.Producers) == 0
-	looks := []*sink.Since{since}
+	looks := []*dedup.Since{since}
 	if t.opt.Narrow != nil {
 		if looks[0] = t.opt.Narrow(ctx, since); outdated {
 			looks = append(looks, leftOut(since, looks[0], plan.Offsets, t.now()))
@@ -188,7 +183,7 @@ func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *check
 
 // leftOut returns the topics of our offsets that Narrow has taken out of since, or nil. No event comes again
 // there, but they must not be read from offsets that may be weeks old.
-func leftOut(since, narrowed *sink.Since, ours map[sink.Partition]int64, now time.Time) *sink.Since {
+func leftOut(since, narrowed *dedup.Since, ours map[sink.Partition]int64, now time.Time) *dedup.Since {
 	topics := make(map[string]bool)
 	for p := range ours {
 		if since.Topics(p.Topic) && !narrowed.Topics(p.Topic) {
@@ -207,14 +202,14 @@ func leftOut(since, narrowed *sink.Since, ours map[sink.Partition]int64, now tim
 }
 
 // forgottenTopics covers the topics of a checkpoint that was restored or is of another Kafka cluster.
-func (t *term) forgottenTopics(facts scanFacts) *sink.Since {
+func (t *term) forgottenTopics(facts scanFacts) *dedup.Since {
 	if !t.inherited.suspicion.restored && !facts.kafkaMoved {
 		return nil
 	}
 	t.checkpointer.mu.Lock()
 	topics := maps.Clone(t.checkpointer.topics)
 	t.checkpointer.mu.Unlock()
-	since := &sink.Since{Topics: func(name string) bool { return topics[name] }}
+	since := &dedup.Since{Topics: func(name string) bool { return topics[name] }}
 	if c := facts.stored; c != nil && !c.SavedAt.IsZero() {
 		since.Time = c.SavedAt.Add(-continuity.ClockDifference)
 	}
@@ -227,8 +222,8 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 		return nil
 	}
 	found, err := t.kafka.OffsetsSince(ctx, *w.since)
-	if silent, ok := errors.AsType[*sink.UnreadError](err); ok && !w.strict {
-		for _, p := range silent.Partitions {
+	if silent, ok := errors.AsType[*dedup.SkippedError](err); ok && !w.strict {
+		for p := range silent.Skipped {
 			found[p] = 0 // they may be back when they are read
 		}
 	} else if err != nil {

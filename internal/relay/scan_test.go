@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -34,9 +35,9 @@ func TestSecondTakeover(t *testing.T) {
 					{Topic: "t"}: 40, {Topic: "t", Number: 1}: 5, {Topic: "t", Number: 2}: 30, {Topic: "quiet"}: 25, {Topic: "theirs"}: 3,
 				}}
 				b := withLeft(t, l)
-				b.relay.opt.Predecessor = func() *sink.Since { return &sink.Since{Topics: func(string) bool { return true }, All: test.all} }
-				b.relay.opt.Narrow = func(_ context.Context, since *sink.Since) *sink.Since {
-					return &sink.Since{Topics: func(name string) bool { return name == "t" }, All: since.All}
+				b.relay.opt.Predecessor = func() *dedup.Since { return &dedup.Since{Topics: func(string) bool { return true }, All: test.all} }
+				b.relay.opt.Narrow = func(_ context.Context, since *dedup.Since) *dedup.Since {
+					return &dedup.Since{Topics: func(name string) bool { return name == "t" }, All: since.All}
 				}
 				b.start()
 				_, end := b.commit(row{"1", "a", "x"})

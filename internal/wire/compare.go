@@ -20,7 +20,6 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -159,7 +158,7 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 }
 
 // inDatabase implements relay.Options.InDatabase.
-func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there []bool, certain bool, err error) {
+func (w *wiring) inDatabase(ctx context.Context, events []dedup.OwnEvent) (there []bool, certain bool, err error) {
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return nil, false, err

@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -98,7 +97,7 @@ func (w *wiring) run(intake, hard context.Context) error {
 	defer stop()
 	if w.kafka != nil {
 		helpers.Go(func() { w.warmUp(hard) })
-		helpers.Go(func() { w.placement.Run(hard, client.Of(w.kafka)) })
+		helpers.Go(func() { w.placement.Run(hard, w.kafka.Client()) })
 	}
 	return w.jobs.Run(intake, hard, w.relay.Run)
 }

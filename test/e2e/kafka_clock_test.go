@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -51,7 +52,7 @@ func TestCommitsAheadOfKafka(t *testing.T) {
 				t.Errorf("this machine is ahead of the broker on it by %v", ahead)
 			}
 			next := 0
-			_, err = k.Scan(t.Context(), sink.ScanOptions{Topics: func(topic string) bool { return topic == name }}, func(some []sink.Scanned) error {
+			_, err = dedup.NewReader(k.Client()).Scan(t.Context(), dedup.ScanOptions{Topics: func(topic string) bool { return topic == name }}, func(some []dedup.Record) error {
 				for _, s := range some {
 					if string(s.Value) != fmt.Sprint(next) {
 						t.Errorf("record %s, want %d", s.Value, next)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -48,7 +49,7 @@ func TestReadsWhatBrokersCompress(t *testing.T) {
 		left -= <-acked
 	}
 	var mu sync.Mutex
-	_, err = k.Scan(t.Context(), sink.ScanOptions{Topics: func(name string) bool { return strings.HasPrefix(name, prefix) }}, func(some []sink.Scanned) error {
+	_, err = dedup.NewReader(k.Client()).Scan(t.Context(), dedup.ScanOptions{Topics: func(name string) bool { return strings.HasPrefix(name, prefix) }}, func(some []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, s := range some {

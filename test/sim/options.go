@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
@@ -136,7 +137,7 @@ func (i *instance) keepRows(context.Context) (release func(), err error) {
 	return func() { pg.with(func() { pg.keepingRows-- }) }, nil
 }
 
-func (i *instance) inDatabase(ctx context.Context, events []sink.Unmatched) (there []bool, certain bool, err error) {
+func (i *instance) inDatabase(ctx context.Context, events []dedup.OwnEvent) (there []bool, certain bool, err error) {
 	pg := i.world.postgres
 	ids, err := query(ctx, pg.connect(i), "look for rows", pg.eventIDs)
 	for _, e := range events {

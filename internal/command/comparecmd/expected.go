@@ -64,7 +64,7 @@ func (d digest) String() string {
 }
 
 func (e *expected) setRecord(r *sink.Record, payloads bool) {
-	borrowed := codec.Record{Key: r.Key, Headers: codec.CastHeaders[codec.Header](r.Headers), Time: r.Time}
+	borrowed := codec.Record{Key: r.Key, Headers: r.Headers, Time: r.Time}
 	if payloads || e.variation != (variation{}) || e.apicurio != nil {
 		borrowed.Value = r.Value
 	}

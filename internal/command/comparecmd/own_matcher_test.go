@@ -31,7 +31,7 @@ func compareOwn(events, records string) *Result {
 			id: string(headerValue(r.Headers, "id")), topic: "orders", committed: commitTime,
 			fingerprint: fingerprint(r.Value), row: &decoder.Change{Relation: &decoder.Relation{}},
 		}
-		e.setRecord(&sink.Record{Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[sink.Header](r.Headers)}, false)
+		e.setRecord(&sink.Record{Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: r.Headers}, false)
 		m.remember(e)
 		m.add(e)
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/sink"
 )
 
 const (
@@ -150,7 +149,7 @@ func (t *topics) scan(ctx context.Context, offer offerFunc, opt dedup.ScanOption
 		mu.Lock()
 		defer mu.Unlock()
 		for i := 0; i < len(records) && ctx.Err() == nil; i++ {
-			id := t.builder.eventID(codec.CastHeaders[sink.Header](records[i].Headers))
+			id := t.builder.eventID(records[i].Headers)
 			if id == "" && needIDs {
 				return errNoEvents
 			}

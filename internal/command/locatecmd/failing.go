@@ -12,7 +12,6 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
@@ -81,7 +80,7 @@ func (s *search) findBlockers(ctx context.Context, session *command.Session, p d
 	}
 	errAllSeen := errors.New("all failed events were seen")
 	_, err = s.scan(ctx, kafka, opt, func(r *dedup.Record) error {
-		headers := codec.CastHeaders[sink.Header](r.Headers)
+		headers := r.Headers
 		seen := s.newEvent(route.EventID(s.translator, headers), &sink.Record{Topic: r.Topic, Key: r.Key, Headers: headers})
 		i := slices.IndexFunc(failed, func(f failingEvent) bool { return f.ID == seen.ID })
 		if i < 0 {

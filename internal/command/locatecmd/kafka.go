@@ -103,7 +103,7 @@ func (s *search) scan(ctx context.Context, kafka *dedup.Reader, opt dedup.ScanOp
 
 // addRecord notes the first record of a selected event.
 func (s *search) addRecord(r *dedup.Record) error {
-	headers := codec.CastHeaders[sink.Header](r.Headers)
+	headers := r.Headers
 	id := route.EventID(s.translator, headers)
 	mayHaveKey := s.Event == "" && (s.keys[string(r.Key)] || bytes.Contains(r.Key, []byte(s.Aggregate.ID)))
 	if id == "" || !strings.EqualFold(id, s.Event) && s.byID[id] == nil && !mayHaveKey { // most records are not worth parsing

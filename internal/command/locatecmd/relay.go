@@ -114,10 +114,7 @@ func (s *search) readQuarantine(ctx context.Context, db *command.Session) error 
 
 // addEntry attaches a quarantine entry to its event. An open entry counts at any age, because it blocks newer events.
 func (s *search) addEntry(q *checkpoint.Quarantined, hint *problem.Remedy) error {
-	rec := sink.Record{Topic: q.Topic, Key: q.Key, Partition: q.Partition, Time: q.Time}
-	for _, h := range q.Headers {
-		rec.Headers = append(rec.Headers, sink.Header(h))
-	}
+	rec := sink.Record{Topic: q.Topic, Key: q.Key, Partition: q.Partition, Time: q.Time, Headers: q.Headers}
 	seen := s.newEvent(q.EventID, &rec)
 	seen.entry = &entry{number: q.Number, state: q.State, reason: q.Reason, hint: hint}
 	seen.invalid = q.Row

@@ -120,11 +120,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 		if q.Commit > 0 {
 			e.Commit = new(q.Commit.String())
 		}
-		headers := make([]sink.Header, len(q.Headers))
-		for i, h := range q.Headers {
-			headers[i] = sink.Header(h)
-		}
-		e.Aggregate = aggregate(q.Key, headers)
+		e.Aggregate = aggregate(q.Key, q.Headers)
 		if q.State == checkpoint.StateBehind {
 			first, err := checkpoint.BlockingEvent(ctx, p.Conn, p.Config.Postgres.Slot, q.Topic, q.Key, q.ID)
 			if err != nil {

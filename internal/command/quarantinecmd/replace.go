@@ -183,7 +183,7 @@ func (r *Selected) refuseOverwrite(name string, t dedup.TopicInfo) error {
 			HintText: `add --overwrite if the key has no newer events; otherwise see "Replacing and discarding" in docs/quarantine.md`,
 		}
 	case t.Hidden:
-		return command.CompactionUnknown(name, sink.ErrHidden)
+		return command.CompactionUnknown(name, dedup.ErrHidden)
 	case t.Unknown != nil:
 		return command.CompactionUnknown(name, t.Unknown)
 	}
@@ -358,10 +358,8 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 	case !needed:
 		return errors.New("this row produces no event with the current configuration")
 	}
-	one.Topic, one.Partition, one.Key, one.Value, one.Time, one.Headers = made.Topic, made.Partition, made.Key, made.Value, made.Time, nil
-	for _, h := range made.Headers {
-		one.Headers = append(one.Headers, checkpoint.Header(h))
-	}
+	one.Topic, one.Partition, one.Key, one.Value, one.Time = made.Topic, made.Partition, made.Key, made.Value, made.Time
+	one.Headers = slices.Clone(made.Headers)
 	return nil
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/topology"
-	"github.com/walpost/walpost/sink"
 )
 
 // findCloneTimeout bounds how long the check for clones delays a refusal.
@@ -117,7 +117,7 @@ func (r *recovering) findOtherRelay(ctx context.Context, last *checkpoint.Checkp
 	}
 	cause, hint := kafka.ExplainGroupError(ctx, group, err)
 	failed := problem.New("Kafka has not answered the check for clones: "+cause, hint)
-	if sink.IsPassing(err) {
+	if client.IsPassing(err) {
 		return relay.OtherRelay{}, &Postponed{health.KafkaUnreachable, failed}
 	}
 	return relay.OtherRelay{}, failed

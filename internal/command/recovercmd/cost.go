@@ -108,7 +108,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		return nil, err
 	}
 	defer tables.Close(context.WithoutCancel(ctx))
-	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: backfillReader{e.Kafka}, Topics: e.Outbox.Topics, Log: zap.NewNop(), Now: time.Now})
+	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: timedReader{e.Kafka}, Topics: e.Outbox.Topics, Log: zap.NewNop(), Now: time.Now})
 	if err != nil {
 		return nil, err
 	}
@@ -235,27 +235,19 @@ func explainTimeout(ctx context.Context, err error) error {
 	return err
 }
 
-// backfillReader implements backfill.Kafka without a producer.
-type backfillReader struct{ *dedup.Reader }
+// timedReader limits each read to costTime. A command's reader otherwise waits for Kafka until its context ends.
+type timedReader struct{ *dedup.Reader }
 
-func (r backfillReader) OffsetsSince(ctx context.Context, s sink.Since) (map[sink.Partition]int64, error) {
+func (r timedReader) OffsetsSince(ctx context.Context, s dedup.Since) (map[sink.Partition]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, costTime)
 	defer cancel()
-	offsets, err := r.Reader.OffsetsSince(ctx, dedup.Since(s))
-	converted := make(map[sink.Partition]int64, len(offsets))
-	for p, offset := range offsets {
-		converted[p] = offset
-	}
-	return converted, explainTimeout(ctx, err)
+	offsets, err := r.Reader.OffsetsSince(ctx, s)
+	return offsets, explainTimeout(ctx, err)
 }
 
-func (r backfillReader) DescribeTopics(ctx context.Context, topics []string) (map[string]sink.TopicInfo, error) {
+func (r timedReader) DescribeTopics(ctx context.Context, topics []string) (map[string]dedup.TopicInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, costTime)
 	defer cancel()
 	infos, err := r.Reader.DescribeTopics(ctx, topics)
-	converted := make(map[string]sink.TopicInfo, len(infos))
-	for name, info := range infos {
-		converted[name] = sink.TopicInfo(info)
-	}
-	return converted, explainTimeout(ctx, err)
+	return infos, explainTimeout(ctx, err)
 }

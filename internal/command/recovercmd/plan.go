@@ -16,11 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -141,7 +141,7 @@ func (r *recovering) lacking(ctx context.Context) string {
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Sprintf("counting the events missing in Kafka takes too long for a plan; %q counts them", walpost.Verify)
 	}
-	if sink.IsDenied(err) {
+	if client.IsDenied(err) {
 		return r.Textf("cannot count the events missing in Kafka: %s; %s",
 			cli.SingleSpaced(err.Error()), problem.RemedyOr(err, problem.Do("%q shows the missing ACL", walpost.Verify)))
 	}

@@ -19,13 +19,8 @@ func KafkaClient(cfg *config.Config, readFile func(path string) ([]byte, error),
 	if command != "" {
 		opt.ClientID += "-" + command
 	}
-	s := opt.Security
 	return client.New(client.Options{
-		Brokers: opt.Brokers, ClientID: opt.ClientID, RequestTimeout: opt.RequestTimeout, NoFence: opt.NoFence,
-		Security: client.Security{
-			TLS: s.TLS, Mechanism: s.Mechanism, Username: s.Username, Password: s.Password,
-			Reread: s.Reread, RereadTLS: s.RereadTLS, OAuth: (*client.OAuth)(s.OAuth),
-		},
+		Brokers: opt.Brokers, ClientID: opt.ClientID, RequestTimeout: opt.RequestTimeout, NoFence: opt.NoFence, Security: opt.Security,
 	})
 }
 
@@ -57,11 +52,11 @@ func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error))
 }
 
 // Security of the connections to the brokers, with the files that are named.
-func Security(all *config.Config, readFile func(path string) ([]byte, error)) (sink.Security, error) {
+func Security(all *config.Config, readFile func(path string) ([]byte, error)) (client.Security, error) {
 	cfg := &all.Kafka
 	tlsConfig, err := cfg.TLS.ClientConfig(readFile)
 	if err != nil {
-		return sink.Security{}, fmt.Errorf("kafka.tls: %w", err)
+		return client.Security{}, fmt.Errorf("kafka.tls: %w", err)
 	}
 	reread := func() *tls.Config {
 		now, err := cfg.TLS.ClientConfig(readFile)
@@ -70,7 +65,7 @@ func Security(all *config.Config, readFile func(path string) ([]byte, error)) (s
 		}
 		return now
 	}
-	return sink.Security{
+	return client.Security{
 		TLS: tlsConfig, RereadTLS: reread, OAuth: kafkaOAuth(all, readFile),
 		Mechanism: cfg.SASL.Mechanism, Username: cfg.SASL.Username, Password: cfg.SASL.Password,
 	}, nil

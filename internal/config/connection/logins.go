@@ -13,8 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/cloudlogin"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/sink"
 )
 
 // A token source renews for the life of the process, so all clients with the same login share one.
@@ -65,14 +65,14 @@ func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
 }
 
 // kafkaOAuth returns nil unless the mechanism is OAUTHBEARER.
-func kafkaOAuth(cfg *config.Config, readFile func(path string) ([]byte, error)) *sink.OAuth {
+func kafkaOAuth(cfg *config.Config, readFile func(path string) ([]byte, error)) *client.OAuth {
 	login := cfg.Kafka.SASL
 	if login.Mechanism != config.SASLOAuthBearer {
 		return nil
 	}
 	env := cloudlogin.Env{ReadFile: readFile, ClientSecret: cfg.Reread("kafka.sasl.oauth.client_secret"), Warn: warnOfRenewal}
 	source := sharedSource(cloudlogin.Kafka(&cfg.Kafka, env), login, cfg.Kafka.Brokers)
-	return &sink.OAuth{
+	return &client.OAuth{
 		Token:      func(ctx context.Context) (string, error) { return source.Token(ctx, "", "") },
 		Refused:    refusal(source),
 		Extensions: login.OAuth.Extensions,

@@ -3,6 +3,8 @@ package kafkaconnect
 import (
 	"errors"
 	"strings"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // byteArray is Kafka's own ByteArrayConverter.
@@ -121,7 +123,7 @@ func (c registeredBinary) Convert(dst []byte, s *Schema, v Value) ([]byte, bool,
 }
 
 // Headers implements Registered: the class does not hand them to its delegate.
-func (registeredBinary) Headers() []Header { return nil }
+func (registeredBinary) Headers() []codec.Header { return nil }
 
 // Convert implements Converter.
 func (c binary) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {

@@ -89,7 +89,7 @@ type Registered interface {
 	Topic(name string)
 	// Headers are those that the last call of Convert adds to the record. They are
 	// valid until the next.
-	Headers() []Header
+	Headers() []codec.Header
 	// SchemaID says where the schema's id is written.
 	SchemaID() codec.SchemaID
 	// IDVaries reports whether two conversions of one value can get different ids.
@@ -110,10 +110,4 @@ func WritesSchema(c Converter) bool {
 	}
 	_, registers := c.(Registered)
 	return registers
-}
-
-// Header of a record.
-type Header struct {
-	Name  string
-	Value []byte
 }

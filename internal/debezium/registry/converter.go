@@ -91,7 +91,7 @@ type converter struct {
 	schemas map[*kafkaconnect.Schema]*schema
 	numbers map[schemaKey]*written
 	held    int // bytes of the texts in both
-	headers []kafkaconnect.Header
+	headers []codec.Header
 	lacking bool // see LacksSchema
 }
 
@@ -115,11 +115,11 @@ type schema struct {
 
 // written says how a schema's values are written.
 type written struct {
-	prefix  []byte                // before the value
-	headers []kafkaconnect.Header // with the number, where no prefix has it
-	latest  *node                 // schema that values are written with; nil: their own
-	until   time.Time             // zero: for ever
-	lacking bool                  // the number is 0; see NewComparing
+	prefix  []byte         // before the value
+	headers []codec.Header // with the number, where no prefix has it
+	latest  *node          // schema that values are written with; nil: their own
+	until   time.Time      // zero: for ever
+	lacking bool           // the number is 0; see NewComparing
 }
 
 // Check implements kafkaconnect.Registered.
@@ -134,7 +134,7 @@ func (c *converter) Check(s *kafkaconnect.Schema) error {
 func (c *converter) Topic(name string) { c.topic = name }
 
 // Headers implements kafkaconnect.Registered.
-func (c *converter) Headers() []kafkaconnect.Header { return c.headers }
+func (c *converter) Headers() []codec.Header { return c.headers }
 
 // Registers implements kafkaconnect.Registered.
 func (c *converter) Registers() bool { return c.registers }
@@ -393,7 +393,7 @@ func (c *converter) number(known *schema) (*written, error) {
 	case c.idSize == 8:
 		w.prefix = binary.BigEndian.AppendUint64([]byte{0}, uint64(id))
 	default:
-		w.headers = []kafkaconnect.Header{
+		w.headers = []codec.Header{
 			{Name: c.idHeader, Value: binary.BigEndian.AppendUint64(nil, uint64(id))},
 			{Name: "apicurio." + part(c.role) + ".encoding", Value: []byte("BINARY")},
 		}

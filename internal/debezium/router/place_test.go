@@ -65,7 +65,7 @@ func (away) SchemaID() codec.SchemaID         { return codec.SchemaID{} }
 func (away) IDVaries() bool                   { return false }
 func (away) LacksSchema() bool                { return false }
 func (away) Topic(string)                     {}
-func (away) Headers() []kafkaconnect.Header   { return nil }
+func (away) Headers() []codec.Header          { return nil }
 
 // TestI2PlaceWithoutARegistry: the value cannot be made, and no registry gives the number that is in the key. The row has a
 // place all the same, which is known when the registry answers.

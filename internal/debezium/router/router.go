@@ -274,8 +274,6 @@ func (r *Router) address(topic string) {
 // number adds the headers in which they name the schemas.
 func (r *Router) number(rec *sink.Record) {
 	for _, c := range r.registered {
-		for _, h := range c.Headers() {
-			rec.Headers = append(rec.Headers, sink.Header(h))
-		}
+		rec.Headers = append(rec.Headers, c.Headers()...)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
-// Class is what can be done about a failure. The exported sink.Class has the same values.
+// Class is what can be done about a failure.
 type Class uint8
 
 // The classes of failures.
@@ -181,6 +181,9 @@ func IsKafkaError(err error) bool {
 	return errors.As(err, new(*Error)) || errors.As(err, new(*StalledError)) || errors.As(err, new(*QuotaError)) ||
 		errors.As(err, new(kafka.Error)) || errors.As(err, new(networkError))
 }
+
+// IsPassing reports whether a retry may succeed without any change.
+func IsPassing(err error) bool { return Classify(err).Class == Passing }
 
 // IsDenied reports whether the principal lacks an ACL on a topic or on the cluster.
 func IsDenied(err error) bool {

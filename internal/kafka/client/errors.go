@@ -27,7 +27,7 @@ var (
 	errNoBrokers = errors.New("the broker's metadata response lists no brokers")
 )
 
-// Error is a classified failure of the cluster, a topic or a partition. The sink exports it as DeliveryError.
+// Error is a classified failure of the cluster, a topic or a partition.
 type Error struct {
 	Topic     string // empty for the whole cluster
 	Partition int32  // -1 for the whole topic
@@ -55,7 +55,7 @@ func (e *Error) Error() string {
 	return where + ": " + e.Detail + " (" + e.Verdict.Reason + ")"
 }
 
-// Hint renders the remedy for users of package sink.
+// Hint returns the remedy as text.
 func (e *Error) Hint() string { return e.Remedy().String() }
 
 // Remedy returns what to do.
@@ -117,7 +117,7 @@ func (e *StalledError) Error() string { return ErrorText(e.Err) }
 // Unwrap returns the cause.
 func (e *StalledError) Unwrap() error { return e.Err }
 
-// Hint renders the remedy for users of package sink.
+// Hint returns the remedy as text.
 func (e *StalledError) Hint() string { return e.Remedy().String() }
 
 // Remedy returns what to do. It does not advise waiting, because the error has already lasted.

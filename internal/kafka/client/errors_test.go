@@ -31,3 +31,16 @@ func TestSaid(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorNamesItsSubject(t *testing.T) {
+	t.Parallel()
+	for want, e := range map[string]Error{
+		`kafka: x (tls)`:                 {Partition: -1, Verdict: Verdict{Reason: "tls"}, Detail: "x"},
+		`topic "t": REASON`:              {Topic: "t", Partition: -1, Verdict: Verdict{Reason: "REASON"}, Detail: "REASON"},
+		`topic "t" partition 0: why (R)`: {Topic: "t", Verdict: Verdict{Reason: "R"}, Detail: "why"},
+	} {
+		if got := e.Error(); got != want {
+			t.Errorf("Error() = %q, want %q", got, want)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func testFetchFollowsTheLeader(t *testing.T) {
 	must.OK(t, written.Error)
 	for _, unknown := range []int32{0, 1, 2} {
 		must.OK(t, c.MoveTopicPartition("t", 0, (unknown+1)%3))
-		p := &Cursor{Partition: Partition{"t", 0}, Leader: unknown}
+		p := &Cursor{Partition: Partition{Topic: "t", Number: 0}, Leader: unknown}
 		read := 0
 		count := func(*codec.Record) error { read++; return nil }
 		if _, err := client.Fetch(t.Context(), p, 0, count); !errors.Is(err, kafka.NotLeaderForPartition) {
@@ -60,7 +60,7 @@ func testWrongFetches(t *testing.T) {
 			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 3, RecordBatches: records}}}}
 			return resp, nil, true
 		})
-		_, err := client.Fetch(t.Context(), &Cursor{Partition: Partition{"t", 0}, Leader: -1}, 0, func(*codec.Record) error { return nil })
+		_, err := client.Fetch(t.Context(), &Cursor{Partition: Partition{Topic: "t", Number: 0}, Leader: -1}, 0, func(*codec.Record) error { return nil })
 		wrong, ok := errors.AsType[*responsecheck.Error](err)
 		if !ok || wrong.Broker != c.ListenAddrs()[0] || !strings.Contains(wrong.Text, "response to Fetch") {
 			t.Errorf("%s: %v", name, err)

@@ -63,7 +63,7 @@ func (c *Client) topicBounds(ctx context.Context, topic string) (map[Partition]B
 			return nil, err
 		}
 		for _, p := range t.Partitions {
-			partitions = append(partitions, Partition{topic, p.PartitionIndex})
+			partitions = append(partitions, Partition{Topic: topic, Number: p.PartitionIndex})
 		}
 	}
 	if len(partitions) == 0 {

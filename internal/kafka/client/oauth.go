@@ -14,10 +14,14 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// OAuth configures the SASL mechanism OAUTHBEARER. The exported sink.OAuth has the same fields, and documents them.
+// OAuth configures the SASL mechanism OAUTHBEARER.
 type OAuth struct {
-	Token      func(context.Context) (string, error)
-	Refused    func() string
+	// Token is called for each connection, so it should cache. Its error is shown to operators.
+	// The error may have the methods Hint() string and Passing() bool; without the latter it counts as passing.
+	Token func(context.Context) (string, error)
+	// Refused is called when a broker refuses a token, and returns the hint for that error. It may be nil.
+	Refused func() string
+	// Extensions are sent with the token (RFC 7628).
 	Extensions map[string]string
 }
 

@@ -12,23 +12,12 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/listoffsets"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
-// Partition identifies a partition. It is an unnamed type so that sink.Partition and checkpoint.Partition
-// are assignable to it and from it.
-type Partition = struct {
-	Topic  string
-	Number int32
-}
-
-// Partitions converts a slice of a named partition type.
-func Partitions[P ~Partition](list []P) []Partition {
-	converted := make([]Partition, len(list))
-	for i, p := range list {
-		converted[i] = Partition(p)
-	}
-	return converted
-}
+// Partition identifies a partition.
+type Partition = codec.Partition
 
 // PartitionsPerRequest limits the partitions in one request.
 const PartitionsPerRequest = 2000
@@ -218,7 +207,7 @@ func (c *Client) queryLeader(ctx context.Context, id int32, partitions []Partiti
 		t := &response.Topics[i]
 		for j := range t.Partitions {
 			result := &t.Partitions[j]
-			if p := (Partition{t.Topic, result.Partition}); offsets[p].Err != nil { // ignore unrequested and repeated partitions
+			if p := (Partition{Topic: t.Topic, Number: result.Partition}); offsets[p].Err != nil { // ignore unrequested and repeated partitions
 				offsets[p] = Offset{At: result.Offset, Leader: id, Err: codeError(result.ErrorCode)}
 			}
 		}
@@ -241,7 +230,7 @@ func (c *Client) FindTruncated(ctx context.Context, had map[Partition]int64) (*P
 	// Partition 0 distinguishes a topic that was recreated with fewer partitions from a deleted one.
 	queried := make(map[Partition]bool)
 	for p := range had {
-		queried[p], queried[Partition{p.Topic, 0}] = true, true
+		queried[p], queried[Partition{Topic: p.Topic, Number: 0}] = true, true
 	}
 	ends, err := c.ListOffsets(ctx, slices.Collect(maps.Keys(queried)), Latest)
 	if err != nil {
@@ -252,7 +241,7 @@ func (c *Client) FindTruncated(ctx context.Context, had map[Partition]int64) (*P
 		end := ends[p]
 		unknown := errors.Is(end.Err, kafka.UnknownTopicOrPartition)
 		switch {
-		case end.Err == nil && end.At < offset, unknown && offset > 0 && ends[Partition{p.Topic, 0}].Err == nil:
+		case end.Err == nil && end.At < offset, unknown && offset > 0 && ends[Partition{Topic: p.Topic, Number: 0}].Err == nil:
 			truncated = &p
 		case end.Err != nil && !unknown && !IsDenied(end.Err):
 			return nil, c.partitionError(ctx, p, end.Err)

@@ -40,7 +40,7 @@ func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 	var partitions []Partition
 	for _, name := range names {
 		for n := range int32(each) {
-			partitions = append(partitions, Partition{name, n})
+			partitions = append(partitions, Partition{Topic: name, Number: n})
 		}
 	}
 	answers, err := client.ListOffsets(t.Context(), partitions, Latest)
@@ -87,7 +87,7 @@ func testListOffsetsAnswers(t *testing.T) {
 		resp.Topics = append(resp.Topics, answer)
 		return resp, nil, true
 	})
-	answers, err := client.ListOffsets(t.Context(), []Partition{{"t", 0}, {"t", 1}, {"t", 2}, {"t", 3}, {"t", 4}, {"no", 0}}, Earliest)
+	answers, err := client.ListOffsets(t.Context(), []Partition{{Topic: "t", Number: 0}, {Topic: "t", Number: 1}, {Topic: "t", Number: 2}, {Topic: "t", Number: 3}, {Topic: "t", Number: 4}, {Topic: "no", Number: 0}}, Earliest)
 	must.OK(t, err)
 	type seen struct {
 		At       int64
@@ -101,12 +101,12 @@ func testListOffsetsAnswers(t *testing.T) {
 		got[p] = s
 	}
 	want := map[Partition]seen{
-		{"t", 0}:  {3, 0, true},
-		{"t", 1}:  {-1, 0, false},
-		{"t", 2}:  {-1, kafka.TopicAuthorizationFailed, true},
-		{"t", 3}:  {-1, 0, false},
-		{"t", 4}:  {-1, kafka.UnknownTopicOrPartition, true},
-		{"no", 0}: {-1, kafka.UnknownTopicOrPartition, true},
+		{Topic: "t", Number: 0}:  {3, 0, true},
+		{Topic: "t", Number: 1}:  {-1, 0, false},
+		{Topic: "t", Number: 2}:  {-1, kafka.TopicAuthorizationFailed, true},
+		{Topic: "t", Number: 3}:  {-1, 0, false},
+		{Topic: "t", Number: 4}:  {-1, kafka.UnknownTopicOrPartition, true},
+		{Topic: "no", Number: 0}: {-1, kafka.UnknownTopicOrPartition, true},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -62,7 +62,7 @@ func (c *Client) Prefetch(ctx context.Context, ranges map[Partition]Bounds) map[
 			mu.Lock()
 			defer mu.Unlock()
 			for i, part := range response.partitions {
-				p := Partition{part.topic, part.number}
+				p := Partition{Topic: part.topic, Number: part.number}
 				if part.err == 0 && hasWholeBatch(part.records) && slices.Contains(led, p) {
 					found[p] = &Prefetched{ranges[p].First, fetchResponse{broker: response.broker, partitions: response.partitions[i : i+1]}}
 				}

@@ -15,7 +15,7 @@ import (
 	"github.com/segmentio/kafka-go/sasl/scram"
 )
 
-// Security configures TLS and SASL. The exported sink.Security has the same fields.
+// Security configures TLS and SASL.
 type Security struct {
 	TLS       *tls.Config // nil for plaintext
 	Mechanism string      // PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; empty for no SASL

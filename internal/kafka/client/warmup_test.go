@@ -46,12 +46,12 @@ func TestPrefetch(t *testing.T) {
 	key := func(p Partition) string { return p.Topic + strconv.Itoa(int(p.Number)) }
 	ranges := make(map[Partition]Bounds)
 	for n := range int32(partitions) {
-		for _, p := range []Partition{{"a", n}, {"b", n}} {
+		for _, p := range []Partition{{Topic: "a", Number: n}, {Topic: "b", Number: n}} {
 			must.OK(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: p.Topic, Partition: n, Key: []byte(key(p))}).FirstErr())
 			ranges[p] = Bounds{Last: 1}
 		}
 	}
-	ranges[Partition{"a", 0}] = Bounds{First: 5, Last: 6} // out of range
+	ranges[Partition{Topic: "a", Number: 0}] = Bounds{First: 5, Last: 6} // out of range
 	c, err := New(Options{Brokers: cluster.ListenAddrs()})
 	must.OK(t, err)
 	defer c.CloseIdle()

@@ -4,10 +4,16 @@ import (
 	"bytes"
 	"slices"
 	"time"
-	"unsafe"
 )
 
+// Partition identifies a partition of a topic. Its field names are stored as JSON and must not change.
+type Partition struct {
+	Topic  string
+	Number int32
+}
+
 // Producer is an idempotent producer's identity (KIP-98). Both fields are -1 for a record without one.
+// Its field names are stored as JSON and must not change.
 type Producer struct {
 	ID    int64
 	Epoch int16
@@ -67,13 +73,4 @@ func (r *Record) Clone() Record {
 		c.Headers[i].Value = bytes.Clone(c.Headers[i].Value)
 	}
 	return c
-}
-
-// CastHeaders converts headers to another type with the same fields without copying them.
-// Package sink declares its own Header, because an exported type cannot be an alias of an internal one.
-func CastHeaders[To, From ~struct {
-	Name  string
-	Value []byte
-}](headers []From) []To {
-	return unsafe.Slice((*To)(unsafe.Pointer(unsafe.SliceData(headers))), len(headers))
 }

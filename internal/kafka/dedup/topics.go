@@ -12,6 +12,9 @@ import (
 	"github.com/segmentio/kafka-go"
 )
 
+// ErrHidden is the error that Kafka returns for a topic that is TopicInfo.Hidden.
+var ErrHidden error = kafka.TopicAuthorizationFailed
+
 // TopicInfo says whether a topic would still have an old event.
 type TopicInfo struct {
 	Exists     bool

@@ -1,5 +1,5 @@
 // Package kafkafacts holds what a read-only inspection of a Kafka cluster finds. Package client fills these types
-// and package diagnosis judges them. They are internal so that they stay out of the sink's public API.
+// and package diagnosis judges them.
 package kafkafacts
 
 import "crypto/x509"

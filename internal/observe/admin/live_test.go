@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -33,7 +34,7 @@ func (f *filler) fill(v reflect.Value) {
 	case **problem.Remedy:
 		*target = problem.Do("%s", text)
 	case *error:
-		*target = &sink.DeliveryError{Reason: text, HintText: "hint for " + text}
+		*target = &client.Error{Verdict: client.Verdict{Reason: text, Hint: problem.Plain("hint for " + text)}}
 	case *health.Code:
 		*target = health.Poison
 	case *health.Finding:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -34,7 +35,7 @@ func full() health.Snapshot {
 		Sink: sink.Status{
 			InFlightRecords: 2, InFlightBytes: 8320, InFlightPartitions: 1, LimitBytes: 1 << 25, LastAck: at, Cluster: "k", LastContact: at, HoldCount: 1,
 			Holds: []sink.Hold{{Topic: "t", Partition: 3, Class: sink.Poison, Reason: "MESSAGE_TOO_LARGE", Since: at, Attempts: 2,
-				Err: &sink.DeliveryError{Topic: "t", Partition: 3, Reason: "MESSAGE_TOO_LARGE", HintText: "make it smaller"}}},
+				Err: &client.Error{Topic: "t", Partition: 3, Verdict: client.Verdict{Reason: "MESSAGE_TOO_LARGE", Hint: problem.Plain("make it smaller")}}}},
 		},
 		Poison: &health.PoisonedEvent{EventID: "e", Table: "public.outbox_events", CommitLSN: 0x180, Ordinal: 4, Topic: "t", Partition: 3, Reason: "too large", Since: at},
 		Slot: &slot.Info{Exists: true, Active: true, ActivePID: ptr(int32(9)), HolderApplication: "walpost/orders/i", HolderAddress: "192.0.2.1", WALStatus: "reserved",

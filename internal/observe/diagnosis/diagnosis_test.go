@@ -22,8 +22,8 @@ func TestRightCause(t *testing.T) {
 	t.Parallel()
 	refusal := func(state string) error { return pg.Describe(&pgconn.PgError{Code: state}) }
 	timedOut := &client.Error{Verdict: client.Verdict{Class: client.Passing, Reason: client.ReasonConnection}, Pending: true}
-	passing := func(reason string) *sink.DeliveryError {
-		return &sink.DeliveryError{Partition: -1, Class: sink.Passing, Reason: reason}
+	passing := func(reason string) *client.Error {
+		return &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Passing, Reason: reason}}
 	}
 	throttled := func(f *Facts) {
 		f.stalls(health.KafkaThrottled, passing(sink.Throttled), holdOf(passing(sink.Throttled)))
@@ -87,7 +87,7 @@ func TestRightCause(t *testing.T) {
 		{"overtaken gap that has just been closed", OK, "Next: none", "order", func(f *Facts) {
 			f.Announced = []health.Finding{*Stall("abc", health.BackfillLate, "", "", nil, health.Attention, time.Time{})}
 		}},
-		{"standby relay without Kafka", health.KafkaUnreachable, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
+		{"standby relay without Kafka", health.KafkaUnreachable, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.Kafka.Err = kafkaDown }},
 		{"standby relay with another publication", health.Publication, "standby", "Not publishing", func(f *Facts) { f.standsBy(); f.PublicationErr = noPub }},
 		{"compaction, from a machine without Kafka", health.TopicCompacted, "compaction", "Not publishing", func(f *Facts) {
 			f.Relay, f.OfActive = nil, []health.Finding{health.NewFinding(health.TopicCompacted, "", "")}

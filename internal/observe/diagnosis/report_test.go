@@ -27,8 +27,8 @@ var updateReports = flag.Bool("update", false, "rewrite the golden files")
 var (
 	noon       = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 	earlier    = noon.Add(-252 * time.Second)
-	kafkaDown  = &sink.DeliveryError{Partition: -1, Class: sink.Passing, Reason: "connection_refused", HintText: "check that the broker runs"}
-	wrongLogin = &sink.DeliveryError{Partition: -1, Class: sink.Permanent, Reason: "SASL_AUTHENTICATION_FAILED", HintText: "check the password"}
+	kafkaDown  = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Passing, Reason: "connection_refused", Hint: problem.Plain("check that the broker runs")}}
+	wrongLogin = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: "SASL_AUTHENTICATION_FAILED", Hint: problem.Plain("check the password")}}
 	slotGone   = slot.CheckSlot(&slot.Info{Name: "s"}, "")
 	noPub      = &slot.Error{Kind: slot.ErrPublication, Text: `publication "p" does not exist`, HintText: `run "walpost init", which creates it`}
 )
@@ -70,19 +70,14 @@ func (f *Facts) replacesKafka() {
 	f.Gaps = []checkpoint.Gap{{ID: 3, To: 0x100, Reason: checkpoint.AnotherKafka, Detail: "the cluster has changed", NotedAt: earlier}}
 }
 
-// probeError is the same failure as a command's client reports it.
-func probeError(e *sink.DeliveryError) error {
-	return &client.Error{Partition: -1, Verdict: client.Verdict{Class: client.Class(e.Class), Reason: e.Reason, Hint: problem.Plain(e.HintText)}}
-}
-
-func holdOf(err *sink.DeliveryError) Hold {
-	return Hold{Topic: err.Topic, Reason: err.Reason, Detail: err.Error(), Hint: problem.Plain(err.Hint()), Transient: err.Class == sink.Passing, Since: earlier}
+func holdOf(err *client.Error) Hold {
+	return Hold{Topic: err.Topic, Reason: err.Verdict.Reason, Detail: err.Error(), Hint: problem.Plain(err.Hint()), Transient: err.Verdict.Class == sink.Passing, Since: earlier}
 }
 
 func TestDiagnose(t *testing.T) {
 	t.Parallel()
-	missing := &sink.DeliveryError{Topic: "orders", Partition: -1, Class: sink.Permanent, Reason: sink.TopicMissing, HintText: "create topic orders; or set topics.create"}
-	large := &sink.DeliveryError{Topic: "files", Class: sink.Poison, Reason: sink.MessageTooLarge, HintText: "raise max.message.bytes"}
+	missing := &client.Error{Topic: "orders", Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: sink.TopicMissing, Hint: problem.Plain("create topic orders; or set topics.create")}}
+	large := &client.Error{Topic: "files", Verdict: client.Verdict{Class: sink.Poison, Reason: sink.MessageTooLarge, Hint: problem.Plain("raise max.message.bytes")}}
 	marked := func(version string) *slot.Published {
 		return &slot.Published{Publication: slot.Publication{Version: version}, Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "o"}}}}
 	}
@@ -99,17 +94,17 @@ func TestDiagnose(t *testing.T) {
 		{"starting", "starting", func(f *Facts) { f.Slot.Active, f.Relay = false, &Instance{State: "starting"} }},
 		{"broker down", "kafka_unreachable", func(f *Facts) {
 			f.stalls(health.KafkaUnreachable, kafkaDown, holdOf(kafkaDown))
-			f.Kafka.Err = probeError(kafkaDown)
+			f.Kafka.Err = kafkaDown
 		}},
 		{"broker down, beside the standby", "kafka_unreachable", func(f *Facts) {
 			f.stalls(health.KafkaUnreachable, kafkaDown, holdOf(kafkaDown))
-			f.OfActive, f.Kafka.Err = f.Relay.Findings(), probeError(kafkaDown)
+			f.OfActive, f.Kafka.Err = f.Relay.Findings(), kafkaDown
 			f.standsBy()
 		}},
-		{"only this shell cannot reach Kafka", "", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = probeError(kafkaDown), noon.Add(time.Second) }},
-		{"only this shell has a wrong password", "", func(f *Facts) { f.Kafka.Err = probeError(wrongLogin) }},
+		{"only this shell cannot reach Kafka", "", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = kafkaDown, noon.Add(time.Second) }},
+		{"only this shell has a wrong password", "", func(f *Facts) { f.Kafka.Err = wrongLogin }},
 		{"wrong Kafka password", "kafka_refuses", func(f *Facts) { f.stalls(health.KafkaRefuses, wrongLogin, holdOf(wrongLogin)); f.Slot.Active = false }},
-		{"wrong Kafka password, from another machine", "kafka_refuses no_relay", func(f *Facts) { f.exits(); f.Instances, f.Kafka.Err = []slot.User{{}}, probeError(wrongLogin) }},
+		{"wrong Kafka password, from another machine", "kafka_refuses no_relay", func(f *Facts) { f.exits(); f.Instances, f.Kafka.Err = []slot.User{{}}, wrongLogin }},
 		{"wrong PostgreSQL password", "not_permitted", func(f *Facts) {
 			f.Relay, f.Unreachable = nil, &pg.Error{Text: "password authentication failed", HintText: "check the password", Err: &pgconn.PgError{Code: "28P01"}}
 		}},

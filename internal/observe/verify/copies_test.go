@@ -21,7 +21,7 @@ import (
 // inKafka returns a record as a scan finds it at an offset of its key's partition.
 func inKafka(r sink.Record, offset int64) dedup.Record {
 	return dedup.Record{
-		Record: codec.Record{Offset: offset, Time: r.Time, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)},
+		Record: codec.Record{Offset: offset, Time: r.Time, Key: r.Key, Value: r.Value, Headers: r.Headers},
 		Topic:  r.Topic, Partition: r.Partition, Home: true,
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/sink"
 )
 
 var (
@@ -56,7 +55,7 @@ func TestJudgeRow(t *testing.T) {
 		{"condition without a write time", missing, rowEvidence{failsCondition: true, relayStart: &noon}, unproven(WhyUntimed)},
 		{"condition without a start", missing, rowEvidence{failsCondition: true, written: noon}, unproven(WhyUntimed)},
 		{"pending", missing, rowEvidence{unconfirmed: true, moreToRead: true}, fault(Pending)},
-		{"hidden topic", missing, rowEvidence{topicInfo: dedup.TopicInfo{Hidden: true}, moreToRead: true}, undetermined(sink.ErrHidden)},
+		{"hidden topic", missing, rowEvidence{topicInfo: dedup.TopicInfo{Hidden: true}, moreToRead: true}, undetermined(dedup.ErrHidden)},
 		{"missing so far", missing, rowEvidence{moreToRead: true}, verdict{action: searchFurther}},
 		{"changed so far", changed, rowEvidence{moreToRead: true}, verdict{action: searchFurther}},
 		{"no record to search for", missing, rowEvidence{moreToRead: true, rejected: true}, unexplained},
@@ -166,7 +165,7 @@ func TestJudgeShortfall(t *testing.T) {
 	for e, want := range map[shortfallEvidence]verdict{
 		{}:                     fault(Unbalanced),
 		{maybeRemoved: true}:   unproven(WhyRemoved),
-		{hiddenTopic: "order"}: undetermined(sink.ErrHidden),
+		{hiddenTopic: "order"}: undetermined(dedup.ErrHidden),
 	} {
 		checkVerdict(t, "shortfall", judgeShortfall(e), want)
 	}

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -88,7 +87,7 @@ func (z *summarizer) checkReplay(ctx context.Context, e *entry, rec *dedup.Recor
 
 // eventID returns the event id in a record's headers, or nil.
 func eventID(translator route.Translator, rec *dedup.Record) []byte {
-	headers := codec.CastHeaders[sink.Header](rec.Headers)
+	headers := rec.Headers
 	if custom, ok := translator.(route.Identifier); ok {
 		return custom.EventID(&sink.Record{Headers: headers})
 	}

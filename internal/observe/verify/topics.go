@@ -9,7 +9,6 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/sink"
 )
 
 // spans describes the partitions that a scan has read.
@@ -74,7 +73,7 @@ func hiddenTopicError(topic string) error {
 	return &problem.Error{
 		Text:     "cannot determine whether Kafka has the events of topic " + topic + ": this principal may not describe it",
 		HintText: "grant READ, DESCRIBE and DESCRIBE_CONFIGS on the topic to the principal, or log in as one that has them (kafka.sasl)",
-		Err:      sink.ErrHidden,
+		Err:      dedup.ErrHidden,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -221,7 +222,7 @@ func TestHiddenTopic(t *testing.T) {
 		select gen_random_uuid(), type, 'a', 'Created', '{}', now() from unnest(array['order', 'order', 'gone']) type`)
 	must.OK(t, opt.Conn.QueryRow(t.Context(), `select pg_snapshot_xmax(pg_current_snapshot())::text`).Scan(&opt.PublishedBefore))
 	report, err := verify.Run(t.Context(), opt)
-	if !sink.IsDenied(err) || report == nil || report.Counts[verify.Missing] != 1 {
+	if !client.IsDenied(err) || report == nil || report.Counts[verify.Missing] != 1 {
 		t.Errorf("%v, %+v", err, report)
 	}
 }
@@ -249,7 +250,7 @@ func TestExpiredBeforePartitionsWereAdded(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
 	key := "0"
-	for n := 1; sink.PartitionOf([]byte(key), 2) != 1; n++ {
+	for n := 1; codec.PartitionOf([]byte(key), 2) != 1; n++ {
 		key = strconv.Itoa(n)
 	}
 	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)

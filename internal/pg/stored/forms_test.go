@@ -118,13 +118,17 @@ func TestInVain(t *testing.T) {
 
 func TestProducer(t *testing.T) {
 	t.Parallel()
-	for entry, want := range map[string]Producer{"0/0": {}, "9223372036854775807/32767": {ID: 1<<63 - 1, Epoch: 32767}} {
-		got, err := ParseProducer(entry)
+	for entry, want := range map[string]struct {
+		id    int64
+		epoch int16
+	}{"0/0": {}, "9223372036854775807/32767": {1<<63 - 1, 32767}} {
+		id, epoch, err := ParseProducer(entry)
 		must.OK(t, err)
-		equal(t, entry, got, want)
-		equal(t, "encoded", want.String(), entry)
+		equal(t, "id", id, want.id)
+		equal(t, "epoch", epoch, want.epoch)
+		equal(t, "encoded", FormatProducer(want.id, want.epoch), entry)
 	}
-	if _, err := ParseProducer("7"); err == nil {
+	if _, _, err := ParseProducer("7"); err == nil {
 		t.Error("a producer without an epoch is accepted")
 	}
 }
@@ -136,9 +140,9 @@ func TestInFlight(t *testing.T) {
 	equal(t, "decoded", ParseInFlight(entries), 1024)
 	equal(t, "without the suffix", ParseInFlight([]string{"7/2"}), 0)
 	equal(t, "unknown producers", ParseInFlight(WithInFlight(nil, 1024)), 0)
-	producer, err := ParseProducer(entries[1])
+	id, epoch, err := ParseProducer(entries[1])
 	must.OK(t, err)
-	equal(t, "producer", producer, Producer{ID: 7, Epoch: 2})
+	equal(t, "producer", FormatProducer(id, epoch), "7/2")
 }
 
 const topicID TopicID = "j7sGsMTzyKC9KiR6yuXspA _viIBf1FRleIyj0UJGDOdA"

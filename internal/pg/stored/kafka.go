@@ -5,21 +5,15 @@ import (
 	"strings"
 )
 
-// Producer is an entry of checkpoint.producers: "id/epoch".
-type Producer struct {
-	ID    int64
-	Epoch int16
-}
+// FormatProducer returns an entry of checkpoint.producers: "id/epoch".
+func FormatProducer(id int64, epoch int16) string { return fmt.Sprintf("%d/%d", id, epoch) }
 
-// String returns the entry.
-func (p Producer) String() string { return fmt.Sprintf("%d/%d", p.ID, p.Epoch) }
-
-// ParseProducer decodes an entry.
-func ParseProducer(entry string) (p Producer, err error) {
-	if _, err := fmt.Sscanf(entry, "%d/%d", &p.ID, &p.Epoch); err != nil {
-		return Producer{}, fmt.Errorf("producer %q: %w", entry, err)
+// ParseProducer decodes an entry of checkpoint.producers.
+func ParseProducer(entry string) (id int64, epoch int16, err error) {
+	if _, err := fmt.Sscanf(entry, "%d/%d", &id, &epoch); err != nil {
+		return 0, 0, fmt.Errorf("producer %q: %w", entry, err)
 	}
-	return p, nil
+	return id, epoch, nil
 }
 
 // WithInFlight appends a relay's in-flight bytes to the last entry of checkpoint.producers, as "id/epoch/bytes". The suffix
@@ -36,8 +30,7 @@ func ParseInFlight(entries []string) (bytes int64) {
 	if len(entries) == 0 {
 		return 0
 	}
-	var p Producer
-	if _, err := fmt.Sscanf(entries[len(entries)-1], "%d/%d/%d", &p.ID, &p.Epoch, &bytes); err != nil {
+	if _, err := fmt.Sscanf(entries[len(entries)-1], "%d/%d/%d", new(int64), new(int16), &bytes); err != nil {
 		return 0
 	}
 	return max(bytes, 0)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config/template"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // The formats of a time in a header. Any other value leaves it as PostgreSQL prints it.
@@ -73,7 +74,7 @@ func (p *Plan) compileDerived(at map[string]int) error {
 		for i := range value {
 			text = value[i].Apply(ev.AppendValue(text, &value[i]), len(text))
 		}
-		p.values = append(p.values, Header{Name: h.Name, Value: text})
+		p.values = append(p.values, codec.Header{Name: h.Name, Value: text})
 	}
 	if t.CloudEvents {
 		d.cloudEvents = p.compileCloudEvents()
@@ -107,7 +108,7 @@ func (p *Plan) derive(c *decoder.Change, ev *Event, buf []byte) ([]byte, error) 
 	if d.traces() && len(ev.header(TraceParent)) == 0 {
 		var parent, state []byte
 		if buf, parent, state = ReadTraceContext(buf, textOf(c, d.trace)); parent != nil {
-			ev.Headers = slices.DeleteFunc(ev.Headers, func(h Header) bool { return h.Name == TraceParent || h.Name == TraceState })
+			ev.Headers = slices.DeleteFunc(ev.Headers, func(h codec.Header) bool { return h.Name == TraceParent || h.Name == TraceState })
 			ev.addHeader(TraceParent, parent)
 			ev.addHeader(TraceState, state)
 		}
@@ -206,6 +207,6 @@ func (ev *Event) header(name string) []byte {
 // addHeader adds a header unless its value is empty.
 func (ev *Event) addHeader(name string, value []byte) {
 	if len(value) > 0 {
-		ev.Headers = append(ev.Headers, Header{Name: name, Value: value})
+		ev.Headers = append(ev.Headers, codec.Header{Name: name, Value: value})
 	}
 }

@@ -1,6 +1,10 @@
 package event
 
-import "time"
+import (
+	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
 
 // Event is the application's message as one outbox row holds it. The byte
 // slices point into the decoded change and live as long as it does; nil means
@@ -15,17 +19,11 @@ type Event struct {
 	AggregateID   []byte // nil if the event has no key
 	Type          []byte
 	Payload       []byte
-	Partition     []byte    // text of the partition column, when one is mapped
-	Time          time.Time // record timestamp
-	Dated         bool      // Time is that of the timestamp column
-	TimeFallback  bool      // the timestamp column could not be used; Time is the commit time
-	Headers       []Header  // in the order in which they are configured, without the id
+	Partition     []byte         // text of the partition column, when one is mapped
+	Time          time.Time      // record timestamp
+	Dated         bool           // Time is that of the timestamp column
+	TimeFallback  bool           // the timestamp column could not be used; Time is the commit time
+	Headers       []codec.Header // of the columns that are not NULL, in the configured order, without the id
 	// InvalidAttribute is the name of a ce_ header that CloudEvents does not allow, or empty. The header is sent anyway.
 	InvalidAttribute string
-}
-
-// Header of an event, from a column that is not NULL.
-type Header struct {
-	Name  string
-	Value []byte
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // mostMembers is more than fits into the column headers of the table that walpost init makes. Each member
@@ -63,7 +64,7 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 		case strings.IndexByte(name, 0) >= 0: // jsonb has no such names
 			fault = fmt.Sprintf("has a member %.100q: PostgreSQL cannot store that name as text, nor can consumers", name)
 		default:
-			ev.Headers = append(ev.Headers, Header{Name: name, Value: value})
+			ev.Headers = append(ev.Headers, codec.Header{Name: name, Value: value})
 		}
 	})
 	if fault != "" {
@@ -142,7 +143,7 @@ func (p *Plan) forges(name string, ev *Event) bool {
 	for _, names := range synonyms {
 		if i := slices.Index(names, name); i >= 0 && slices.ContainsFunc(names, p.taken) {
 			// The headers of columns come first, and there are no more of them than the plan has.
-			return !slices.ContainsFunc(ev.Headers[:min(len(ev.Headers), len(p.headers)+len(p.values))], func(h Header) bool {
+			return !slices.ContainsFunc(ev.Headers[:min(len(ev.Headers), len(p.headers)+len(p.values))], func(h codec.Header) bool {
 				return h.Value != nil && slices.Contains(names[:i], h.Name)
 			})
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // keepBytes is the size up to which a Plan keeps its buffer for decoded bytea
@@ -23,8 +24,8 @@ type Plan struct {
 	typ, timestamp, partition, members int      // -1: none
 	types                              []uint32 // base types of the columns
 	headers                            []planHeader
-	values                             []Header // the constants of Table.Values
-	derived                            *derived // nil if no header is computed
+	values                             []codec.Header // the constants of Table.Values
+	derived                            *derived       // nil if no header is computed
 	buf                                []byte
 	memberNames                        map[string]string // see memberName
 }
@@ -241,7 +242,7 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 			}
 			continue
 		}
-		ev.Headers = append(ev.Headers, Header{})
+		ev.Headers = append(ev.Headers, codec.Header{})
 		last := &ev.Headers[len(ev.Headers)-1]
 		last.Name, last.Value = h.name, v // in place: the copy of a literal makes the processor wait
 	}
@@ -291,7 +292,7 @@ func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 	}
 	for i := range p.headers {
 		if v := read(p.headers[i].column); v != nil {
-			ev.Headers = append(ev.Headers, Header{Name: p.headers[i].name, Value: v})
+			ev.Headers = append(ev.Headers, codec.Header{Name: p.headers[i].name, Value: v})
 		}
 	}
 	ev.Headers = append(ev.Headers, p.values...)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -135,7 +136,7 @@ func TestEvent(t *testing.T) {
 			rel, c := setup(tt.row...)
 			p := plan(t, tt.table, rel)
 			// What an earlier event left behind must not show.
-			ev := Event{Partition: []byte("9"), TimeFallback: true, Type: []byte("old"), Headers: []Header{{Name: "old"}}}
+			ev := Event{Partition: []byte("9"), TimeFallback: true, Type: []byte("old"), Headers: []codec.Header{{Name: "old"}}}
 			for range 2 {
 				must.OK(t, p.Event(c, &ev))
 				if ev.Table != "public.outbox" || ev.Source != 0 {

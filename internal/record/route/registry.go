@@ -57,5 +57,5 @@ func BindRegistry(ctx context.Context, t Translator, onSlow func(why error) (ove
 
 // ContentOf returns the part of a record that identifies it.
 func ContentOf(r *sink.Record) dedup.Content {
-	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)}
+	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: r.Headers}
 }

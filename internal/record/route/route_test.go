@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/testkit/allocs"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -22,7 +23,7 @@ func sample(change func(*event.Event)) *event.Event {
 	ev := &event.Event{
 		Table: "public.outbox_events", Source: 3, ID: []byte("id-1"), AggregateType: []byte("order"), AggregateID: []byte("o-1"),
 		Type: []byte("order_created"), Payload: []byte(`{"n": 1}`), Time: eventTime,
-		Headers: []event.Header{{Name: "aggregate_type", Value: []byte("order")}, {Name: "tenant", Value: []byte("acme")}, {Name: "tenant", Value: []byte("other")}, {Name: "none"}},
+		Headers: []codec.Header{{Name: "aggregate_type", Value: []byte("order")}, {Name: "tenant", Value: []byte("acme")}, {Name: "tenant", Value: []byte("other")}, {Name: "none"}},
 	}
 	if change != nil {
 		change(ev)

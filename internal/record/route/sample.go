@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/config/template"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
 )
 
@@ -74,7 +75,7 @@ func (s *Sample) Add(ev *event.Event) {
 	}
 	kept := &event.Event{Table: ev.Table, Schema: ev.Schema, AggregateType: bytes.Clone(ev.AggregateType), Type: bytes.Clone(ev.Type)}
 	for _, h := range ev.Headers {
-		kept.Headers = append(kept.Headers, event.Header{Name: h.Name, Value: bytes.Clone(h.Value)})
+		kept.Headers = append(kept.Headers, codec.Header{Name: h.Name, Value: bytes.Clone(h.Value)})
 	}
 	s.events[key] = kept
 }

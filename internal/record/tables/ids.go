@@ -20,7 +20,7 @@ import (
 )
 
 // InDatabase reports for each record found in Kafka whether the database has its event. See KnownIn for certain.
-func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []sink.Unmatched) (there []bool, certain bool, err error) {
+func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []dedup.OwnEvent) (there []bool, certain bool, err error) {
 	there = make([]bool, len(events))
 	set, err := o.Resolve(ctx, conn, ForLookup)
 	if err != nil {
@@ -41,7 +41,7 @@ func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []sink.U
 	// A sequence gives an id once more that a lost event had.
 	made, err := o.digests(ctx, conn, translator, set, known)
 	for i, id := range ids {
-		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Stable))
+		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], [16]byte(events[i].Stable)))
 	}
 	return there, certain, err
 }

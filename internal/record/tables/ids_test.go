@@ -6,6 +6,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -32,15 +34,15 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	set, err := own.Resolve(t.Context(), conn, ForSnapshot)
 	must.OK(t, err)
-	var events []sink.Unmatched
+	var events []dedup.OwnEvent
 	must.OK(t, pg.InTransaction(t.Context(), conn, func() error {
 		return set[1].eachRecord(t.Context(), conn, translator, set[1].Definition.Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
-			events = append(events, sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Stable: sink.Digest(r)})
+			events = append(events, dedup.OwnEvent{Record: codec.Record{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}, Stable: sink.Digest(r)})
 		})
 	}))
 	events = append(events,
-		sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte("1")}}}, // the same id with other content
-		sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte("3")}}})
+		dedup.OwnEvent{Record: codec.Record{Headers: []sink.Header{{Name: "id", Value: []byte("1")}}}}, // the same id with other content
+		dedup.OwnEvent{Record: codec.Record{Headers: []sink.Header{{Name: "id", Value: []byte("3")}}}})
 	testkit.Exec(t, dsn, "alter table outbox rename to outbox_old", "create table outbox (like outbox_old including all)",
 		"insert into outbox values (2, 'order', '1', 'x', 'new')", "insert into other values (9, 'order', '1', 'x', 'other')")
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -110,7 +111,7 @@ type Traits struct {
 // Predecessor is another tool whose slot walpost takes over.
 type Predecessor interface {
 	// Delivered returns where the tool may have left records that it has not confirmed. The caller sets the time.
-	Delivered() *sink.Since
+	Delivered() *dedup.Since
 	// TopicsOfRows returns the topics of the tables' rows, or nil if they cannot be determined.
 	TopicsOfRows(context.Context, []*slot.Definition) (map[string]bool, error)
 	// PublishedOlder reports whether the tool has published the rows from before the slot, whether that is known, and why.

@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -72,7 +71,7 @@ func comesLater(err error) bool {
 
 // noRight says that this relay may not compare: it runs without, as without other rights that protect.
 func noRight(err error) bool {
-	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || sink.IsDenied(err)
+	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || client.IsDenied(err)
 }
 
 // Compare reports whether the comparison is over. It notes the gap if events are missing. It keeps the rows meanwhile: those that were

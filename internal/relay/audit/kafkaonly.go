@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/sink"
 )
 
 // A standby that lacked the end of the WAL is promoted, or the database is restored to an
@@ -78,7 +78,7 @@ type KafkaOnlyStore interface {
 
 // KafkaOnlySink is the part of the sink that KafkaOnly uses.
 type KafkaOnlySink interface {
-	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)
+	Unmatched(ctx context.Context, each func([]dedup.OwnEvent) error) (ready bool, err error)
 	Compared()
 }
 
@@ -91,7 +91,7 @@ type KafkaOnly struct {
 	Log        *zap.Logger
 
 	// InDatabase and Timed are those of relay.Options. InDatabase may be nil.
-	InDatabase func(context.Context, []sink.Unmatched) (there []bool, certain bool, err error)
+	InDatabase func(context.Context, []dedup.OwnEvent) (there []bool, certain bool, err error)
 	Timed      bool
 
 	summary atomic.Pointer[checkpoint.KafkaOnlySummary]
@@ -129,7 +129,7 @@ func (k *KafkaOnly) Begin(ctx context.Context, c *Comparison, end, stored pglogr
 // List stores the lost events, and ends the comparison. It returns false while more events can arrive again.
 func (k *KafkaOnly) List(ctx context.Context, c *Comparison) (done bool, err error) {
 	lost := newLostEvents()
-	ready, err := k.Kafka.Unmatched(ctx, func(found []sink.Unmatched) error { return k.addLost(ctx, c, lost, found) })
+	ready, err := k.Kafka.Unmatched(ctx, func(found []dedup.OwnEvent) error { return k.addLost(ctx, c, lost, found) })
 	if !ready || err != nil {
 		return false, err
 	}
@@ -148,7 +148,7 @@ func (k *KafkaOnly) List(ctx context.Context, c *Comparison) (done bool, err err
 }
 
 // addLost adds those of the found events that the database lacks.
-func (k *KafkaOnly) addLost(ctx context.Context, c *Comparison, lost *lostEvents, found []sink.Unmatched) (err error) {
+func (k *KafkaOnly) addLost(ctx context.Context, c *Comparison, lost *lostEvents, found []dedup.OwnEvent) (err error) {
 	there, certain := make([]bool, len(found)), false
 	if k.InDatabase != nil && len(found) > 0 {
 		if there, certain, err = k.InDatabase(ctx, found); err != nil {

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -22,18 +23,18 @@ func newLostEvents() *lostEvents {
 	return &lostEvents{more: make(map[sink.Partition]*checkpoint.KafkaOnly)}
 }
 
-func (l *lostEvents) add(u *sink.Unmatched, id string, uncertain bool) {
+func (l *lostEvents) add(u *dedup.OwnEvent, id string, uncertain bool) {
 	l.total++
 	if uncertain {
 		l.uncertain++
 	}
-	if more := l.more[u.Partition]; more != nil {
+	if more := l.more[u.At]; more != nil {
 		more.Events++
 		return
 	}
-	e := checkpoint.KafkaOnly{Topic: u.Topic, Partition: u.Number, Offset: u.Offset, Events: 1, Time: u.Time, Uncertain: uncertain}
+	e := checkpoint.KafkaOnly{Topic: u.At.Topic, Partition: u.At.Number, Offset: u.Offset, Events: 1, Time: u.Time, Uncertain: uncertain}
 	if len(l.list) >= maxNamed {
-		l.more[u.Partition] = &e
+		l.more[u.At] = &e
 		return
 	}
 	e.Key, e.EventID = readable(u.Key), readable([]byte(id))

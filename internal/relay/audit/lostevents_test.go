@@ -7,6 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -15,8 +17,8 @@ func TestNamesAreBounded(t *testing.T) {
 	t.Parallel()
 	named := newLostEvents()
 	for i := range maxNamed + 7 {
-		named.add(&sink.Unmatched{
-			Partition: sink.Partition{Topic: "t", Number: int32(i % 2)}, Offset: int64(i), Key: []byte("k\x00"),
+		named.add(&dedup.OwnEvent{
+			At: sink.Partition{Topic: "t", Number: int32(i % 2)}, Record: codec.Record{Offset: int64(i), Key: []byte("k\x00")},
 		}, fmt.Sprint(i), false)
 	}
 	all := named.all()

@@ -4,12 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -38,10 +39,7 @@ type restorePoint struct {
 // NoteRestorePoint requests the comparison of the topics that are newer than a restored checkpoint. walEnd identifies
 // the request, and first is the first producer after the restore.
 func (k *KafkaOnly) NoteRestorePoint(ctx context.Context, c *checkpoint.Checkpoint, walEnd pglogrepl.LSN, producers []sink.Producer, first sink.Producer) {
-	point := restorePoint{Producers: producers, First: first}
-	for p := range c.Offsets {
-		point.Known = append(point.Known, dedup.Partition(p))
-	}
+	point := restorePoint{Producers: producers, First: first, Known: slices.Collect(maps.Keys(c.Offsets))}
 	document, _ := json.Marshal(point) // it has only strings and numbers
 	entry := checkpoint.KafkaOnly{Partition: -1, Offset: int64(walEnd), Key: string(document), Time: c.SavedAt, Uncertain: true}
 	if err := k.store(ctx, []checkpoint.KafkaOnly{entry}); err != nil {
@@ -89,13 +87,10 @@ func (n *NewerTopics) compareAfter(ctx context.Context, k *KafkaOnly, c *Compari
 	since := dedup.Since{Topics: n.Topics, Time: entry.Time.Add(-continuity.ClockDifference)}
 	opt := dedup.TailOptions{Own: own, SchemaIDs: route.SchemaIDsOf(k.Translator).Varying}
 	others, err := reader.OwnEventsSince(ctx, since, point.Known, opt, func(events []dedup.OwnEvent) error {
-		var found []sink.Unmatched
+		var found []dedup.OwnEvent
 		for _, e := range events {
 			if e.Producer.ID != point.First.ID || e.Producer.Epoch < point.First.Epoch { // later events' rows may be deleted by now
-				found = append(found, sink.Unmatched{
-					Partition: sink.Partition(e.At), Offset: e.Offset, Time: e.Time, Key: e.Key, Headers: codec.CastHeaders[sink.Header](e.Headers), Digest: e.Digest,
-					Stable: e.Stable,
-				})
+				found = append(found, e)
 			}
 		}
 		return k.addLost(ctx, c, lost, found)

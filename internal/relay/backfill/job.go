@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -47,7 +47,7 @@ type Scan struct {
 	// From are offsets older than the checkpoint's.
 	From map[checkpoint.Partition]int64
 	// Whole are topics that are read from their beginning or from a time, or nil.
-	Whole *sink.Since
+	Whole *dedup.Since
 	// AnyProducer says that others may have written these events, as to a mirrored topic.
 	AnyProducer bool
 }
@@ -137,7 +137,7 @@ func (j *Job) planScan(idsTell bool) {
 	if !j.historyLost() {
 		reachable = nil
 	}
-	j.Scan.Whole = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || reachable != nil && reachable(name) }}
+	j.Scan.Whole = &dedup.Since{All: true, Topics: func(name string) bool { return written[name] || reachable != nil && reachable(name) }}
 }
 
 func (j *Job) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherSlot, error) {

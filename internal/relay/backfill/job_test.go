@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -177,15 +178,15 @@ func TestI9AnchorsOfSeveralTables(t *testing.T) {
 // retained is a Kafka with one partition.
 type retained struct {
 	first int64
-	topic sink.TopicInfo
+	topic dedup.TopicInfo
 }
 
-func (r retained) OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error) {
+func (r retained) OffsetsSince(context.Context, dedup.Since) (map[sink.Partition]int64, error) {
 	return map[sink.Partition]int64{{Topic: "t"}: r.first}, nil
 }
 
-func (r retained) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"t": r.topic}, nil
+func (r retained) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"t": r.topic}, nil
 }
 
 // TestNewestRowsOfADump: rows after the last known one are compared with Kafka only while it keeps records of their age.
@@ -197,12 +198,12 @@ func TestNewestRowsOfADump(t *testing.T) {
 		kafka   retained
 		asks    bool
 	}{
-		"within the retention": {hourAgo, retained{5, sink.TopicInfo{Keeps: 24 * time.Hour}}, false},
-		"nothing was deleted":  {hourAgo, retained{0, sink.TopicInfo{Keeps: time.Minute}}, false},
-		"older":                {hourAgo, retained{5, sink.TopicInfo{Keeps: time.Minute}}, true},
-		"of unknown age":       {time.Time{}, retained{5, sink.TopicInfo{Keeps: 24 * time.Hour}}, true},
-		"retention by size":    {hourAgo, retained{5, sink.TopicInfo{Bounded: true}}, true},
-		"unknown retention":    {hourAgo, retained{5, sink.TopicInfo{Unknown: errors.New("denied")}}, true},
+		"within the retention": {hourAgo, retained{5, dedup.TopicInfo{Keeps: 24 * time.Hour}}, false},
+		"nothing was deleted":  {hourAgo, retained{0, dedup.TopicInfo{Keeps: time.Minute}}, false},
+		"older":                {hourAgo, retained{5, dedup.TopicInfo{Keeps: time.Minute}}, true},
+		"of unknown age":       {time.Time{}, retained{5, dedup.TopicInfo{Keeps: 24 * time.Hour}}, true},
+		"retention by size":    {hourAgo, retained{5, dedup.TopicInfo{Bounded: true}}, true},
+		"unknown retention":    {hourAgo, retained{5, dedup.TopicInfo{Unknown: errors.New("denied")}}, true},
 	} {
 		rows := outbox()
 		rows.anchors, rows.newer = nil, &test.written

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -14,12 +15,12 @@ import (
 // expiredTopic is a Kafka whose only topic has deleted all its records.
 type expiredTopic struct{}
 
-func (expiredTopic) OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error) {
+func (expiredTopic) OffsetsSince(context.Context, dedup.Since) (map[sink.Partition]int64, error) {
 	return map[sink.Partition]int64{{Topic: "orders"}: 70}, nil
 }
 
-func (expiredTopic) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"orders": {Keeps: time.Hour}}, nil
+func (expiredTopic) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"orders": {Keeps: time.Hour}}, nil
 }
 
 func (reachSample) Load(context.Context) (*checkpoint.Checkpoint, error) {
@@ -36,7 +37,7 @@ func sampleRefusals(ctx context.Context) map[string]*problem.Error {
 	outbox := db.Tables()[0]
 	job := &Job{
 		Plan: Plan{Gaps: []checkpoint.Gap{{Reason: checkpoint.PublicationChanged, Only: true, Dropped: []string{"public.old"}}}},
-		Scan: Scan{Whole: &sink.Since{}},
+		Scan: Scan{Whole: &dedup.Since{}},
 		opt:  Options{Store: db, Kafka: expiredTopic{}, Now: time.Now},
 		rows: db, tables: []Table{{def: outbox}},
 	}

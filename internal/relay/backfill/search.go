@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/sink"
 )
 
 const (
@@ -52,7 +51,7 @@ func (j *Job) planSearch(ctx context.Context) error {
 	}
 	slices.SortFunc(searches, func(a, b search) int { return b.from.Compare(a.from) }) // so that the oldest table exceeds the limit
 	topics := make(map[string]bool)
-	all := sink.Since{Records: newestRecords}
+	all := dedup.Since{Records: newestRecords}
 	for _, s := range searches {
 		if !j.asked() && (s.likely || !s.recent) {
 			why, err := j.checkSearch(ctx, s, topics)
@@ -156,12 +155,12 @@ func Replaces(entries []string, table stored.Table) bool {
 
 // checkSearch returns why a search would miss published rows, or "". others are the topics that the scan reads anyway.
 func (j *Job) checkSearch(ctx context.Context, s search, others map[string]bool) (why string, err error) {
-	since := sink.Since{Time: s.from, All: s.from.IsZero(), Topics: func(name string) bool { return s.Topics[name] || others[name] }}
+	since := dedup.Since{Time: s.from, All: s.from.IsZero(), Topics: func(name string) bool { return s.Topics[name] || others[name] }}
 	starts, err := j.opt.Kafka.OffsetsSince(ctx, since)
 	if err != nil || len(starts) == 0 {
 		return "", err
 	}
-	ends, err := j.opt.Kafka.OffsetsSince(ctx, sink.Since{Topics: since.Topics, Time: j.opt.Now().AddDate(100, 0, 0)})
+	ends, err := j.opt.Kafka.OffsetsSince(ctx, dedup.Since{Topics: since.Topics, Time: j.opt.Now().AddDate(100, 0, 0)})
 	if err != nil {
 		return "", err
 	}
@@ -186,7 +185,7 @@ func (j *Job) checkSearch(ctx context.Context, s search, others map[string]bool)
 	for p, start := range starts {
 		topic := topics[p.Topic]
 		// A partition reaches back far enough if it has deleted nothing, or has a record from before the rows.
-		reaches := start == 0 || earlier[p] < start || s.recent && start <= offsets[checkpoint.Partition(p)]
+		reaches := start == 0 || earlier[p] < start || s.recent && start <= offsets[p]
 		if s.likely {
 			reaches = reaches && (s.recent || !topic.Compacted)
 		} else { // an idle partition has no such record, and must not stop a new table

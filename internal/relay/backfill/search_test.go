@@ -41,7 +41,7 @@ type steady struct {
 	end int64
 }
 
-func (k steady) OffsetsSince(_ context.Context, s sink.Since) (map[sink.Partition]int64, error) {
+func (k steady) OffsetsSince(_ context.Context, s dedup.Since) (map[sink.Partition]int64, error) {
 	records := min(max(int64(time.Since(s.Time).Seconds()), s.Records), dedup.DefaultMaxEvents)
 	return map[sink.Partition]int64{{Topic: "t"}: max(k.first, k.end-records)}, nil
 }
@@ -50,8 +50,8 @@ func (k steady) OffsetsSince(_ context.Context, s sink.Since) (map[sink.Partitio
 func TestSearchBeforeSending(t *testing.T) {
 	t.Parallel()
 	const day, end, untimed = 24 * time.Hour, 5_000_000, 0
-	oneDay := steady{retained{end - 86400, sink.TopicInfo{Keeps: day}}, end}
-	idle := steady{retained{end, sink.TopicInfo{Keeps: day}}, end}
+	oneDay := steady{retained{end - 86400, dedup.TopicInfo{Keeps: day}}, end}
+	idle := steady{retained{end, dedup.TopicInfo{Keeps: day}}, end}
 	for name, tt := range map[string]struct {
 		table       string
 		age         time.Duration
@@ -68,7 +68,7 @@ func TestSearchBeforeSending(t *testing.T) {
 		"restored, expired and requested": {"restored", 2 * day, oneDay, true, true},
 		"restored without times":          {"restored", untimed, oneDay, false, false},
 		"without times, nothing expired":  {"restored", untimed, steady{end: 500}, false, true},
-		"restored into a compacted topic": {"restored", day, steady{retained{0, sink.TopicInfo{Compacted: true}}, 500}, false, false},
+		"restored into a compacted topic": {"restored", day, steady{retained{0, dedup.TopicInfo{Compacted: true}}, 500}, false, false},
 		"too many records":                {"new", 30 * day, steady{end: end}, false, false},
 	} {
 		rows := surveyed{&tables{defs: []*slot.Definition{definition(2, tt.table), definition(3, "signup")}}, map[string]time.Time{"signup": time.Now()}}

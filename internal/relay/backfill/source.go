@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -71,8 +72,8 @@ type Store interface {
 
 // Kafka is the part of the sink that a backfill uses.
 type Kafka interface {
-	OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error)
-	DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error)
+	OffsetsSince(context.Context, dedup.Since) (map[sink.Partition]int64, error)
+	DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error)
 }
 
 // storeTimeout bounds a call of the store.

@@ -15,7 +15,7 @@ func ofOnePartition(h *sink.Hold, waited bool) bool {
 	if h.Topic == "" {
 		return h.Reason == sink.NoLeader || h.Reason == sink.NoEnd // a start waits for it
 	}
-	return h.Class == sink.Passing && (!waited || sink.Answered(h.Reason))
+	return h.Class == sink.Passing && (!waited || client.IsCode(h.Reason))
 }
 
 // doubtsTopic says whether a start waits to see if a topic is really deleted. h may be nil.
@@ -49,9 +49,9 @@ func worst(holds []sink.Hold, now time.Time) *sink.Hold {
 }
 
 func holdReason(h *sink.Hold, waited bool) Code {
-	cause, _ := errors.AsType[*sink.DeliveryError](h.Err)
+	cause, _ := errors.AsType[*client.Error](h.Err)
 	switch {
-	case h.Reason == sink.TopicMissing && cause != nil && cause.Class == sink.Passing && !sink.Answered(cause.Reason): // no broker could be asked to create it
+	case h.Reason == sink.TopicMissing && cause != nil && cause.Verdict.Class == sink.Passing && !client.IsCode(cause.Verdict.Reason): // no broker could be asked to create it
 		return KafkaUnreachable
 	case ofOnePartition(h, waited):
 		return PartitionUnavailable
@@ -75,7 +75,7 @@ func holdReason(h *sink.Hold, waited bool) Code {
 // KafkaCause puts the sink's reason for a fault of the whole cluster into words; empty: it has none.
 func KafkaCause(reason string) string {
 	switch {
-	case reason == sink.TokenService:
+	case reason == client.ReasonTokenService:
 		return "there is no token for the Kafka login"
 	case reason == "SASL_AUTHENTICATION_FAILED":
 		return "Kafka refuses the login (wrong user, password or token)"

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -74,7 +76,7 @@ func TestReadiness(t *testing.T) {
 			s := Snapshot{At: now, State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now, AgeKnown: true, AgeExact: true}
 			s.Sink.LastContact = now
 			if h := test.hold; h != nil {
-				h.Since, h.Err = now.Add(-test.held), &sink.DeliveryError{Reason: h.Reason, HintText: "mend it"}
+				h.Since, h.Err = now.Add(-test.held), &client.Error{Verdict: client.Verdict{Reason: h.Reason, Hint: problem.Plain("mend it")}}
 				s.Sink.Holds = []sink.Hold{*h}
 			}
 			if test.pending > 0 {
@@ -109,7 +111,7 @@ func TestEveryReasonHasAHint(t *testing.T) {
 			s.Slot = &slot.Info{Standstill: &slot.Standstill{Since: now.Add(-time.Minute)}}
 		},
 		"kafka_moved": func(s *Snapshot) {
-			s.Sink.Moved = &sink.DeliveryError{Reason: sink.Moved, HintText: "restart"}
+			s.Sink.Moved = &client.Error{Verdict: client.Verdict{Reason: sink.Moved, Hint: problem.Plain("restart")}}
 			s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}}
 		},
 		"gap":                 func(s *Snapshot) { s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}} },
@@ -135,8 +137,8 @@ func TestOutageComesBeforeAMissingTopic(t *testing.T) {
 		s := Snapshot{At: now, State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now}
 		s.Sink.LastContact = now.Add(-away)
 		s.Sink.Holds = []sink.Hold{
-			{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION", Since: now.Add(-time.Hour), Err: &sink.DeliveryError{}},
-			{Partition: -1, Class: sink.Passing, Reason: "connection_refused", Since: now.Add(-away), Err: &sink.DeliveryError{}},
+			{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION", Since: now.Add(-time.Hour), Err: &client.Error{}},
+			{Partition: -1, Class: sink.Passing, Reason: "connection_refused", Since: now.Add(-away), Err: &client.Error{}},
 		}
 		if s.Judge(); s.Reason.String() != want {
 			t.Errorf("Kafka is away for %s: reason %q, want %q", away, s.Reason, want)
@@ -160,7 +162,7 @@ func TestStreamClosedForABackfillIsNotSilence(t *testing.T) {
 
 func TestTopicCreationReachesNoBroker(t *testing.T) {
 	t.Parallel()
-	if got := holdReason(&sink.Hold{Topic: "t", Class: sink.Passing, Reason: sink.TopicMissing, Err: &sink.DeliveryError{Class: sink.Passing, Reason: "connection_refused"}}, true); got != KafkaUnreachable {
+	if got := holdReason(&sink.Hold{Topic: "t", Class: sink.Passing, Reason: sink.TopicMissing, Err: &client.Error{Verdict: client.Verdict{Class: sink.Passing, Reason: "connection_refused"}}}, true); got != KafkaUnreachable {
 		t.Error(got)
 	}
 }

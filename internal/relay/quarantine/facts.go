@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -148,8 +149,8 @@ func (s *Starter) readOtherRecords(ctx context.Context, open []checkpoint.Unpubl
 		digests[e.Digest] = true
 	}
 	newest := make(map[checkpoint.KeyName]time.Time)
-	err := s.sink.EachInTail(ctx, topics, func(r sink.Unmatched) {
-		if key := checkpoint.NameOf(r.Topic, r.Key); keys[key] && !digests[r.Digest] && r.Time.After(newest[key]) {
+	err := s.sink.EachInTail(ctx, topics, func(r dedup.OwnEvent) {
+		if key := checkpoint.NameOf(r.At.Topic, r.Key); keys[key] && !digests[r.Digest] && r.Time.After(newest[key]) {
 			newest[key] = r.Time
 		}
 	})

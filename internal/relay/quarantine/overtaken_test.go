@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
@@ -17,10 +19,10 @@ import (
 // withTail is a Kafka that has got these records after the checkpoint.
 type withTail struct {
 	has
-	records []sink.Unmatched
+	records []dedup.OwnEvent
 }
 
-func (w *withTail) EachInTail(_ context.Context, _ func(string) bool, each func(sink.Unmatched)) error {
+func (w *withTail) EachInTail(_ context.Context, _ func(string) bool, each func(dedup.OwnEvent)) error {
 	for _, r := range w.records {
 		each(r)
 	}
@@ -31,8 +33,8 @@ func (w *withTail) EachInTail(_ context.Context, _ func(string) bool, each func(
 func TestI2Overtaken(t *testing.T) {
 	t.Parallel()
 	then := time.Unix(1000, 0)
-	record := func(key string, digest byte, at time.Time) sink.Unmatched {
-		return sink.Unmatched{Partition: sink.Partition{Topic: "t"}, Key: []byte(key), Digest: [16]byte{digest}, Time: at}
+	record := func(key string, digest byte, at time.Time) dedup.OwnEvent {
+		return dedup.OwnEvent{At: sink.Partition{Topic: "t"}, Record: codec.Record{Key: []byte(key), Time: at}, Digest: dedup.Digest{digest}}
 	}
 	var open []checkpoint.Unpublished
 	for i, key := range []string{"held", "held", "held", "lost", "lost", "published", "published", "gap", "gap", "quiet", "young", "refilled"} {
@@ -43,7 +45,7 @@ func TestI2Overtaken(t *testing.T) {
 	open[10].At.Commit = 200                     // committed after the restore
 	open[7].At.Commit, open[11].At.Commit = 0, 0 // they came from the table
 	q := newKeeper(t)
-	q.sink.Sink = &withTail{has: has{digests: []byte{2, 6, 9}}, records: []sink.Unmatched{
+	q.sink.Sink = &withTail{has: has{digests: []byte{2, 6, 9}}, records: []dedup.OwnEvent{
 		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
 		record("young", 103, then), record("refilled", 104, then),
 	}}

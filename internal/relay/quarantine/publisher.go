@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -240,7 +241,7 @@ func (p *publisher) markUnsent(ctx context.Context, rel *release, cause error) e
 		}
 		return p.opt.Store.Unreleased(ctx, rel.ids[1:], noRetry)
 	}
-	if e, ok := errors.AsType[*sink.DeliveryError](cause); ok && e.Class == sink.Poison {
+	if e, ok := errors.AsType[*client.Error](cause); ok && e.Verdict.Class == sink.Poison {
 		return p.opt.Store.Unreleased(ctx, rel.ids, recheckDelay) // the stored reason still applies
 	}
 	var blocker int64 // the entry that blocks the others from here on, or zero if one already does

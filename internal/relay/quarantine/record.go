@@ -19,10 +19,7 @@ import (
 func RecordOf(entry *checkpoint.Quarantined) *sink.Record {
 	r := &sink.Record{Topic: entry.Topic, Partition: entry.Partition, Key: entry.Key, Value: entry.Value, Time: entry.Time}
 	r.Dated = stored.TimeWasChosen(entry.Time, entry.Committed)
-	r.Headers = slices.Grow(r.Headers, len(entry.Headers))
-	for _, h := range entry.Headers {
-		r.Headers = append(r.Headers, sink.Header(h))
-	}
+	r.Headers = slices.Clone(entry.Headers)
 	return r
 }
 
@@ -40,7 +37,7 @@ func (o *Options) remake(ctx context.Context, entry *checkpoint.Quarantined) (r 
 	r, needed, err = o.Remake(ctx, entry)
 	for _, h := range entry.Headers {
 		if r != nil && h.Name == checkpoint.LateHeader {
-			r.Headers = append(r.Headers, sink.Header(h))
+			r.Headers = append(r.Headers, h)
 		}
 	}
 	return r, needed, err
@@ -52,14 +49,6 @@ func (o *Options) checkTopic(topic string) error {
 		return nil
 	}
 	return o.Refused(topic)
-}
-
-func storedHeaders(headers []sink.Header) (list []checkpoint.Header) {
-	list = slices.Grow(list, len(headers))
-	for _, h := range headers {
-		list = append(list, checkpoint.Header(h))
-	}
-	return list
 }
 
 // digest identifies an event by its content. It ignores the position stored in a row that yielded no record, because

@@ -100,6 +100,6 @@ func replaces(replacement sink.Replaced, r *sink.Record, isRow bool) bool {
 
 func replacementEntry(r sink.Replaced) checkpoint.Quarantined {
 	return checkpoint.Quarantined{
-		EventID: string(r.EventID), Topic: r.Topic, Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: storedHeaders(r.Headers),
+		EventID: string(r.EventID), Topic: r.Topic, Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: slices.Clone(r.Headers),
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -74,5 +75,5 @@ type Sink interface {
 	TopicWaits(topic string) bool
 	PartitionsBack(topic string) bool
 	TakeReplaced() []sink.Replaced
-	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(sink.Unmatched)) error
+	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(dedup.OwnEvent)) error
 }

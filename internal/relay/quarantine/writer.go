@@ -119,7 +119,7 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 	name := eventName(w.translator, e.Record, e.Row)
 	entry := checkpoint.Quarantined{
 		State: checkpoint.State(e.Scope), Reason: e.Reason, Detail: e.Detail, Row: e.Row, EventID: name.ID,
-		Topic: e.Topic, Partition: e.Partition, Key: e.Key, Value: e.Value, Headers: storedHeaders(e.Headers), Time: e.Time,
+		Topic: e.Topic, Partition: e.Partition, Key: e.Key, Value: e.Value, Headers: slices.Clone(e.Headers), Time: e.Time,
 		Unplaced: w.polls && w.unlimited.Load(),
 	}
 	delay := retryIn(e.Reason, 1)

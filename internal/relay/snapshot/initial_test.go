@@ -11,11 +11,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -60,7 +60,7 @@ type predecessor struct {
 	published func(context.Context) (published, known bool, why string)
 }
 
-func (predecessor) Delivered() *sink.Since { return &sink.Since{} }
+func (predecessor) Delivered() *dedup.Since { return &dedup.Since{} }
 
 func (p predecessor) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
 	return p.topics(ctx, defs)

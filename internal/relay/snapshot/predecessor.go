@@ -6,9 +6,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -31,7 +31,7 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 	} else if len(written) == 0 {
 		return
 	}
-	r.delivered = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || other(name) }}
+	r.delivered = &dedup.Since{All: true, Topics: func(name string) bool { return written[name] || other(name) }}
 }
 
 // inherit finds the time from which another tool may have delivered events of the slot without confirming them.

@@ -10,10 +10,10 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -34,7 +34,7 @@ type Reader struct {
 	// Named are the topics of the rows that the initial snapshot reads, or nil if they are unknown. Initial sets it.
 	Named map[string]bool
 
-	delivered *sink.Since     // see Predecessor
+	delivered *dedup.Since    // see Predecessor
 	spare     pg.Spare        // of GrowingColumn
 	olderHint *problem.Remedy // how to decide on the rows from before the slot or cursor; empty: no decision is due
 	olderTold sync.Once
@@ -42,7 +42,7 @@ type Reader struct {
 
 // Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial
 // determines it.
-func (r *Reader) Predecessor() *sink.Since { return r.delivered }
+func (r *Reader) Predecessor() *dedup.Since { return r.delivered }
 
 // readFingerprint checks the publication and returns its fingerprint. It adopts the selected tables, so that a snapshot
 // which follows reads all that the fingerprint lists.

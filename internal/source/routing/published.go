@@ -28,7 +28,7 @@ func (w *Watcher) hasPublished(ctx context.Context) (published bool, err error) 
 	if err := conn.QueryRow(ctx, advancedSQL, w.Config.Postgres.Slot).Scan(&published); err != nil || published {
 		return published, err
 	}
-	ends, err := client.Of(w.Kafka).ListOffsets(ctx, client.Partitions(slices.Collect(maps.Keys(saved.Offsets))), client.Latest)
+	ends, err := w.Kafka.Client().ListOffsets(ctx, slices.Collect(maps.Keys(saved.Offsets)), client.Latest)
 	for partition, end := range ends {
 		if end.Err == nil && end.At > saved.Offsets[partition] {
 			return true, nil

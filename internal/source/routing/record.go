@@ -11,7 +11,6 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -91,7 +90,7 @@ func (w *Watcher) logRouting(ctx context.Context, recorded, current routing, cha
 func (w *Watcher) noteKeptEvents(ctx context.Context, topics []string, r routing) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout/2)
 	defer cancel()
-	settings, _ := client.Of(w.Kafka).TopicSettings(ctx, topics) // without them, a switch is a ticket and not a page
+	settings, _ := w.Kafka.Client().TopicSettings(ctx, topics) // without them, a switch is a ticket and not a page
 	for topic, s := range settings {
 		if !s.Compacts() && !s.ExpiresSoon() {
 			r[stored.KeptEventsPrefix+topic] = "true"

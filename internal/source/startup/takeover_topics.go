@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -30,7 +30,7 @@ const (
 //
 // Reading the slot costs as much as relaying it, so it ends once every topic has come up that has recent records. On a first
 // start without a predecessor there is no such topic, and the slot is not read at all.
-func (c *Checks) Narrow(ctx context.Context, since *sink.Since) *sink.Since {
+func (c *Checks) Narrow(ctx context.Context, since *dedup.Since) *dedup.Since {
 	if c.Outbox.Predecessor == nil || since.All && c.Snapshots.Named == nil {
 		return since
 	}
@@ -58,7 +58,7 @@ func (c *Checks) Narrow(ctx context.Context, since *sink.Since) *sink.Since {
 }
 
 // usedTopics are the topics in which another tool can have left records, without those that are looked at anyway; nil: not known.
-func (c *Checks) usedTopics(ctx context.Context, since *sink.Since) map[string]bool {
+func (c *Checks) usedTopics(ctx context.Context, since *dedup.Since) map[string]bool {
 	if c.Kafka == nil {
 		return nil
 	}

@@ -8,13 +8,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/sink"
 )
 
 // TestOtherTopicsNeedNoLook: a router that can name every topic has only those looked at that events can be in which come
@@ -48,7 +48,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 		{true, nil, true, true, true}, // not known
 	} {
 		w.Snapshots = &snapshot.Reader{Named: test.named}
-		is := w.Narrow(t.Context(), &sink.Since{Topics: any, All: test.all}).Topics
+		is := w.Narrow(t.Context(), &dedup.Since{Topics: any, All: test.all}).Topics
 		if is("order") != test.order || is("older") != test.older || is("other") != test.other {
 			t.Errorf("%+v: order %t, older %t, other %t", test, is("order"), is("older"), is("other"))
 		}
@@ -68,7 +68,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+name+"_physical')") // it cannot be decoded
 	defer testkit.ExecOn(t, conn, "select pg_drop_replication_slot('"+name+"_physical')")
 	cfg.Postgres.Slot = name + "_physical"
-	if !w.Narrow(t.Context(), &sink.Since{Topics: any}).Topics("other") {
+	if !w.Narrow(t.Context(), &dedup.Since{Topics: any}).Topics("other") {
 		t.Error("a topic is left out, and it is not known which events come")
 	}
 }

@@ -107,7 +107,7 @@ func (h *copyDetector) Find(ctx context.Context, saved *checkpoint.Checkpoint) (
 	}
 	group := Group(saved.SystemID, saved.DatabaseID, saved.Installation, name)
 	other.Promoted = relay.IsPromoted(saved, info.SystemID, here.Timeline)
-	other.Server, other.Serving, err = FindOtherRelay(ctx, client.Of(h.kafka()), group, here, name)
+	other.Server, other.Serving, err = FindOtherRelay(ctx, h.kafka().Client(), group, here, name)
 	return other, err
 }
 
@@ -253,14 +253,14 @@ func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 	var why, reason string
 	var hint *problem.Remedy
 	if err != nil {
-		reason, hint = client.Of(h.kafka()).ExplainGroupError(ctx, id, err)
+		reason, hint = h.kafka().Client().ExplainGroupError(ctx, id, err)
 		why = reason + "; " + hint.String()
 	}
 	h.mu.Lock()
 	if h.off == "" {
 		h.since = time.Now()
 	}
-	h.off, h.inVain = why, err != nil && sink.IsPassing(err)
+	h.off, h.inVain = why, err != nil && client.IsPassing(err)
 	// The sink logs a failed login, which stops delivery too.
 	first := !h.said && err != nil && !client.IsLoginFailure(client.Classify(err).Reason) && (!h.inVain || time.Since(h.since) > coordinatorStart)
 	h.said = h.said || first
