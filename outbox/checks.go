@@ -15,15 +15,12 @@ type rule struct {
 	onlyIf    string // optional; cheaper for the trigger to prepare than condition, and true for every row that can fail it
 }
 
-const (
-	// objectHeaders is the condition on headers in the released migration files, which must not change.
-	objectHeaders = `jsonb_typeof(new.headers) = 'object' and not jsonb_path_exists(new.headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(new.headers || '{}') <= 65536 and octet_length(new.headers::text) <= 1000000 and new.headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = new.headers and not jsonb_path_exists(new.headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')`
-	// optionalHeaders also accepts JSON's null and an empty array, which the relay reads as no headers.
-	optionalHeaders = `new.headers = 'null' or new.headers = '[]' or ` + objectHeaders
-)
+// headersCondition accepts an object without reserved names. It also accepts JSON's null and an empty array,
+// which the relay reads as no headers.
+const headersCondition = `new.headers = 'null' or new.headers = '[]' or jsonb_typeof(new.headers) = 'object' and not jsonb_path_exists(new.headers, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and pg_column_size(new.headers || '{}') <= 65536 and octet_length(new.headers::text) <= 1000000 and new.headers - '{id,aggregate_type,event_type,schema_version,aggregate_version,occurred_at,traceparent,tracestate,tenant_id,tenantId,tenant,aggregateVersion,aggregateversion}'::text[] = new.headers and not jsonb_path_exists(new.headers, '$.keyvalue().key ? (@ starts with "walpost-" || @ starts with "ce_")')`
 
-// rules returns the rules of a table, in the order of its definition. headers is the condition on that column.
-func rules(table, payload, headers string) []rule {
+// rules returns the rules of a table, in the order of its definition.
+func rules(table, payload string) []rule {
 	return []rule{
 		{name: derivedName(table, "_aggregate_type_check"), condition: `length(new.aggregate_type) <= 200 and new.aggregate_type ~ '^[A-Za-z0-9._-]+$'`},
 		{name: derivedName(table, "_aggregate_id_check"), condition: `octet_length(new.aggregate_id) between 1 and 1024`},
@@ -32,7 +29,7 @@ func rules(table, payload, headers string) []rule {
 		{name: derivedName(table, "_check"), onlyIf: `new.tenant_id is not null or new.traceparent is not null or new.tracestate is not null`, condition: `length(new.tenant_id) <= 255 and length(new.traceparent) <= 512 and length(new.tracestate) <= 512`},
 		{name: derivedName(table, "_created_at_check"), condition: `isfinite(new.created_at)`},
 		{name: derivedName(table, "_check1"), condition: `new.occurred_at between '1970-01-01 00:00:00+00' and new.created_at + interval '1 day'`},
-		{name: derivedName(table, "_headers_check"), onlyIf: `new.headers is not null`, condition: headers},
+		{name: derivedName(table, "_headers_check"), onlyIf: `new.headers is not null`, condition: headersCondition},
 		{name: derivedName(table, "_payload_check"), condition: bounds[payload]},
 		{name: "walpost_utf8", declared: true, onlyIf: `getdatabaseencoding() <> 'UTF8'`, condition: `getdatabaseencoding() in ('UTF8', 'SQL_ASCII') or convert_to(concat(new.aggregate_id, new.event_type, new.payload, new.tenant_id, new.traceparent, new.tracestate, new.headers), 'UTF8') is not null`},
 	}

@@ -112,13 +112,15 @@ func TestNoEventStopsAPartition(t *testing.T) {
 				t.Errorf("%s, version %q: %s, %.300v", what, version, r.Outcome, err)
 			}
 			var names []string
+			var values [][]byte
 			for k, v := range headers {
-				names = append(names, k, v)
+				names = append(names, k)
+				values = append(values, []byte(v))
 			}
 			// Twice, and first after a gap, so that it is kept.
 			for range 2 {
-				if err := b.try(`select receive_event('other', $1, 0, 0, $2, $3, $4)`, rec.Topic, rec.Key, rec.Value, names); err != nil {
-					t.Errorf("%s, version %q: receive_event: %.300v", what, version, err)
+				if err := b.try(`select receive_record('other', $1, 0, 0, $2, $3, $4, $5, null)`, rec.Topic, rec.Key, rec.Value, names, values); err != nil {
+					t.Errorf("%s, version %q: receive_record: %.300v", what, version, err)
 				}
 			}
 		}

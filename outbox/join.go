@@ -86,25 +86,25 @@ func (c *Consumer) addOptionalColumns(ctx context.Context) error {
 	case c.guardsWorkers():
 		return &Error{Text: "workers need version 10 of the consumer's tables", HintText: upgradeHint, Err: cmp.Or(migrateErr, err)}
 	case isOutdated(err):
-		c.opt.Log.WarnContext(ctx, "the consumer's tables are from an older release, so records that expire during a long stop may go unreported",
+		c.opt.Log.WarnContext(ctx, "the consumer's tables are outdated, so records that expire during a long stop may go unreported",
 			"consumer", c.opt.Name, "err", cmp.Or(migrateErr, err), "hint", upgradeHint)
 	}
 	return nil
 }
 
-// upgradeFunctions adds the functions and indexes of versions 11 and 12 if the role may. The consumer also works without them,
+// upgradeFunctions installs the current functions and indexes if the role may. The consumer also works without them,
 // and warns only if the indexes of version 11 are missing.
 func (c *Consumer) upgradeFunctions(ctx context.Context) error {
 	const action = "check the consumer's tables"
 	var upgraded bool
-	err := c.queryRow(ctx, action, markThere, []any{c.sql.fill("{schema}walpost_version_12"), ""}, &upgraded)
+	err := c.queryRow(ctx, action, `select to_regproc($1) is not null`, []any{c.sql.fill(versionMark(consumerVersion))}, &upgraded)
 	if err != nil || upgraded {
 		return err
 	}
 	migrateErr := c.migrate(ctx)
 	err = c.queryRow(ctx, action, tableThere, []any{c.sql.fill("{schema}consumer_failures")}, &upgraded)
 	if err == nil && !upgraded {
-		c.opt.Log.WarnContext(ctx, "the consumer's tables are from an older release, so many parked events slow it down",
+		c.opt.Log.WarnContext(ctx, "the consumer's tables are outdated, so many parked events slow it down",
 			"consumer", c.opt.Name, "err", migrateErr, "hint", upgradeHint)
 	}
 	return err
@@ -115,7 +115,7 @@ func (c *Consumer) migrate(ctx context.Context) error {
 	return err
 }
 
-// isOutdated reports whether the error means that the tables are missing or from an older release.
+// isOutdated reports whether the error means that the tables are missing or outdated.
 func isOutdated(err error) bool {
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703": // undefined_table, invalid_schema_name, undefined_column

@@ -11,10 +11,10 @@ import (
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
 
-// languages are a consumer in Go and one that calls receive_event.
+// languages are a consumer in Go and one that calls receive_record.
 func languages(t *testing.T, check func(b *bench, v variant)) {
 	t.Parallel()
-	for _, v := range []variant{{name: "Go"}, bySQL, byRecord} {
+	for _, v := range []variant{{name: "Go"}, byRecord} {
 		t.Run(v.name, func(t *testing.T) {
 			t.Parallel()
 			check(setup(t), v)
@@ -69,17 +69,17 @@ func TestRescueWhileEventsCome(t *testing.T) {
 	})
 }
 
-// TestRescueBySQL: without Go, a stale event is given to receive_event once more, without its version.
+// TestRescueBySQL: without Go, a stale event is given to receive_record once more, without its version.
 func TestRescueBySQL(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	c := b.consumer(ConsumerOptions{})
 	late := message("a", 1)
-	b.give(bySQL, c, message("a", 4), late)
+	b.give(byRecord, c, message("a", 4), late)
 	again := late
 	again.Version = 0
-	b.give(bySQL, c, late, again, late)
-	if got := b.give(bySQL, c, message("a", 5)); got != "4 0 5" {
+	b.give(byRecord, c, late, again, late)
+	if got := b.give(byRecord, c, message("a", 5)); got != "4 0 5" {
 		t.Errorf("applied %q", got)
 	}
 }
@@ -299,12 +299,12 @@ func TestReleasedAndReceived(t *testing.T) {
 	b := setup(t)
 	c := b.consumer(ConsumerOptions{})
 	two, three := message("a", 2), message("a", 3)
-	b.give(bySQL, c, message("a", 1), three)
+	b.give(byRecord, c, message("a", 1), three)
 	errs := make(chan error, 2) // one value of each instance
 	if err := b.in(func(tx pgx.Tx) error {
 		_, err := tx.Exec(b.ctx, `select from consumer_positions for update`)
 		for i, m := range []Message{two, three} {
-			go func() { errs <- bySQL.process(b, c, m, effect("billing")) }()
+			go func() { errs <- byRecord.process(b, c, m, effect("billing")) }()
 			testkit.Await(t, "the instance to wait", func() bool {
 				return b.text(`select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`) == []string{"1", "2"}[i]
 			})

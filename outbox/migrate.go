@@ -74,7 +74,6 @@ create table if not exists walpost.outbox_schema (
 	setVersion     = `insert into walpost.outbox_schema (object, version) values ($1, $2) on conflict (object) do update set version = excluded.version, applied_at = now(), applied_by = session_user`
 	firstSchema    = `select coalesce(current_schema(), '')`
 	tableThere     = `select to_regclass($1) is not null`
-	markThere      = `select to_regproc($1) is not null or exists (select from pg_attribute where attrelid = to_regclass($1) and $2::text in ('', attname))`
 	functionThere  = `select exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace where n.nspname = $1 and p.proname = $2 and p.pronargs = 0)`
 	columnsOfTable = `select attname::text from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped`
 )
@@ -88,6 +87,7 @@ create table if not exists walpost.outbox_schema (
 //
 // A Consumer works with version 8 of its tables, unless it has workers. If the role lacks the privileges
 // to upgrade them further, Migrate reports them as Unchanged, with the version that they have.
+// Versions 9 to 11 are reported as 8 unless the role may write to walpost.outbox_schema and finds them there.
 func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport, error) {
 	return migrateDatabase(ctx, pgxDatabase{db}, o)
 }
@@ -233,15 +233,12 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 		if err := m.fits(ctx, b); err != nil {
 			return step, err
 		}
-		for _, mark := range b.marks {
-			object, column, _ := strings.Cut(mark, ".")
-			if err := m.tx.queryRow(ctx, markThere, pgx.Identifier{b.table[0], object}.Sanitize(), column).Scan(&there); err != nil {
+		if b.part == Consumption {
+			err = m.tx.queryRow(ctx, installedVersionSQL, b.table[0]).Scan(&version)
+			if err != nil {
 				return step, err
 			}
-			if !there {
-				break
-			}
-			version++
+			version = min(version, len(b.steps))
 		}
 		if m.adopts && version == len(b.steps) {
 			step.State = Unchanged

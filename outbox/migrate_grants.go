@@ -8,7 +8,7 @@ import (
 // laterObjects are the consumer's tables and functions that came after version 1. The schema is the
 // application's, so only these names are ours, and functions with the prefix walpost_.
 var laterObjects = []string{
-	"consumer_groups", "event_key", "continue_at", "continue_at_first", "receive_event", "park_event",
+	"consumer_groups", "continue_at", "continue_at_first",
 	"receive_record", "park_record", "retry_parked", "sweep_consumer", "reset_consumer", "retry_events", "skip_event",
 }
 

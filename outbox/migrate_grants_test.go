@@ -43,13 +43,14 @@ func TestMigrateGrants(t *testing.T) {
 	}
 }
 
-// TestVersion11GrantsWithoutMigrate upgrades as a migration tool does, where PUBLIC may not execute functions.
-func TestVersion11GrantsWithoutMigrate(t *testing.T) {
+// TestGrantsWithoutMigrate upgrades as a migration tool does, where PUBLIC may not execute functions.
+func TestGrantsWithoutMigrate(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	steps := must(SchemaOptions{Parts: Consumption}.objects())[0].steps
-	testkit.Exec(t, dsn, `alter default privileges revoke execute on functions from public`, text(slices.Concat(steps[:10]...)),
-		`grant execute on all routines in schema public to pg_monitor; grant select on parked_events to pg_monitor`, text(steps[10]))
+	testkit.Exec(t, dsn, `alter default privileges revoke execute on functions from public`, text(slices.Concat(steps...)),
+		`drop function retry_events, skip_event, walpost_keep_stale; drop view consumer_failures`,
+		`grant execute on all routines in schema public to pg_monitor; grant select on parked_events to pg_monitor`, text(steps[len(steps)-1]))
 	b := &bench{TB: t, ctx: t.Context(), pool: newPool(t, dsn)}
 	b.expect("{}", `select array(select proname from pg_proc where pronamespace = 'public'::regnamespace
 		and (not has_function_privilege('pg_monitor', oid, 'execute') or has_function_privilege('public', oid, 'execute')))::text`)

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"slices"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -92,50 +92,71 @@ func TestMigrate(t *testing.T) {
 	}
 }
 
-// throughVersion8 drops the statements of the consumer's later versions.
-func throughVersion8(statements []string) []string {
-	last := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, "function park_event(") })
-	return statements[:last+1]
-}
-
-// Tables of an older version get what is new, also when their version was not noted.
+// TestMigrateUpgrades continues after each of the migration files, which record no version for Migrate.
 func TestMigrateUpgrades(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	conn := testkit.Connect(t, dsn)
-	for i, older := range []string{
-		"update walpost.outbox_schema set version = 2 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-		"update walpost.outbox_schema set version = 3 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-		"update walpost.outbox_schema set version = 4 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-		"update walpost.outbox_schema set version = 5 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-		"update walpost.outbox_schema set version = 6 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-		"update walpost.outbox_schema set version = 7 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
-	} {
-		if _, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{}); err != nil {
+	o := outbox.MigrateOptions{SchemaOptions: outbox.SchemaOptions{Parts: outbox.Consumption}}
+	files := migrationFiles(t, o.SchemaOptions)
+	for i := range files {
+		testkit.Exec(t, dsn, "drop schema if exists public, walpost cascade; create schema public", strings.Join(files[:i+1], ""))
+		r, err := outbox.Migrate(t.Context(), conn, o)
+		if err != nil {
+			t.Fatalf("after file %d: %v", i+1, err)
+		}
+		step := r.Steps[0]
+		if step.State != outbox.Adopted || step.Version != len(files) || (len(step.Statements) == 0) != (i+1 == len(files)) {
+			t.Errorf("after file %d: %s, version %d, %d statements", i+1, step.State, step.Version, len(step.Statements))
+		}
+		testkit.Exec(t, dsn, `select receive_record('billing', 't', 0, 0, 'a', '{}', '{id}', array[gen_random_uuid()::text::bytea], now())`)
+	}
+}
+
+// migrationFiles returns the contents of the files of outbox.FS, in order.
+func migrationFiles(t *testing.T, o outbox.SchemaOptions) []string {
+	t.Helper()
+	files, err := outbox.FS(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	entries, err := fs.ReadDir(files, ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var contents []string
+	for _, entry := range entries {
+		content, err := fs.ReadFile(files, entry.Name())
+		if err != nil {
 			t.Fatal(err)
 		}
-		drop, statements := "drop function event_key, receive_event, continue_at", 11
-		switch {
-		case i > 9:
-			drop, statements = "drop function park_event", 1
-		case i > 7:
-			drop, statements = "alter table consumer_starts drop failing", 3
-		case i > 5:
-			drop, statements = "drop function continue_at_first", 6
-		case i > 3:
-			drop, statements = "alter table parked_events drop begun", 9
-		case i > 1:
-			// The function had one parameter less.
-			drop, statements = `drop function continue_at, receive_event; alter table parked_events drop begun;
-				create function receive_event(text, text, integer, bigint, bytea, bytea, text[]) returns integer language sql as 'select 1 / 0'`, 10
+		contents = append(contents, string(content))
+	}
+	return contents
+}
+
+// TestFSHasTheStatements checks that the files create what Migrate and "walpost init" create, and each function once.
+func TestFSHasTheStatements(t *testing.T) {
+	t.Parallel()
+	definition := regexp.MustCompile(`(?m)^create or replace \w+ [^( ]+`)
+	for _, o := range []outbox.SchemaOptions{{}, {CheckByTrigger: true}} {
+		all := strings.Join(migrationFiles(t, o), "")
+		statements, err := outbox.Statements(o)
+		if err != nil {
+			t.Fatal(err)
 		}
-		testkit.Exec(t, dsn, drop, older)
-		r, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
-		if err != nil || r.Steps[3].State != outbox.Upgraded && r.Steps[3].State != outbox.Adopted || len(throughVersion8(r.Steps[3].Statements)) != statements {
-			t.Errorf("%s: %+v, %v", older, r, err)
+		for _, statement := range statements {
+			if !strings.Contains(all, statement+";") {
+				t.Errorf("%+v: the files lack %.80s", o, statement)
+			}
 		}
-		// A consumer that knows nothing of what is new calls the function as before.
-		testkit.Exec(t, dsn, `select receive_event('billing', 't', 0, 0, 'a', '{}', array['id', gen_random_uuid()::text])`)
+		seen := map[string]bool{}
+		for _, head := range definition.FindAllString(all, -1) {
+			if seen[head] {
+				t.Errorf("%+v: repeated: %s", o, head)
+			}
+			seen[head] = true
+		}
 	}
 }
 

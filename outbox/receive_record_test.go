@@ -253,12 +253,13 @@ func TestRecipeForSwitching(t *testing.T) {
 		`a`: "aggregate_version", `"b"`: "aggregate_version", `{"schema":{},"payload":"c"}`: "aggregate_version", `d`: "aggregateVersion",
 	}
 	for key, header := range streams {
-		for _, version := range []string{"1", "2"} {
-			b.expect("apply", `select outcome from receive_event('billing', 't', 0, 0, convert_to($1, 'UTF8'), '{}',
-				array['id', md5($1 || $3), 'aggregate_type', '"order"', $2, $3], from_beginning => true)`, key, header, version)
+		// These are the rows that receive_event has stored for versions 1 and 2.
+		b.exec(`insert into processed_events (consumer, event_id) select 'billing', md5($1::text || v)::uuid from generate_series(1, 2) v`, key)
+		if header == "aggregate_version" {
+			b.exec(`insert into consumer_positions (consumer, aggregate_type, aggregate_id, version) values ('billing', '"order"', $1, 2)`, key)
 		}
 	}
-	b.runRecipe("earlier-builds.md", "Switching from receive_event")
+	b.runRecipe("../../CHANGELOG.md", "Switching from receive_event")
 	for key, header := range streams {
 		steps := [][2]string{{"2", "duplicate"}, {"4", "gap"}, {"3", "apply apply"}}
 		if header == "aggregateVersion" { // has no position yet
@@ -268,29 +269,5 @@ func TestRecipeForSwitching(t *testing.T) {
 			b.expect(step[1], `select string_agg(outcome, ' ') from receive_record('billing', 't', 0, 0, convert_to($1, 'UTF8'), '{}',
 				array['id', 'aggregate_type', $2], array[md5($1 || $3), '"order"', $3]::bytea[], now())`, key, header, step[0])
 		}
-	}
-}
-
-func TestRecipeForTooOld(t *testing.T) {
-	t.Parallel()
-	for _, v := range []variant{{name: "Go"}, byRecord} {
-		b := setup(t)
-		c := b.consumer(ConsumerOptions{})
-		b.sweepBySQL(c, 30*day)
-		now := time.Now()
-		first, second, third := undated("a", now), undated("a", now), undated("a", now)
-		b.give(bySQL, c, first, second)
-		b.give(v, c, old("b", 0, 40*day), undated("c", now.Add(-40*day)), undated("d", now, Header{"walpost-replay", []byte("1")}))
-		b.expect("too_old 5", `select reason || ' ' || events from consumer_health`)
-
-		b.runRecipe("earlier-builds.md", "Releasing events parked as too_old")
-		b.give(v, c, third)
-		if v.deliver == nil {
-			must(c.Retry(b.ctx, effect("billing")))
-		} else if err := (sqlConsumer{Consumer: c}).retry(b.ctx, effect("billing")); err != nil {
-			t.Fatal(err)
-		}
-		b.expect(fmt.Sprint(first.ID, second.ID, third.ID), `select string_agg(event_id::text, ' ' order by n) from effects`)
-		b.expect("too_old 3", `select reason || ' ' || events from consumer_health`)
 	}
 }

@@ -124,28 +124,6 @@ func TestRequireEventAfterDroppingAColumn(t *testing.T) {
 	r.expect("0", guardObjects)
 }
 
-// TestRequireEventEndsWithASavedRemoval drops the two triggers that an earlier build's down migration names.
-func TestRequireEventEndsWithASavedRemoval(t *testing.T) {
-	t.Parallel()
-	r := newGuardRig(t)
-	r.exec(`create table parts (id int, state text) partition by list (id);
-		create table part partition of parts default;
-		insert into parts values (1, 'new')`)
-	tables := []string{"orders", "parts"}
-	for _, table := range tables {
-		r.require("", RequireEventOptions{Table: table, Columns: []string{"id", "state"}})
-	}
-	for _, table := range tables {
-		change := "update " + table + " set state = 'paid'"
-		r.run(noEvent, change)
-		r.run("", "drop trigger walpost_require_event on "+table)
-		r.run("", "drop trigger walpost_require_event_update on "+table)
-		r.run("", change)
-		r.require("", RequireEventOptions{Table: table, Remove: true})
-	}
-	r.expect("0", guardObjects)
-}
-
 func TestRequireEventWarnsOncePerTransaction(t *testing.T) {
 	t.Parallel()
 	r := newGuardRig(t)

@@ -73,17 +73,14 @@ type object struct {
 	title string          // of its file
 	table pgx.Identifier  // by which it is known to be there
 	steps [][]string      // the statements from each version to the next
-	marks []string        // tables, functions or columns by which the versions from the second on are known
 	needs map[string]bool // columns without which a table is not ours
 
 	// sufficient is the version from which this package works without the later steps; 0 if it needs all.
 	sufficient int
 }
 
-func (o SchemaOptions) objects() ([]object, error) { return o.objectsWith(optionalHeaders) }
-
-// objectsWith returns the objects of the chosen parts, with the given condition on the outbox's headers.
-func (o SchemaOptions) objectsWith(headers string) ([]object, error) {
+// objects returns the objects of the chosen parts.
+func (o SchemaOptions) objects() ([]object, error) {
 	if o.Parts == 0 {
 		o.Parts = Writing | Consumption
 	}
@@ -110,7 +107,7 @@ func (o SchemaOptions) objectsWith(headers string) ([]object, error) {
 	}
 	name := table[len(table)-1]
 	function := append(slices.Clone(table[:len(table)-1]), derivedName(name, "_walpost"))
-	checks := rules(name, o.Payload, headers)
+	checks := rules(name, o.Payload)
 	constraints := constraintsSQL(checks)
 	if o.CheckByTrigger {
 		constraints = ""
@@ -132,31 +129,6 @@ func (o SchemaOptions) objectsWith(headers string) ([]object, error) {
 		consumerObject(processed, fill),
 	}
 	return slices.DeleteFunc(all, func(b object) bool { return o.Parts&b.part == 0 }), nil
-}
-
-// consumerObject describes the consumer's tables and functions, of which processed is the first.
-func consumerObject(processed pgx.Identifier, fill *strings.Replacer) object {
-	b := object{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill)}, sufficient: 8}
-	addVersion := func(mark string, files ...string) {
-		var step []string
-		for _, file := range files {
-			step = append(step, read(file, fill)...)
-		}
-		b.steps = append(b.steps, step)
-		b.marks = append(b.marks, mark)
-	}
-	addVersion("consumer_groups", "consumer_2")
-	addVersion("event_key", "consumer_3")
-	addVersion("continue_at", "consumer_4")
-	addVersion("parked_events.begun", "consumer_5")
-	addVersion("continue_at_first", "consumer_6")
-	addVersion("consumer_starts.failing", "consumer_7")
-	addVersion("park_event", "consumer_8")
-	addVersion("consumer_health.oldest_seconds", "consumer_9_read", "consumer_9_receive", "consumer_9_upkeep")
-	addVersion("consumer_starts.workers", "consumer_10")
-	addVersion("consumer_failures.example_id", "consumer_11_retry", "consumer_11_receive", "consumer_11_repair", "consumer_11_upkeep")
-	addVersion("walpost_version_12", "consumer_12")
-	return b
 }
 
 func set(names []string) map[string]bool {
@@ -226,12 +198,12 @@ func text(list []string) string {
 // goose.WithTableName, or MigrationsTable in golang-migrate. The files are numbered from 1, so in a
 // table shared with other migrations, a tool silently skips those whose numbers it has recorded.
 // The numbers also depend on Parts, so never change the Parts of a version table.
-// See docs/examples/migrations/README.md, which also shows how to leave a shared table.
+// See docs/examples/migrations/README.md.
 //
-// Released files never change, so their outbox refuses JSON's null and [] as headers. That page also has
-// the statement that allows both.
+// The last file of Consumption installs all functions, so always apply the files to the end. When a release
+// appends a file, the functions move there and the checksum of the previous file changes. Some files have no statement.
 func FS(o SchemaOptions) (fs.FS, error) {
-	objects, err := o.objectsWith(objectHeaders)
+	objects, err := o.objects()
 	if err != nil {
 		return nil, err
 	}

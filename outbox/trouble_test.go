@@ -348,7 +348,7 @@ func TestANameBelongsToOneGroup(t *testing.T) {
 	}
 }
 
-// Tables of an older release lack columns. Join adds them, and what was too old before stays too old.
+// Outdated tables lack columns. Join adds them, and what was too old before stays too old.
 func TestJoinUpgrades(t *testing.T) {
 	languages(t, func(b *bench, v variant) {
 		b.exec(`alter table parked_events drop begun`)
@@ -367,7 +367,7 @@ func TestJoinUpgrades(t *testing.T) {
 	})
 }
 
-// TestJoinWithoutRights: a service that may not alter tables goes on with those of an older release. One
+// TestJoinWithoutRights: a service that may not alter tables goes on with outdated ones. One
 // that cannot work with them says so.
 func TestJoinWithoutRights(t *testing.T) {
 	t.Parallel()
@@ -383,10 +383,13 @@ func TestJoinWithoutRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.exec(`alter table consumer_starts drop failing`)
-	if err := c.Join(b.ctx, "billing"); err != nil || !strings.Contains(log.String(), "older release") {
+	if err := c.Join(b.ctx, "billing"); err != nil || !strings.Contains(log.String(), "outdated") {
 		t.Errorf("%v, %q", err, log.String())
 	}
 	b.exec(`alter table parked_events drop begun`)
+	for version := firstMarkedVersion; version <= consumerVersion; version++ {
+		b.exec(c.sql.fill("drop function " + versionMark(version)))
+	}
 	if err := c.Join(b.ctx, "billing"); sqlState(err) != "42501" {
 		t.Errorf("without a column that it needs: %v", err)
 	}

@@ -1,2 +1,2 @@
--- continue_at, which the next step makes, writes to it
+-- begun counts the attempts whose result is unknown.
 alter table {schema}parked_events add column if not exists begun integer not null default 0;

@@ -20,14 +20,6 @@
       if pg_catalog.current_setting(warned, true) operator(pg_catalog.=) 'on' then
         return null;
       end if;
-      -- The removal SQL of earlier builds leaves the numbered triggers behind, and must still end the guard.
-      if tg_name operator(pg_catalog.~) '_[0-9]+$' then
-        perform from pg_catalog.pg_trigger
-          where tgrelid operator(pg_catalog.=) tg_relid and tgname operator(pg_catalog.=) 'walpost_require_event';
-        if not found then
-          return null;
-        end if;
-      end if;
       result := pg_catalog.format('table %I.%I was changed without an event in %s',
         tg_table_schema, tg_table_name, pg_catalog.array_to_string(tg_argv[2:], ' or '));
       if tg_argv[1] operator(pg_catalog.=) 'refuse' then
@@ -56,7 +48,7 @@
   if (select bool_and(tgenabled in ('O', 'A')) is not true from pg_trigger
        where tgname = '{note}' and (tgrelid = {outbox name}::regclass or tgrelid in (select relid from pg_partition_tree({outbox name}))))
      or not exists (select from pg_trigger where tgname = '{note}' and tgrelid = {outbox name}::regclass) then
-    -- The WHEN condition notes the event and is never true, which saves a call. Earlier builds' triggers call the function.
+    -- The WHEN condition notes the event and is never true, which saves a call. A stored trigger without the condition calls the function.
     create or replace trigger {note} after insert on {outbox}
       for each row when (pg_catalog.set_config('{setting}', 'on', true) is null)
       execute function {function}('{setting}');

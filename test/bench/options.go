@@ -169,7 +169,7 @@ func (o *options) selectScenarios(given []string) error {
 	o.selected["away"] = o.away > 0
 	maps.DeleteFunc(o.selected, func(_ string, on bool) bool { return !on })
 	if o.selected["application"] {
-		maps.Copy(o.selected, map[string]bool{"insert": true, "receive": true, "require-event": true})
+		maps.Copy(o.selected, map[string]bool{"insert": true, "require-event": true})
 	}
 	if len(o.only) == 0 && len(o.selected) == 0 {
 		o.only = usual

@@ -72,9 +72,8 @@ var scenarios = []scenario{
 	{name: phasePoll, run: benchPoll, needs: needWarmRelay | needLoop},
 	{name: "away", run: benchAway, needs: needRelay},
 	{name: "growth", run: benchGrowth, needs: needWarmRelay, usage: "measure how cost grows with rows, transaction size, aggregates, payload, partitions, topics and tables"},
-	{name: "application", run: benchApplication, usage: "measure package outbox in at least 25 rounds; includes -insert, -receive and -require-event"},
+	{name: "application", run: benchApplication, usage: "measure package outbox in at least 25 rounds; includes -insert and -require-event"},
 	{name: "insert", run: benchInsert, usage: "measure the cost of an insert with each form of the table's checks"},
-	{name: "receive", run: benchReceive, usage: "compare receive_record with receive_event"},
 	{name: "require-event", run: benchRequireEvent, usage: "measure the cost of require-event"},
 	{name: "workers", run: benchWorkers, needs: needKafka, alone: true, usage: "measure package outboxkafka with 1, 16 and 64 workers"},
 	{

@@ -19,12 +19,11 @@ func TestFlagsSelectScenarios(t *testing.T) {
 		"-quick":                    "backlog single big",
 		"-latency 0 -far=false":     "backlog single big crash",
 		"-away 1s -growth":          "away growth",
-		"-receive":                  "receive",
-		"-application -only single": "single application insert receive require-event",
+		"-application -only single": "single application insert require-event",
 		"-far -only backlog":        "far",
 		"-workers":                  "workers",
-		"-page":                     "single effect handover trips application insert receive require-event far far far cleanup busy",
-		"-page -quick":              "single effect handover trips application insert receive require-event far far far cleanup busy",
+		"-page":                     "single effect handover trips application insert require-event far far far cleanup busy",
+		"-page -quick":              "single effect handover trips application insert require-event far far far cleanup busy",
 	} {
 		opt, err := parse(strings.Fields(flags+" -binary /bin/sh"), io.Discard)
 		must.OK(t, err)

@@ -31,7 +31,7 @@ type locateRig struct {
 	ignoreVersions bool
 }
 
-// newLocateRig creates the topic and the consumer's tables. older stops at version 10 of those.
+// newLocateRig creates the topic and the consumer's tables. older removes the repairs that version 10 of those lacks.
 func newLocateRig(o *outbox, older bool) *locateRig {
 	t := o.t
 	o.createTopic("order")
@@ -41,12 +41,12 @@ func newLocateRig(o *outbox, older bool) *locateRig {
 	names, err := fs.Glob(migrations, "*.sql")
 	must.OK(t, err)
 	for _, name := range names {
-		if older && strings.Contains(name, "consumer_11") {
-			break
-		}
 		sql, err := fs.ReadFile(migrations, name)
 		must.OK(t, err)
 		billing.exec(string(sql))
+	}
+	if older {
+		billing.exec("drop function retry_events, skip_event; drop view consumer_failures")
 	}
 	billing.exec("create table effects (n serial, version text)")
 	return &locateRig{outbox: o, billing: billing, args: o.flags(), seen: map[[2]int64]bool{}}

@@ -11,8 +11,9 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestMigrationFilesNeverChange pins names and bytes, because users' migration tools have recorded the
-// numbers and checksums. A change to the schema is a new file after all released ones.
+// TestMigrationFilesNeverChange pins names and bytes, because users' migration tools have recorded the numbers,
+// and never apply a file again. A change to a table or a function is a new file after all released ones.
+// The consumer's functions then move to that file, so the file before it is the only one whose bytes may change.
 //
 // outbox.FS numbers the files object by object, so a second step of the guard, the outbox or the counter
 // would renumber the files after it, and fails here. Such a step needs FS to put it last.

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"io/fs"
+	"regexp"
 	"testing"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -11,10 +12,11 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestAllowingEmptyHeaders runs the manual's statements on the tables of the released migration files.
+// TestAllowingEmptyHeaders runs the changelog's statements on tables that refuse empty headers.
 func TestAllowingEmptyHeaders(t *testing.T) {
 	t.Parallel()
-	page := manual.Read(t, "examples/migrations/README.md", "Empty headers")
+	page := manual.Read(t, "../CHANGELOG.md", "Allowing empty headers")
+	allowance := regexp.MustCompile(`(new\.)?headers \S+ 'null' or \S+ \S+ '\[\]' or `)
 	const partition = `alter table outbox_events rename to archive;
 		create table outbox_events (like archive including all excluding indexes) partition by range (created_at);
 		create table rest partition of outbox_events default`
@@ -33,7 +35,7 @@ func TestAllowingEmptyHeaders(t *testing.T) {
 			for _, name := range []string{"00001_walpost_guard.up.sql", "00002_walpost_outbox.up.sql"} {
 				sql, err := fs.ReadFile(files, name)
 				must.OK(t, err)
-				testkit.ExecOn(t, conn, string(sql))
+				testkit.ExecOn(t, conn, allowance.ReplaceAllString(string(sql), ""))
 			}
 			testkit.ExecOn(t, conn, c.change)
 			wantState := func(want string, values ...string) {

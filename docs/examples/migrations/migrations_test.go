@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -41,32 +39,17 @@ func TestSeparateVersionTables(t *testing.T) {
 	}
 }
 
-// TestLeavingASharedTable follows README.md after the service has taken the number of each of the library's files
-// in turn, or none (0). The library has then taken the numbers of the service's other migrations.
-func TestLeavingASharedTable(t *testing.T) {
-	library := must(outbox.FS(outbox.SchemaOptions{}))
-	count := len(must(fs.ReadDir(library, ".")))
-	want := wantedSchema(t, count)
-	statements := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(readFile("README.md"), -1)
-	for i, tool := range tools {
-		for taken := range count + 1 {
-			t.Run(fmt.Sprint(tool.name, "/", taken), func(t *testing.T) {
+// TestContinuingFromARecordedNumber starts with a version table that records only the consumer's first files.
+func TestContinuingFromARecordedNumber(t *testing.T) {
+	consumption := must(outbox.FS(outbox.SchemaOptions{Parts: outbox.Consumption}))
+	want := wantedSchema(t, 1)
+	for _, tool := range tools {
+		for _, number := range []int{1, 8, 10, 11, 12} {
+			t.Run(fmt.Sprint(tool.name, "/", number), func(t *testing.T) {
 				db := emptyDatabase(t)
-				if taken > 1 {
-					check(t, tool.upShared(t.Context(), db, firstFiles(library, taken-1)))
-				}
-				if taken > 0 {
-					check(t, tool.upShared(t.Context(), db, ownFiles(taken)))
-				}
-				// The later files fail if they need the skipped one. The procedure must repair both outcomes.
-				t.Log("the library's remaining files:", tool.upShared(t.Context(), db, library))
-
-				migrateWithLibrary(t)
-				must(db.Exec(strings.ReplaceAll(statements[i][1], "APPLIED", strconv.Itoa(taken))))
-				if tool.name == "golang-migrate" {
-					runByHand(db, ownFiles(taken-1))
-				}
-				tool.upAll(t, db, count)
+				check(t, tool.upShared(t.Context(), db, firstFiles(consumption, number)))
+				must(db.Exec("alter table " + tool.defaultTable + " rename to " + versionTables[outbox.Consumption]))
+				tool.upAll(t, db, 1)
 				requireSchema(t, db, want)
 			})
 		}

@@ -16,20 +16,20 @@ import (
 
 // tool is a migration tool.
 type tool struct {
-	name   string
-	upPart func(ctx context.Context, db *sql.DB, part outbox.Part, versionTable string) error
+	name         string
+	defaultTable string
+	upPart       func(ctx context.Context, db *sql.DB, part outbox.Part, versionTable string) error
 	// upShared applies files under the tool's default version table.
 	upShared func(ctx context.Context, db *sql.DB, files fs.FS) error
 }
 
-// tools are in the order of their SQL in README.md.
 var tools = []tool{
-	{"goose", upWithGoose, upSharedWithGoose},
-	{"golang-migrate", upWithGolangMigrate, upSharedWithGolangMigrate},
+	{"goose", "goose_db_version", upWithGoose, upSharedWithGoose},
+	{"golang-migrate", "schema_migrations", upWithGolangMigrate, upSharedWithGolangMigrate},
 }
 
 func upSharedWithGoose(ctx context.Context, db *sql.DB, files fs.FS) error {
-	provider := must(goose.NewProvider(goose.DialectPostgres, db, files, goose.WithAllowOutofOrder(true)))
+	provider := must(goose.NewProvider(goose.DialectPostgres, db, files))
 	_, err := provider.Up(ctx)
 	return err
 }

@@ -251,7 +251,7 @@ func TestConsumerSQLUpgrades(t *testing.T) {
 		conn, err := pgx.ConnectConfig(t.Context(), s.config(t, "billing", pgserver.Superuser))
 		must.OK(t, err)
 		defer func() { _ = conn.Close(context.Background()) }()
-		for _, text := range []string{sql, "drop function receive_event, event_key", sql, "drop function receive_event, event_key"} {
+		for _, text := range []string{sql, "drop function receive_record, walpost_key", sql, "drop function receive_record, walpost_key"} {
 			if _, err := conn.PgConn().Exec(t.Context(), text).ReadAll(); err != nil {
 				t.Errorf("%.40s: %v", text, err)
 			}

@@ -1,16 +1,3 @@
--- walpost_event is a row of receive_record and retry_parked.
-do $$ begin
-  create type {schema}walpost_event as (
-    outcome text, event_id uuid, event_type text, aggregate_type text, aggregate_id text, aggregate_version bigint, payload bytea,
-    schema_version integer, occurred_at timestamptz, tenant_id text, traceparent text, tracestate text,
-    header_names text[], header_values bytea[], topic text, key bytea, reason text
-  );
-exception when duplicate_object then
-end $$;
-
-create index if not exists parked_events_failed_idx on {schema}parked_events (consumer, next_attempt_at)
- where resolved_at is null and reason = 'failed';
-
 -- walpost_result returns the row that the caller gets for an event.
 create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
 returns {schema}walpost_event language plpgsql as $$
@@ -150,9 +137,8 @@ end $$;
 create or replace function {schema}walpost_park(e {schema}parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 begin
-  if e.reason <> 'too_old' then -- a decision on an old event stands when the event is replayed
-    delete from {schema}parked_events where consumer = e.consumer and event_id = e.event_id and resolved_at is not null;
-  end if;
+  delete from {schema}parked_events -- a decision on an old event stands when the event is replayed
+   where consumer = e.consumer and event_id = e.event_id and resolved_at is not null and (e.reason <> 'too_old' or resolution = 'stale');
   select jsonb_agg(jsonb_build_object('k', name, 'v', replace(encode(content, 'base64'), chr(10), '')) order by n) into e.headers
     from unnest(header_names, header_values) with ordinality as header (name, content, n);
   insert into {schema}parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
@@ -172,108 +158,39 @@ begin
    where consumer = e.consumer and event_id = e.event_id;
 end $$;
 
--- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
--- An event without a version follows all that were parked before it; the others follow only lower versions.
--- from_seq and from_version skip the events of either kind that this transaction has released.
-create or replace function {schema}walpost_lock_next(e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint)
-returns {schema}parked_events language plpgsql as $$
+-- walpost_keep_stale stores a stale event as a resolved row, unless it has a row or a sweep may have deleted its id.
+create or replace function {schema}walpost_keep_stale(e {schema}parked_events, header_names text[], header_values bytea[])
+returns void language plpgsql as $$
 declare
-  candidates uuid[];
-  candidate  uuid;
-  head       {schema}parked_events;
+  by_id {schema}parked_events := e;
 begin
-  if e.aggregate_id = '' then -- events without a key do not wait for each other
-    candidates := array[e.event_id];
-  else
-    with waiting as not materialized (
-      select event_id, aggregate_version, seq from {schema}parked_events
-       where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
-         and resolved_at is null and reason <> 'too_old'
-    ), unversioned as (
-      select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
-    )
-    select array[
-      (select event_id from unversioned u where not exists (select from waiting where aggregate_version >= from_version and seq < u.seq)),
-      (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
-    ] into candidates;
+  by_id.aggregate_version := null; -- selects the floor of the ids
+  if {schema}walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
+     or exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) then
+    return;
   end if;
-  foreach candidate in array array_remove(candidates, null) loop
-    select * into head from {schema}parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
-    if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
-      return head;
-    end if;
-  end loop;
-  return null;
+  e.reason := 'gap';
+  perform {schema}walpost_park(e, header_names, header_values);
+  perform {schema}walpost_resolve(e, 'stale');
 end $$;
 
--- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
--- It records the id of an event that is to be applied.
-create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
-begin
-  if reached < e.aggregate_version - 1 then
-    return 'gap';
-  elsif reached >= e.aggregate_version then
-    perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
-    return case when found then 'duplicate' else 'stale' end;
-  end if;
-  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
-  if found then
-    return 'apply';
-  elsif e.aggregate_version is null then
-    return 'duplicate';
-  end if;
-  return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
-end $$;
-
--- walpost_release resolves and returns the parked events of e's aggregate in order, as far as they are ready.
--- The caller applies them in one transaction, so it leaves all but the first 1000 to later calls.
-create or replace function {schema}walpost_release(e {schema}parked_events, retrying boolean)
-returns setof {schema}walpost_event language plpgsql as $$
-declare
-  head         {schema}parked_events;
-  outcome      text;
-  reached      bigint;
-  from_seq     bigint := 0;
-  from_version bigint := 0;
-  released     integer := 0;
-begin
-  loop
-    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
-    exit when head.event_id is null;
-    if released = 1000 then
-      update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
-      exit;
-    end if;
-    released := released + 1;
-    if head.aggregate_version is null then
-      from_seq := head.seq;
-    else
-      from_version := head.aggregate_version;
-      reached := coalesce(reached, {schema}walpost_lock_position(e, null), {schema}walpost_lock_position(e, from_version - 1));
-    end if;
-    outcome := {schema}walpost_decide_parked(head, reached);
-    exit when outcome = 'gap';
-    reached := greatest(reached, head.aggregate_version);
-    perform {schema}walpost_resolve(head, outcome);
-    return next (select {schema}walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
-                   from jsonb_array_elements(head.headers) with ordinality as header (h, n));
-  end loop;
-  update {schema}consumer_positions set version = reached, updated_at = now()
-   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < reached;
-end $$;
-
--- receive_record returns a record's event, and then the parked events that it releases.
+-- receive_record returns a record's event, and then the parked events that it releases. A tombstone without an id has no row.
 -- The caller applies the rows whose outcome is apply, in order and in the same transaction.
+-- A session keeps its plans, so a sequential scan that was chosen for a nearly empty table would later read every parked event.
 create or replace function {schema}receive_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   header_names text[], header_values bytea[], record_time timestamptz,
   from_beginning boolean default false, any_id boolean default false
-) returns setof {schema}walpost_event language plpgsql rows 1 as $$
+) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
   decision record;
 begin
   perform {schema}walpost_check_call(consumer);
+  if key is not null and value is null and array_dims(header_names) is not distinct from array_dims(header_values)
+     and {schema}walpost_header(header_names, header_values, '{id}') is null then
+    return;
+  end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   decision := {schema}walpost_decide(e, header_names, from_beginning);
   if decision.verdict = 'apply' and e.aggregate_version is not null then
@@ -283,6 +200,8 @@ begin
   if decision.verdict in ('apply', 'stale', 'duplicate') then
     if decision.parked_as is not null and decision.verdict <> 'duplicate' then
       perform {schema}walpost_resolve(e, decision.verdict);
+    elsif decision.verdict = 'stale' then
+      perform {schema}walpost_keep_stale(e, header_names, header_values);
     end if;
     return next {schema}walpost_result(decision.verdict, e, header_names, header_values);
   else
@@ -299,6 +218,9 @@ begin
    where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and p.resolved_at is null
    order by p.aggregate_version, p.seq limit 1;
   if found then
+    if e.reason is null then -- an event that is parked unblocks nothing
+      perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
+    end if;
     return query select * from {schema}walpost_release(e, retrying => false);
   end if;
 end $$;
@@ -310,7 +232,7 @@ create or replace function {schema}park_record(
   topic text default null, partition integer default null, "offset" bigint default null, key bytea default null, value bytea default null,
   header_names text[] default null, header_values bytea[] default null, record_time timestamptz default null,
   from_beginning boolean default false, any_id boolean default false
-) returns void language plpgsql as $$
+) returns void language plpgsql set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
   e {schema}parked_events;
@@ -335,42 +257,6 @@ begin
   update {schema}parked_events p -- finds no row if another instance has applied the event meanwhile
      set reason = 'failed', error = left(coalesce(why, ''), 2000), attempts = p.attempts + 1, begun = 0,
          next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
-   where p.consumer = consumer and p.event_id = event_id and p.resolved_at is null and p.reason in ('gap', 'held', 'failed');
-end $$;
-
--- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
--- Its query finds candidates, and walpost_release decides. The loop usually ends at its first row, so the settings
--- keep the planner from preparing to read all rows.
-create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event language plpgsql rows 1
-set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
-#variable_conflict use_variable
-declare
-  e {schema}parked_events;
-begin
-  perform {schema}walpost_check_call(consumer);
-  e.consumer := consumer;
-  for e.aggregate_type, e.aggregate_id, e.event_id in
-    with waiting as not materialized (
-      select * from {schema}parked_events p where p.consumer = consumer and p.resolved_at is null and p.reason <> 'too_old'
-    ), first_unversioned as (
-      select distinct on (aggregate_type, aggregate_id) * from waiting where aggregate_version is null
-       order by aggregate_type, aggregate_id, aggregate_version, seq
-    ), due as not materialized (
-      select * from waiting w where w.next_attempt_at <= now() and not exists (
-        select from {schema}consumer_positions p
-         where (p.consumer, p.aggregate_type, p.aggregate_id) = (w.consumer, w.aggregate_type, w.aggregate_id)
-           and p.version < w.aggregate_version - 1 offset 0) -- as a join, this is quadratic while the statistics are stale
-    )
-    (select aggregate_type, aggregate_id, event_id from due w
-      where reason = 'failed' and (aggregate_version is not null or aggregate_id = '' or not exists (
-        select from waiting o where (o.aggregate_type, o.aggregate_id) = (w.aggregate_type, w.aggregate_id) and o.seq < w.seq))
-      order by next_attempt_at)
-    union all
-    select aggregate_type, aggregate_id, event_id from due where reason in ('gap', 'held') and aggregate_version is not null
-    union all
-    select aggregate_type, aggregate_id, event_id from first_unversioned where reason in ('gap', 'held') and next_attempt_at <= now()
-  loop
-    return query select * from {schema}walpost_release(e, retrying => true);
-    exit when found;
-  end loop;
+   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
+     and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
 end $$;

@@ -19,8 +19,10 @@ declare
 begin
   select * into e from {schema}parked_events where consumer = name and event_id = id for update;
   if not found then
-    raise no_data_found using message = format('consumer %L has no parked event %L', name, id),
-      hint = 'Check the name and the id: select * from consumer_failures';
+    raise no_data_found using
+      message = format('consumer %L has no parked event %L. If its handler fails, it may still be retried until RetryFor has passed', name, id),
+      hint = 'To park a failing event sooner, restart the Go consumer with a shorter RetryFor. '
+             'Otherwise check the name and the id: select * from consumer_failures';
   end if;
   return e;
 end $$;
@@ -148,3 +150,34 @@ begin
     update {schema}parked_events p set next_attempt_at = now() where p.consumer = consumer and p.event_id = following;
   end loop;
 end $$;
+
+-- continue_at gives up the versions before a parked event, and makes that event due.
+create or replace function {schema}continue_at(for_consumer text, at_event uuid) returns void language plpgsql as $$
+#variable_conflict use_column
+declare
+  e {schema}parked_events;
+begin
+  select * into e from {schema}parked_events where consumer = for_consumer and event_id = at_event and resolved_at is null;
+  if e.aggregate_version is null then
+    raise exception 'consumer % has no parked event % with a version', for_consumer, at_event using errcode = 'no_data_found',
+      hint = 'See what waits: select * from parked_events where resolved_at is null';
+  end if;
+  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+  values (for_consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
+  on conflict (consumer, aggregate_type, aggregate_id) do update set version = greatest(p.version, excluded.version), updated_at = now();
+  update {schema}parked_events set resolved_at = now(), resolved_by = session_user, resolution = 'discarded: the aggregate goes on at ' || at_event
+   where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
+     and aggregate_version < e.aggregate_version and resolved_at is null;
+  update {schema}parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
+   where consumer = for_consumer and event_id = at_event and resolved_at is null;
+end $$;
+
+-- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
+create or replace function {schema}continue_at_first(for_consumer text) returns bigint language sql as $$
+  select count({schema}continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
+    from (select distinct on (aggregate_type, aggregate_id) * from {schema}parked_events
+           where consumer = for_consumer and resolved_at is null and aggregate_version is not null
+           order by aggregate_type, aggregate_id, aggregate_version, seq) e
+    join {schema}consumer_positions p using (consumer, aggregate_type, aggregate_id)
+   where p.version = 0 and e.aggregate_version > 1 and e.reason = 'gap'
+$$;

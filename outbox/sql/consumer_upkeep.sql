@@ -1,3 +1,19 @@
+-- walpost_sweep_table deletes a consumer's rows from before the cutoff. It reads the table once, and commits after each range of blocks.
+create or replace procedure {schema}walpost_sweep_table(row_type regtype, time_column text, consumer text, cutoff timestamptz)
+language plpgsql as $$
+declare
+  step   constant integer := 64;
+  swept  regclass := (select typrelid from pg_type where oid = row_type);
+  blocks bigint := pg_relation_size(swept) / current_setting('block_size')::integer;
+begin
+  for block in 0 .. blocks - 1 by step loop
+    -- "is true" rules out the indexes, which would be read whole for each range.
+    execute format('delete from %s where ctid >= $1 and ctid < $2 and (consumer = $3 and %I < $4) is true', swept, time_column)
+      using format('(%s,0)', block)::tid, format('(%s,0)', block + step)::tid, consumer, cutoff;
+    commit;
+  end loop;
+end $$;
+
 -- sweep_consumer deletes the ids and the resolved parked events that are older than keep. It first raises the consumer's floor,
 -- so that a forgotten event is parked as too_old. An event without a time of its own is dated by its record, which a backfill
 -- or a snapshot renews: for such events, the outbox's retention must be set, and shorter than keep.
@@ -38,26 +54,13 @@ begin
   delete from {schema}consumer_groups t where t.consumer = consumer;
 end $$;
 
--- The roles that may call receive_record may call this version's functions, of which some are its steps.
-do $$
-declare
-  statement text;
-begin
-  for statement in
-    select format('grant execute on function %s to %s', added.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
-      from pg_proc model join pg_proc added using (pronamespace), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
-     where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and added.proacl is not null
-       and added.proname in ('retry_events', 'skip_event', 'walpost_claim_head', 'walpost_due', 'walpost_heads', 'walpost_is_known',
-             'walpost_keep_stale', 'walpost_lock_parked', 'walpost_postpone_blocked', 'walpost_postpone_lock', 'walpost_retry_event')
-  loop
-    execute statement;
-  end loop;
-end $$;
-
-create index if not exists parked_events_stale_idx on {schema}parked_events (consumer, resolved_at) where resolution = 'stale';
+-- consumer_health counts the unresolved parked events.
+create or replace view {schema}consumer_health as
+select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
+  from {schema}parked_events where resolved_at is null group by consumer, reason;
 
 -- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
--- last day that have not been applied since. It is created last, and so marks this version as complete.
+-- last day that have not been applied since.
 create or replace view {schema}consumer_failures as
 select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
        (array_agg(event_id order by seq))[1] as example_id
@@ -69,17 +72,3 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
            and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
        ) failures
  group by consumer, reason, event_type, error;
-
--- The roles that may read parked_events may read consumer_failures.
-do $$
-declare
-  reader text;
-begin
-  for reader in
-    select case grantee when 0 then 'public' else grantee::regrole::text end
-      from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
-     where reltype = pg_typeof(null::{schema}parked_events) and privilege_type = 'SELECT'
-  loop
-    execute format('grant select on %s to %s', pg_typeof(null::{schema}consumer_failures), reader);
-  end loop;
-end $$;

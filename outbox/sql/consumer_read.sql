@@ -208,7 +208,8 @@ begin
   e.aggregate_version := case when e.aggregate_id <> '' then {schema}walpost_number(version, 1, 9223372036854775807) end;
   e.schema_version := coalesce({schema}walpost_number(layout, 1, 2147483647), 1);
   e.occurred_at := {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
-  e.event_type := coalesce({schema}walpost_text({schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type}')), '');
+  e.event_type := coalesce({schema}walpost_text(
+    {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
   e.tenant_id := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
   e.traceparent := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{traceparent}')), '');
   e.tracestate := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tracestate}')), '');
