@@ -47,5 +47,5 @@
 //   - Fetch returns a *protocol.RecordStream only if the response has batches: outbox/outboxkafka.TestAnswersWithoutRecords.
 //   - ListOffsets returns an offset found by time as a key of Offsets, and a negative key if there is none:
 //     outbox/outboxkafka.TestPartitionAddedLater, outbox/outboxkafka.TestStartAtTheEnd.
-//   - ConsumerGroup, which older runners use, reads version 0 of subscriptions and assignments: outbox/outboxkafka.TestGroupWithOlderRunner.
+//   - ConsumerGroup, which another member of the group may use, reads version 0 of subscriptions and assignments: outbox/outboxkafka.TestGroupWithOlderRunner.
 package client

@@ -92,7 +92,7 @@ func (t *Tail) Incomplete() string {
 	return t.Skipped.Summary()
 }
 
-// ScanTail reads the partitions from these offsets to the ends that they have now. Older relays cannot write
+// ScanTail reads the partitions from these offsets to the ends that they have now. Predecessors cannot write
 // after those ends, because they are fenced.
 func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt TailOptions) (*Tail, error) {
 	bounds, err := s.bounds(ctx, offsets)
