@@ -16,8 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// CountedWithin is how long the server may take to learn what an idle session has deleted. For PostgreSQL 14, see
-// Deletions.Silent.
+// CountedWithin is how long the server may take to learn what an idle session has deleted. PostgreSQL 14 has no such
+// limit; see Deletions.Delayed.
 const CountedWithin = 11 * time.Second
 
 // preparedTransaction stands in Deletions.Running for a prepared transaction, which has lost its virtual id.
@@ -44,11 +44,9 @@ type Deletions struct {
 	At     pglogrepl.LSN // the end of the WAL at the time of the count
 	// All reports that every other session has been idle for CountedWithin, and so has reported its deletions.
 	All bool
-	// Delayed reports that the server is PostgreSQL 14, whose statistics collector can lag and drop reports.
+	// Delayed reports that the server is PostgreSQL 14. Its statistics collector can lag and drop reports, and an idle
+	// session can withhold its last deletions for as long as it lives.
 	Delayed bool
-	// Silent reports that All proves nothing. On PostgreSQL 14 a session reports at most twice a second and never while
-	// idle, so it may keep its last deletions to itself for as long as it lives.
-	Silent bool
 	// Busy identifies the running transactions and statements of other sessions, each after its PID and a space. A busy
 	// session reports nothing.
 	Busy []string

@@ -162,7 +162,7 @@ func TestPinnedDeletions(t *testing.T) {
 		old := strings.HasPrefix(p.db.PgConn().ParameterStatus("server_version"), "14")
 		p.equal(checkpoint.Deletions{
 			Rows: 5, Cleaned: 2, ByTable: map[uint32]checkpoint.Deletions{oid: {Rows: 5, Cleaned: 2}}, ByOthers: true,
-			Lately: true, Delayed: old, Silent: old, In: d.In, Parts: d.Parts, At: d.At, Busy: d.Busy, Running: d.Running,
+			Lately: true, Delayed: old, In: d.In, Parts: d.Parts, At: d.At, Busy: d.Busy, Running: d.Running,
 		}, d)
 		p.equal(true, strings.HasPrefix(d.In, p.query("select oid || ' 00000001 ' from pg_database where datname = current_database()")) && d.At > 0)
 		p.equal(fmt.Sprint(application.PgConn().PID()), d.StillBusy(d.Busy))

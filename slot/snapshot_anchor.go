@@ -13,8 +13,7 @@ import (
 type Anchor struct {
 	// Older says that the table has rows of older transactions, so its transaction ids are meaningful.
 	Older bool
-	// Kept says that the rows published last are still there. An outbox is cleaned from its old end,
-	// so nothing newer was deleted then.
+	// Kept says that the rows published last are still there, so the table was not truncated since.
 	Kept bool
 	// NeverTruncated says that no TRUNCATE has bypassed the server's delete counter. It is always true of a
 	// partitioned table, whose partitions the caller has to check.

@@ -37,8 +37,7 @@ select total.rows, cleaned, lately, period as in,
        array(select virtualtransaction from pg_locks join pg_stat_activity using (pid)
               where locktype = 'virtualxid' and pid <> pg_backend_pid() and datid = (select oid from pg_database where datname = current_database())
              union all select 'prepared' from pg_prepared_xacts where database = current_database()) as running,
-       current_setting('server_version_num')::int < 150000 as delayed,
-       current_setting('server_version_num')::int < 150000 and exists (select from others) as silent
+       current_setting('server_version_num')::int < 150000 as delayed
   from total, cleanup, stats;
 
 -- name: beginCounting

@@ -51,25 +51,26 @@ func TestI9DeletedBeforeTheServerForgot(t *testing.T) {
 }
 
 // TestI9DeletionsNotCountedYet: a session reports what it has deleted only between its transactions. While it is
-// in one, the server's count proves nothing, and the rows published last have to.
+// in one, the server's count proves nothing, even if nobody has ever deleted a row and the rows published last remain.
 func TestI9DeletionsNotCountedYet(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
-	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq <= 15`} {
+	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq > 15`} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := newOutbox(t, 0)
 			o.publishTen().stop()
 			o.dropSlot()
 			o.insertMany("order", 11, 10, 3)
-			testkit.ExecOn(t, testkit.Connect(t, o.dsn), `begin; `+job+`; commit; begin`)
+			session := testkit.Connect(t, o.dsn)
+			testkit.ExecOn(t, session, `begin; `+job+`; commit; begin`)
 			o.run("init")
 			r := o.start()
+			o.says(3, "has not reported its deletions yet", "recover", "--wait", "1m")
 			if name == "reads" {
+				testkit.ExecOn(t, session, `commit`)
 				o.awaitCount("order", 20)
 				r.awaitReady()
-			} else if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "has not reported its deletions yet") {
-				t.Errorf("recover: exit %d\n%s", code, stderr)
 			}
 			r.stop()
 		})

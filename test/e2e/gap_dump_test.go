@@ -77,7 +77,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 		old.exec(`select pg_logical_emit_message(true, 'time', repeat('x', 1000000))`)
 		return query[bool](old, `select published_before is not null from walpost.checkpoint where slot = $1`, old.slot)
 	})
-	old.awaitNewest() // after a dump, only that row shows that nothing was deleted
+	old.awaitNewest() // after a dump, only that row shows where the backfill begins
 	r.stop()
 	old.insertMany("order", 51, 10, 3) // nothing publishes them before the dump
 
@@ -102,12 +102,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
 	r = o.start()
-	// The dump's gap closes, except on PostgreSQL 14. The old server's has no evidence, so a backfill of both leaves them to the operator.
-	doubt := o.usualDoubt()
-	if !lower && doubt == "" {
-		doubt = counterReset
-	}
-	o.awaitClosed(doubt)
+	o.awaitClosed(counterReset)
 	r.awaitReady()
 	o.must("status")
 	// Until then the checkpoint has the old server's number of deleted rows, and the relay rightly leaves the next gap open.
@@ -176,7 +171,7 @@ func TestI9SwappedBeforeTheDump(t *testing.T) {
 				o.exec(insert)
 				o.must("recover", "--give-up", "the rows are published")
 			} else {
-				o.awaitClosed(o.usualDoubt())
+				o.awaitClosed(counterReset)
 			}
 			r.awaitReady()
 			o.must("status")

@@ -54,7 +54,7 @@ const (
 	counterDelayed = "PostgreSQL 14 does not count deleted rows reliably"
 )
 
-// usualDoubt is why even a plain gap stays open, or "". On PostgreSQL 14, the test's own session is enough.
+// usualDoubt is why even a plain gap stays open, or "".
 func (o *outbox) usualDoubt() string {
 	o.t.Helper()
 	if query[bool](o, `select current_setting('server_version_num')::int < 150000`) {

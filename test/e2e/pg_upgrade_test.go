@@ -63,8 +63,8 @@ func upgradeTo(t *testing.T, server *pgserver.Server, major int) error {
 }
 
 // TestUpgradeTakesTheSlot: from 17 on pg_upgrade takes the slot along, whether the relay or the
-// server is stopped first. The relay goes on by itself, also where it still has the option for a
-// snapshot that it took long ago.
+// server is stopped first. With retention.only_walpost_deletes the relay goes on by itself, also where it
+// still has the option for a snapshot that it took long ago.
 func TestUpgradeTakesTheSlot(t *testing.T) {
 	tier.Long(t, tier.Failover)
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestUpgradeTakesTheSlot(t *testing.T) {
 		}
 		r := o.publishHundred(options...)
 		if serverFirst {
-			o.awaitNewest() // without a clean stop, only that row shows that nothing was deleted
+			o.awaitNewest() // without a clean stop, only that row shows that the table was not truncated
 			must.OK(t, server.Stop(t.Context(), pgserver.Fast))
 			r.signal(syscall.SIGTERM)
 			r.wait()
@@ -121,7 +121,7 @@ func (o *outbox) publishHundred(options ...string) *relay {
 // missing or comes twice.
 func (o *outbox) goesOn(options ...string) {
 	o.t.Helper()
-	r := o.start(options...)
+	r := o.start(append(options, "--retention-only-walpost-deletes")...)
 	o.insertMany("order", 101, 10, 3)
 	r.awaitReady()
 	r.awaitPublished(10)
@@ -178,6 +178,7 @@ func TestUpgradeByLogicalReplication(t *testing.T) {
 	o.recoverAlone()
 	r = o.start()
 	o.insertMany("order", 106, 5, 3)
+	o.awaitClosed(counterReset)
 	r.awaitReady()
 	o.must("status")
 	r.stop()

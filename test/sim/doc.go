@@ -69,8 +69,8 @@
 //
 // After incidents: each committed event is in Kafka, in quarantine, discarded, or in a gap
 // that is open or given up, before an operator touches a gap and afterwards (I9); the relay that
-// streams is not ready while a gap is open; "walpost recover" closes a gap wherever one of the two
-// proofs can hold; no gap is noted without an incident; and a discarded or replaced event is not
+// streams is not ready while a gap is open; "walpost recover" closes a gap wherever the delete
+// counter is intact; no gap is noted without an incident; and a discarded or replaced event is not
 // published as it was. fate.go has the exceptions that docs/reference/limits.md makes.
 //
 // # What a seed decides

@@ -137,11 +137,9 @@ func (pg *postgres) accountedFor(t *committed, e *row) bool {
 	return f.missed&(slotAdvanced|slotAhead) != 0 && slices.Contains(pg.wal[:pg.deleted], t)
 }
 
-// mayStayOpen says that only --give-up may close a gap: rows of it may be deleted, or neither proof of the
-// contrary can exist, because the delete counter was reset. Only a first reset by pg_upgrade leaves the
-// second proof, if a row is older than the gaps and they all began before it.
+// mayStayOpen says that only an operator may close a gap: rows of it may be deleted, or the delete counter was reset.
 func (pg *postgres) mayStayOpen(g *gapRow) bool {
-	together, rows := []checkpoint.Gap{g.Gap}, pg.table(0)
+	together := []checkpoint.Gap{g.Gap}
 	if g.Reason != checkpoint.KafkaLost {
 		together = slices.DeleteFunc(pg.openGaps(), func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost })
 	}
@@ -151,15 +149,7 @@ func (pg *postgres) mayStayOpen(g *gapRow) bool {
 	if pg.applicationDeletes || ofKafka && (pg.cleaned > 0 || pg.resets > 0) {
 		return true
 	}
-	older := len(rows) > 0 && rows[0].commit < parseXID(checkpoint.OldestOf(together))
-	has := func(match func(checkpoint.Gap) bool) bool { return slices.ContainsFunc(together, match) }
-	before := func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() }
-	// A slot that has moved after an upgrade is the new one, even if no relay had stored the new count yet.
-	since := func(g checkpoint.Gap) bool {
-		return !before(g) || g.Reason == checkpoint.SlotMoved && g.NotedAt.After(pg.resetAt)
-	}
-	upgraded := pg.resets == 1 && has(func(g checkpoint.Gap) bool { return g.Reason == checkpoint.Upgraded })
-	return has(before) && (!upgraded || !older || has(since))
+	return slices.ContainsFunc(together, func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() })
 }
 
 // decide discards or replaces an event in quarantine.

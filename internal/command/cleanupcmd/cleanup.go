@@ -233,7 +233,7 @@ func keptText(why retention.Kept, r *retention.Result, keep time.Duration) strin
 	case retention.InGap:
 		return "they may be missing in Kafka; " + r.Gap.String()
 	case retention.Last:
-		return "they were published last, and prove that nothing newer was deleted"
+		return "they were published last, and prove that the table was not truncated"
 	case retention.Quarantined:
 		return fmt.Sprintf("they are in quarantine: %q shows them", walpost.QuarantineList)
 	case retention.Held:

@@ -85,10 +85,16 @@ func (s *tables) Narrow(_ context.Context, def *slot.Definition, by slot.Narrowi
 // conclude runs a backfill of the gaps, without publishing.
 func conclude(t *testing.T, store Store, rows Rows, gaps ...checkpoint.Gap) Verdict {
 	t.Helper()
+	return concludeDeclared(t, store, rows, false, gaps...)
+}
+
+// concludeDeclared is conclude with a value for retention.only_walpost_deletes.
+func concludeDeclared(t *testing.T, store Store, rows Rows, declared bool, gaps ...checkpoint.Gap) Verdict {
+	t.Helper()
 	plan, _ := Next(gaps)
 	job, err := Prepare(t.Context(), plan, rows, Options{Store: store, Log: zap.NewNop(), Now: time.Now})
 	must.OK(t, err)
-	conclusion, err := job.Conclude(t.Context(), Result{}, false)
+	conclusion, err := job.Conclude(t.Context(), Result{}, declared)
 	must.OK(t, err)
 	verdicts, err := conclusion.Verdicts(t.Context())
 	must.OK(t, err)
@@ -120,21 +126,12 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 	}
 }
 
-// TestI9AnchorAfterACounterReset checks which resets of the delete counter the second proof outlasts.
-func TestI9AnchorAfterACounterReset(t *testing.T) {
+// TestI9AnchorProvesNothingAfterACounterReset checks that older rows do not vouch for the newer ones.
+func TestI9AnchorProvesNothingAfterACounterReset(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct {
-		gaps   []checkpoint.Gap
-		proven bool
-	}{
-		"pg_upgrade":                  {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}}, true},
-		"dump":                        {[]checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}, true},
-		"failover":                    {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}}, false},
-		"pg_upgrade without the slot": {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}, {Reason: checkpoint.Upgraded}}, true},
-		"a crash, then pg_upgrade":    {[]checkpoint.Gap{{Reason: checkpoint.Upgraded, Deletes: true}}, false},
-	} {
-		if v := conclude(t, &store{}, outbox(), tt.gaps...); (v.Doubt == nil) != tt.proven {
-			t.Errorf("%s: verdict %+v", name, v)
+	for _, reason := range []string{checkpoint.Upgraded, checkpoint.AnotherCluster, checkpoint.SlotMissing} {
+		if v := conclude(t, &store{}, outbox(), checkpoint.Gap{Reason: reason, CountedIn: "before"}); !v.Unproven {
+			t.Errorf("%s: verdict %+v", reason, v)
 		}
 	}
 }
@@ -150,7 +147,7 @@ func TestI9GapFromBeforeADump(t *testing.T) {
 	}
 }
 
-// TestI9AnchorsOfSeveralTables checks when one table's anchor counts for another, after a dump has reset the counter.
+// TestI9AnchorsOfSeveralTables checks when one table's anchor counts for another, so that the declaration applies after a dump.
 func TestI9AnchorsOfSeveralTables(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ successor, truncated, anchored, proven bool }{
@@ -169,7 +166,7 @@ func TestI9AnchorsOfSeveralTables(t *testing.T) {
 		if tt.anchored {
 			rows.narrowed = map[string]slot.Narrowed{"archive": slot.ByNumber}
 		}
-		if v := conclude(t, &store{}, rows, checkpoint.Gap{Reason: checkpoint.AnotherCluster}); (v.Doubt == nil) != tt.proven {
+		if v := concludeDeclared(t, &store{}, rows, true, checkpoint.Gap{Reason: checkpoint.AnotherCluster}); (v.Doubt == nil) != tt.proven {
 			t.Errorf("%s: verdict %+v", name, v)
 		}
 	}

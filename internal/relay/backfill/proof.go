@@ -14,18 +14,11 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Evidence is what is known about rows deleted since the gaps began. There are two proofs that none was:
+// Evidence is what is known about rows deleted since the gaps began. The only proof that none was is the server's
+// delete counter, if it is valid and unchanged, on PostgreSQL 15 or later. walpost's cleanup of published rows is
+// subtracted. A crash, failover, restore, major upgrade or statistics reset invalidates the counter.
 //
-//   - The server's delete counter is valid and unchanged, on PostgreSQL 15 or later. walpost's cleanup of
-//     published rows is subtracted.
-//   - The rows published before the gaps are still in the table, and nobody else has ever deleted rows.
-//     An outbox is cleaned from its old end, and walpost's cleanup spares the rows published last.
-//
-// Only the counter shows that nobody else deletes rows, so a crash, failover, restore or statistics reset
-// defeats both proofs. The second one outlasts a major upgrade, and a session in a long transaction. It
-// misses a first-ever deletion at such a time that takes newer rows and leaves the older ones.
-//
-// Without a proof or a sign of a deletion, the gaps are unproven. The operator's declaration then replaces the counter.
+// Without that proof or a sign of a deletion, the gaps are unproven. The operator's declaration then replaces the counter.
 type Evidence struct {
 	Tables  []Table
 	Counter Counter
@@ -52,8 +45,6 @@ type Counter struct {
 	Enabled bool  // track_counts is on
 	Valid   bool  // it was not reset since any of the gaps began
 	Deleted int64 // since then, if it is valid
-	// Upgraded says that one of the gaps comes from pg_upgrade or a dump, which explains a reset.
-	Upgraded bool
 	// EverDeleted says that others delete rows at all, or may have before an earlier reset. With
 	// Evidence.WasPublished, cleanup counts too.
 	EverDeleted bool
@@ -63,8 +54,6 @@ type Counter struct {
 	BusyPID string
 	// Delayed says that the server is PostgreSQL 14, whose statistics arrive late and can be dropped.
 	Delayed bool
-	// Late says that another session is connected to such a server, and may hold back deletions indefinitely.
-	Late bool
 }
 
 // Judge returns a verdict with the proof that no row is missing, or else the doubt.
@@ -85,10 +74,8 @@ func (e Evidence) Judge() Verdict {
 
 	case c.Valid && !c.Delayed && c.BusyPID == "":
 		return Verdict{Proof: "PostgreSQL has counted no deleted row since the gap began"}
-	case e.anchored() && e.nobodyDeletes():
-		return Verdict{Proof: "the rows that were published last before the gap are still in the outbox, and no deletion is known"}
 
-	case c.Delayed && (c.Valid || c.Upgraded):
+	case c.Delayed && c.Valid:
 		why = "PostgreSQL 14 does not count deleted rows reliably"
 	case !c.Valid:
 		why = counterReset
@@ -109,7 +96,7 @@ func (e Evidence) Judge() Verdict {
 	return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, Fix: confirmHint.Then("Set retention.only_walpost_deletes to answer this in advance")}}
 }
 
-const counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore or a dropped table"
+const counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore, an upgrade or a dropped table"
 
 var confirmHint = problem.If("only walpost deletes outbox rows", "nothing is missing: %q", walpost.Confirm)
 
@@ -121,15 +108,7 @@ func (e Evidence) doubtDeletion(what string) Verdict {
 	return Verdict{Doubt: ask("%s: events may be missing", what)}
 }
 
-// nobodyDeletes reports whether the counter's history shows that nobody but walpost deletes rows. An upgrade
-// may interrupt that history, unless the events were published before it: no anchor is older than all of those.
-func (e Evidence) nobodyDeletes() bool {
-	c := e.Counter
-	continuous := c.Valid || c.Upgraded && !e.WasPublished
-	return continuous && !c.EverDeleted && !c.Late
-}
-
-// truncated reports whether a table may have lost rows that neither proof would show.
+// truncated reports whether a table may have lost rows that the counter does not show.
 func (e Evidence) truncated() bool {
 	return slices.ContainsFunc(e.Tables, func(t Table) bool { return !t.Anchored && !t.NeverTruncated })
 }
@@ -156,7 +135,7 @@ type count struct {
 // counterOf compares the count with the one that each of the plan's gaps began with.
 func (now count) counterOf(p Plan) Counter {
 	cleaned := p.WasPublished() && now.Cleaned > 0
-	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed, Late: now.Silent}
+	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed}
 	for _, gap := range p.Gaps {
 		deleted, valid := gap.DeletedSince(now.Deletions)
 		counted := cleaned || now.ByOthers || now.Rows > 0 || gap.Deleted != nil && *gap.Deleted > 0
@@ -166,7 +145,6 @@ func (now count) counterOf(p Plan) Counter {
 			counted = own > 0
 		}
 		c.Valid = c.Valid && valid && !gap.FromDump() // the count is of other tables, even on a server from the same disk image
-		c.Upgraded = c.Upgraded || gap.FromDump() || gap.Reason == checkpoint.Upgraded
 		c.Deleted = max(c.Deleted, deleted)
 		c.Counted = c.Counted || counted
 		c.EverDeleted = c.EverDeleted || counted || gap.Deletes
@@ -212,7 +190,7 @@ func (c *Conclusion) awaitCount(ctx context.Context) (now count, err error) {
 func (c *Conclusion) isFinal(now count) bool {
 	return !now.Lately && (now.All || !slices.ContainsFunc(c.parts, func(part *Job) bool {
 		n := now.counterOf(part.Plan)
-		return n.Enabled && n.Deleted <= 0 && (n.Valid || n.Upgraded && !n.EverDeleted || c.declared && !n.Counted)
+		return n.Enabled && n.Deleted <= 0 && (n.Valid || c.declared && !n.Counted)
 	}))
 }
 

@@ -7,7 +7,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
-	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are still in the outbox", counterReset
+	const byCounter, unknown = "counted no deleted row", counterReset
 	anchored, bare, truncated := Table{Anchored: true, NeverTruncated: true}, Table{NeverTruncated: true}, Table{}
 	for name, tt := range map[string]struct {
 		tables       []Table
@@ -20,21 +20,12 @@ func TestJudge(t *testing.T) {
 		"deletions in the gap":          {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Deleted: 3}, doubt: "3 rows were deleted"},
 		"track_counts is off":           {tables: []Table{anchored}, doubt: "track_counts"},
 		"failover":                      {tables: []Table{anchored}, counter: Counter{Enabled: true}, doubt: unknown},
-		"upgrade":                       {tables: []Table{anchored, anchored}, counter: Counter{Enabled: true, Upgraded: true}, proof: byAnchor},
-		"upgrade, one anchor is gone":   {tables: []Table{anchored, bare}, counter: Counter{Enabled: true, Upgraded: true}, doubt: unknown},
-		"upgrade, no table":             {counter: Counter{Enabled: true, Upgraded: true}, doubt: unknown},
-		"upgrade, others delete":        {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true, EverDeleted: true}, doubt: unknown},
-		"upgrade, Kafka lost records":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true}, wasPublished: true, doubt: unknown},
 		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "may have been truncated"},
 		"truncated before the anchor":   {tables: []Table{{Anchored: true}}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
 		"Kafka lost records":            {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, wasPublished: true, proof: byCounter},
 		"Kafka lost deleted rows":       {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true, Counted: true}, wasPublished: true, doubt: "after they were published"},
-		"busy session, append-only":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, proof: byAnchor},
-		"busy session, no anchor":       {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, doubt: "PID 42"},
-		"busy session, others delete":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42", EverDeleted: true}, doubt: "PID 42"},
-		"PostgreSQL 14, no session":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, proof: byAnchor},
-		"PostgreSQL 14, no anchor":      {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, doubt: "PostgreSQL 14"},
-		"PostgreSQL 14, idle session":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true, Late: true}, doubt: "PostgreSQL 14"},
+		"busy session":                  {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, doubt: "PID 42"},
+		"PostgreSQL 14":                 {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, doubt: "PostgreSQL 14"},
 	} {
 		v := Evidence{Tables: tt.tables, Counter: tt.counter, WasPublished: tt.wasPublished}.Judge()
 		proof, doubt := v.Proof, v.Doubt
