@@ -33,6 +33,8 @@ func TestRootFileVerifiesTheChain(t *testing.T) {
 		"require":      {dsn: "postgres://db/shop?sslmode=require&sslrootcert=" + root},
 		"direct":       {dsn: "host=db sslnegotiation=direct sslrootcert=" + root},
 		"service":      {dsn: "host=db service=shop servicefile=" + services},
+		"spaces":       {dsn: "postgres://db/shop?service=shop &servicefile=" + services + "& sslrootcert=" + root},
+		"spaced path":  {dsn: "postgres://db/shop?sslrootcert=" + root + " &sslmode=require"},
 		"environment":  {env: map[string]string{"PGHOST": "db", "PGSSLMODE": "require", "PGSSLROOTCERT": root}},
 		"default file": {dsn: "host=db sslmode=require", env: map[string]string{"HOME": home}},
 	} {

@@ -57,7 +57,7 @@ func splitDSN(text string) (*connString, bool) {
 	c := &connString{base: strings.ToLower(m[2]) + "://" + rest[:login] + address, foreign: m[1] != ""}
 	for pair := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
 		key, value, _ := strings.Cut(pair, "=")
-		unescape := url.PathUnescape
+		unescape := unescapeLibpq
 		if c.foreign {
 			unescape, pair = url.QueryUnescape, "" // for Java, + is a space and = needs no escape
 		}
@@ -70,6 +70,9 @@ func splitDSN(text string) (*connString, bool) {
 	}
 	return c, true
 }
+
+// unescapeLibpq decodes a key or value of a URL's query as libpq and pgx do, which ignore spaces around it.
+func unescapeLibpq(text string) (string, error) { return url.PathUnescape(strings.Trim(text, " ")) }
 
 // userInfoEnd returns the length of "user:password@" at the start of rest, as libpq finds it.
 func userInfoEnd(rest string) int {
