@@ -25,6 +25,9 @@ func covers(want, got json.RawMessage, level int) bool {
 		if len(wanted) > 1 {
 			level = max(level, 1)
 		}
+		if len(wanted) > 1 && slices.ContainsFunc(wanted, func(w json.RawMessage) bool { return w[0] == '[' }) {
+			level = 2 // the objects in an array of arrays are nested too
+		}
 		return have != nil && slices.EqualFunc(wanted, have, func(w, g json.RawMessage) bool { return covers(w, g, level) })
 	}
 	wantNames, wanted := membersOf(want)

@@ -27,6 +27,7 @@ func TestOnlyDebeziumsVariationIsExcused(t *testing.T) {
 		{"3.7.1.Final", elements, `{"i":[{"b":null,"a":1},{"b":3.0,"a":2}]}`, false},
 		{"3.7.1.Final", `{"i":[{"a":1},{"a":2}]}`, elements, false},
 		{"3.7.1.Final", `{"a":1,"b":2}`, `{"b":2,"a":1}`, false},
+		{"3.7.1.Final", `{"g":[[{"a":1,"b":2}],[{"a":3,"b":null}]]}`, `{"g":[[{"b":2,"a":1,"c":null}],[{"b":null,"a":3,"c":4}]]}`, true},
 		{"3.7.1.Final", strconv.Quote(wide), wide, true},
 		{"3.7.1.Final", strconv.Quote(wide), narrow, false},
 		{"3.7.1.Final", strconv.Quote(prices), prices, false},

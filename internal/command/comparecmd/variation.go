@@ -60,6 +60,9 @@ func (w variationWalk) matches(theirs, ours *node, depth int) bool {
 		if len(theirs.children) > 1 {
 			depth = max(depth, 1)
 		}
+		if len(theirs.children) > 1 && slices.ContainsFunc(theirs.children, func(c *node) bool { return c.token == jsonArray }) {
+			depth = 2 // the objects in an array of arrays are nested too
+		}
 		return slices.EqualFunc(theirs.children, ours.children, func(a, b *node) bool { return w.matches(a, b, depth) })
 	case slices.EqualFunc(theirs.children, ours.children, func(a, b *node) bool { return a.name == b.name }):
 	case w.arrays && depth >= 1 && len(theirs.children) == len(ours.children):

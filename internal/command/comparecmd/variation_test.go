@@ -38,6 +38,7 @@ func TestOnlyVariationIsExcused(t *testing.T) {
 		{usual, `{"l":[1,2]}`, `{"l":[2,1]}`, ""},
 		{usual, ab, "text", ""},
 		{usual, dropped, merged, "nested_members"},
+		{usual, `{"g":[[{"a":1,"b":2}],[{"a":3,"b":null}]]}`, `{"g":[[{"b":2,"a":1,"c":null}],[{"b":null,"a":3,"c":4}]]}`, "nested_members"},
 		{usual, merged, dropped, ""},
 		{expanded(3, 8), dropped, merged, ""},
 		{usual, `{"l":[{"a":1},{"a":2}]}`, ab, ""},

@@ -30,8 +30,6 @@ type Options struct {
 	Merging        Merging
 	// KeepMisfit is Debezium from 3.7.1: a payload that does not fit its inferred schema is Kept, not Replaced.
 	KeepMisfit bool
-	// NeedsStruct says that a later step could refuse text, so MergeNested never prefers it to a struct.
-	NeedsStruct bool
 	// NullPrefix is Debezium up to 2.7: names of schemas in an array of arrays begin with null.
 	NullPrefix bool
 	// Limit bounds the memory of one payload, in bytes and about; zero: nothing does.
@@ -40,9 +38,6 @@ type Options struct {
 
 // Expander expands payloads. It is not safe for concurrent use.
 type Expander struct {
-	// Narrow makes Expand use MergeMembers. It is for a payload whose merged schema was refused.
-	Narrow bool
-
 	opt    Options
 	infer  inference
 	root   string
@@ -109,17 +104,13 @@ var (
 	errMismatch = errors.New("a value does not match its inferred schema")
 )
 
-// ErrMembersLost accompanies an expanded payload that lacks nested members of an array's later elements. It may be
-// returned only for the first payload of a shape.
-var ErrMembersLost = errors.New("the elements of an array differ in their nested members, and cannot be given a merged schema")
-
 // Expand expands a payload's text. When the outcome is not Expanded, err says
 // why, in the words of a warning: it is no failure of Expand. Kept comes with
 // neither schema nor value; the schema of Replaced can be nil, which is Connect's
 // "no schema". The value points into the text and into the Expander: it is valid
 // until the next call.
 func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.Value, outcome Outcome, err error) {
-	if e.Narrow || !e.scanner.scan(text) {
+	if !e.scanner.scan(text) {
 		return e.parse(text, nil)
 	}
 	seen, ok := e.seen[string(e.scanner.signature)]
@@ -171,83 +162,52 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 	case r.err != nil:
 		return nil, kafkaconnect.Value{}, Kept, r.err
 	}
-	if signature != nil && !p.duplicates && !r.fallback {
+	if signature != nil && !p.duplicates {
 		e.seen[string(signature)] = seenShape{r.form, kafkaconnect.ValueCost + 2*e.infer.longest}
 		e.infer.held += len(signature) + entryBytes
 	}
-	return s, r.value, Expanded, r.warning
+	return s, r.value, Expanded, nil
 }
 
 // result is what one pass over a document produces.
 type result struct {
-	form     *shape
-	value    kafkaconnect.Value
-	err      error
-	warning  error
-	fallback bool // a smaller document with the same signature may get another form
+	form  *shape
+	value kafkaconnect.Value
+	err   error
 }
 
 // misfits reports whether the document does not fit the schema that was inferred from it.
 func (r *result) misfits() bool { return errors.Is(r.err, errRoot) || errors.Is(r.err, errMismatch) }
 
-// expandTree expands a parsed document. MergeNested is a second pass, for documents in which
-// MergeMembers had a choice. If it fails, the first result stands, and so remains publishable.
+// expandTree expands a parsed document. MergeNested starts from one of Debezium's results, which stands if all runs
+// of Debezium have it or if it has every member. Otherwise a second pass merges all elements.
 func (e *Expander) expandTree(root *node) result {
-	switch merging := e.opt.Merging; {
-	case e.Narrow:
-		return e.pass(root, MergeMembers, failPayload)
-	case merging == MergeMembers, merging == MergeAll, merging == MergeNone:
-		return e.pass(root, merging, failPayload)
+	if e.opt.Merging != MergeNested {
+		return e.pass(root, e.opt.Merging)
 	}
-	parsed := e.infer.budget
-	narrow := e.pass(root, MergeMembers, failPayload)
-	if !e.infer.narrowed || narrow.err != nil && !narrow.misfits() {
-		return narrow
+	f := &e.infer
+	parsed := f.budget
+	first := e.pass(root, MergeMembers)
+	mayFitInOtherRuns := first.misfits() && f.narrowed
+	losesMembers := first.err == nil && (f.narrowed || f.reordered) && f.omitsMember(root, first.form)
+	if !mayFitInOtherRuns && !losesMembers {
+		return first
 	}
-	if e.opt.Merging == MergeMembersAndReport && narrow.err != nil {
-		return narrow
+	f.budget = parsed
+	f.oneMustFit = mayFitInOtherRuns
+	merged := e.pass(root, MergeNested)
+	if merged.err != nil && !errors.Is(merged.err, kafkaconnect.ErrTooLarge) {
+		return result{form: first.form, err: errMismatch}
 	}
-	if e.opt.Merging != MergeNested && narrow.err == nil {
-		e.infer.budget = parsed
-		return e.widen(root, narrow)
-	}
-	conflicts := dropMember
-	if narrow.err != nil {
-		conflicts = failUnlessOneFits
-	} else if e.opt.KeepMisfit && !e.opt.NeedsStruct {
-		conflicts = failPayload // some runs of Debezium publish the text, which has every member
-	}
-	e.infer.budget = parsed
-	wide := e.pass(root, MergeNested, conflicts)
-	// The nulls for absent members could make a record too large for Kafka. The limit is the scanner's,
-	// so that both paths agree.
-	tooLarge := errors.Is(wide.err, kafkaconnect.ErrTooLarge) || countValues(&wide.value)-countValues(&narrow.value) > maxScanValues
-	if tooLarge || wide.err != nil && conflicts != failPayload {
-		narrow.fallback = true
-		return narrow
-	}
-	return wide
-}
-
-// widen returns the result of MergeNested if that adds members and may be used, and otherwise narrow.
-func (e *Expander) widen(root *node, narrow result) result {
-	wide := e.pass(root, MergeNested, failPayload)
-	added := countValues(&wide.value) - countValues(&narrow.value)
-	switch {
-	case wide.err == nil && added == 0:
-		return narrow
-	case wide.err == nil && added <= maxScanValues && e.opt.Merging == MergeUnlessConflict:
-		return wide
-	}
-	narrow.warning = ErrMembersLost
-	narrow.fallback = e.opt.Merging == MergeUnlessConflict && (wide.err == nil || errors.Is(wide.err, kafkaconnect.ErrTooLarge))
-	return narrow
+	return merged
 }
 
 // pass infers a document's shape and builds its value.
-func (e *Expander) pass(root *node, merging Merging, conflicts onConflict) result {
+func (e *Expander) pass(root *node, merging Merging) result {
 	f := &e.infer
-	f.merging, f.conflicts, f.narrowed = merging, conflicts, false
+	f.merging = merging
+	f.narrowed = false
+	f.reordered = false
 	form, err := f.of(e.root, root)
 	if err == nil && form != nil {
 		err = f.budget.Spend(form.cost())
@@ -260,15 +220,6 @@ func (e *Expander) pass(root *node, merging Merging, conflicts onConflict) resul
 	}
 	v, err := structure(root, form, &f.budget)
 	return result{form: form, value: v, err: err}
-}
-
-// countValues returns the number of values inside v, at all depths.
-func countValues(v *kafkaconnect.Value) int {
-	n := len(v.List)
-	for i := range v.List {
-		n += countValues(&v.List[i])
-	}
-	return n
 }
 
 // structure makes the value of an object for a struct: what the struct does not

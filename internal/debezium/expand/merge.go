@@ -13,28 +13,12 @@ const (
 	// MergeMembers gives objects the members of all, each with the schema of its first appearance.
 	// This is one of the results that Debezium 2.3.4 to 3.7 can have.
 	MergeMembers Merging = iota
-	// MergeNested is MergeMembers, plus the nested members that any other of those results has.
+	// MergeNested is MergeMembers where all of those results are equal. Otherwise it keeps the members of all elements.
 	MergeNested
 	// MergeAll merges all elements recursively, as Debezium does from 3.8.
 	MergeAll
 	// MergeNone gives objects the schema of the last one, as Debezium does up to 2.3.3.
 	MergeNone
-	// MergeUnlessConflict is MergeNested for a schema that consumers see. It has the result of MergeMembers where
-	// nested members conflict, or none would be added.
-	MergeUnlessConflict
-	// MergeMembersAndReport is MergeMembers that reports the nested members which it leaves out.
-	MergeMembersAndReport
-)
-
-// onConflict is the treatment of a member whose shapes disagree.
-type onConflict uint8
-
-const (
-	failPayload onConflict = iota
-	dropMember
-	// failUnlessOneFits also fails if no single element's shape fits the others, as every run
-	// of Debezium does before 3.8.
-	failUnlessOneFits
 )
 
 var (
@@ -50,7 +34,10 @@ func (f *inference) element(key string, n *node) (*shape, error) {
 		if err != nil {
 			return nil, err
 		}
-		if elements[at].kind != object {
+		switch kind := elements[at].kind; {
+		case kind == array && f.merging == MergeNested:
+			return f.mergeArrays(elements[at:])
+		case kind != object:
 			elements = elements[at : at+1]
 		}
 	}
@@ -88,6 +75,31 @@ func (f *inference) element(key string, n *node) (*shape, error) {
 		return f.union(distinct)
 	}
 	return f.mergeStructs(distinct, false) // Debezium's merged struct is required before 3.8
+}
+
+// mergeArrays returns the common shape of the arrays in an array. Debezium gives them the shape of the first.
+func (f *inference) mergeArrays(arrays []node) (*shape, error) {
+	var all []*shape
+	for i := range arrays {
+		hasValue := slices.ContainsFunc(arrays[i].nodes, func(n node) bool { return n.kind != null })
+		if i > 0 && !hasValue {
+			continue // it fits any shape
+		}
+		inner, err := f.of("", &arrays[i])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, inner)
+	}
+	first := all[0]
+	if first == nil {
+		return nil, errUntyped
+	}
+	merged, err := f.union(all)
+	if err == nil && f.oneMustFit && !merged.extends(first) {
+		return nil, errConflict
+	}
+	return merged, err
 }
 
 // sample returns the index of the first element that is not null, all others being of its
@@ -129,15 +141,13 @@ func (f *inference) mergeStructs(all []*shape, optional bool) (*shape, error) {
 			if members[name] == nil {
 				order = append(order, name)
 			}
+			f.reordered = f.reordered || order[i] != name
 			members[name] = append(members[name], field)
 		}
 	}
 	names, fields := order[:0], make([]*shape, 0, len(order))
 	for _, name := range order {
 		field, err := f.union(members[name])
-		if errors.Is(err, errConflict) && f.conflicts == dropMember {
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -172,7 +182,7 @@ func (f *inference) union(all []*shape) (*shape, error) {
 		return f.list(elem), nil
 	}
 	merged, err := f.mergeStructs(all, optional)
-	if err == nil && f.conflicts == failUnlessOneFits && !slices.ContainsFunc(all, merged.extends) {
+	if err == nil && f.oneMustFit && !slices.ContainsFunc(all, merged.extends) {
 		return nil, errConflict
 	}
 	return merged, err
@@ -198,4 +208,44 @@ func (s *shape) extends(part *shape) bool {
 		}
 	}
 	return s.elem == nil || s.elem.extends(part.elem)
+}
+
+// omitsMember reports whether a value that fits shape s has a member, at any depth, for which s has no field.
+func (f *inference) omitsMember(n *node, s *shape) bool {
+	if n.kind != object {
+		for i := range n.nodes {
+			if f.omitsMember(&n.nodes[i], s.elem) {
+				return true
+			}
+		}
+		return false
+	}
+	unplaced := 0
+	for i := range n.nodes {
+		if f.hasShape(&n.nodes[i]) {
+			unplaced++
+		}
+	}
+	for i, field := range s.fields {
+		at := n.find(s.schema.Fields[i].Name, i)
+		if at < 0 || !f.hasShape(&n.nodes[at]) {
+			continue
+		}
+		if f.omitsMember(&n.nodes[at], field) {
+			return true
+		}
+		unplaced--
+	}
+	return unplaced > 0
+}
+
+// hasShape reports whether the options keep a member with the value n.
+func (f *inference) hasShape(n *node) bool {
+	switch {
+	case n.kind == null:
+		return f.nullBytes
+	case n.kind == array && len(n.nodes) == 0:
+		return f.emptyString
+	}
+	return true
 }

@@ -1,7 +1,6 @@
 package expand
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -21,37 +20,20 @@ func published(t *testing.T, e *Expander, payload string) string {
 	return string(out)
 }
 
-func TestMergingWithSchema(t *testing.T) {
+// TestMergingKeepsASufficientSchema checks that a schema which has every member stays as Debezium registers it.
+func TestMergingKeepsASufficientSchema(t *testing.T) {
 	t.Parallel()
-	const later, narrow = `[{"a":{}},{"a":{"x":1}}]`, `[{"a":{}},{"a":{}}]`
-	for _, test := range []struct {
-		merging     Merging
-		array, want string
-		warns       bool
-	}{
-		{MergeUnlessConflict, later, `[{"a":{"x":null}},{"a":{"x":1}}]`, false},
-		{MergeUnlessConflict, `[{"a":{}},{"a":{"x":1,"y":1}},{"a":{"x":"s"}}]`, `[{"a":{}},{"a":{}},{"a":{}}]`, true},
-		{MergeMembersAndReport, later, narrow, true},
-		{MergeMembersAndReport, `[{"a":{"x":1}},{"a":{}}]`, `[{"a":{"x":1}},{"a":{"x":null}}]`, false},
-	} {
-		for _, keepMisfit := range []bool{false, true} {
-			e, err := New(Options{Merging: test.merging, KeepMisfit: keepMisfit})
-			must.OK(t, err)
-			payload := `{"items":` + test.array + `}`
-			if _, _, _, err := e.Expand([]byte(payload)); errors.Is(err, ErrMembersLost) != test.warns {
-				t.Errorf("%d, %s: %v", test.merging, test.array, err)
-			}
-			if got := published(t, e, payload); got != `{"items":`+test.want+`}` {
-				t.Errorf("%d, %s: got %s", test.merging, test.array, got)
-			}
-		}
+	payload := []byte(`{"items":[{"a":[{"x":1},{"y":1}]},{"a":[{"x":1}]}]}`)
+	s, _, _, err := newExpander(t, Options{Merging: MergeNested}).Expand(payload)
+	must.OK(t, err)
+	if s.Fields[0].Schema.Elem.Fields[0].Schema.Elem.Optional {
+		t.Error("the merged struct has become optional")
 	}
 }
 
 func TestMerging(t *testing.T) {
 	t.Parallel()
 	v36, v371, v38 := Options{Merging: MergeNested}, Options{Merging: MergeNested, KeepMisfit: true}, Options{Merging: MergeAll, KeepMisfit: true}
-	transformed := Options{Merging: MergeNested, KeepMisfit: true, NeedsStruct: true}
 	placeholders := func(o Options) Options {
 		o.JSONNull, o.JSONEmptyArray = "optional_bytes", "optional_string"
 		return o
@@ -68,12 +50,12 @@ func TestMerging(t *testing.T) {
 		{`[{"a":{}},{"a":{"x":1}}]`, `[{"a":{}},{"a":{}}]`, []Options{{Merging: MergeMembers}}},
 		{`[{"a":[{"x":1}]},{"a":null},{"a":[null,{"y":2}]}]`, `[{"a":[{"x":1,"y":null}]},{"a":null},{"a":[null,{"x":null,"y":2}]}]`, []Options{v36, v371, v38}},
 		{`[{"p":10},{"p":9.99}]`, "fails", []Options{v36}},
-		{`[{"p":10},{"p":9.99}]`, "text", []Options{v371, transformed, v38}},
+		{`[{"p":10},{"p":9.99}]`, "text", []Options{v371, v38}},
 		{`[18446744073709551615]`, "text", []Options{v371, v38}},
-		{conflict, `[{"a":{"y":null}},{"a":{"y":1}},{"a":{"y":null}}]`, []Options{v36, transformed}},
+		{conflict, "fails", []Options{v36}},
 		{conflict, "text", []Options{v371, v38}},
 		{`[{"a":{"x":1}},{"a":{"x":"s"}},{"a":{}}]`, "fails", []Options{v36}},
-		{`[{"a":{}},{"a":{"x":18446744073709551615}}]`, `[{"a":{}},{"a":{}}]`, []Options{v36}},
+		{`[{"a":{}},{"a":{"x":18446744073709551615}}]`, "fails", []Options{v36}},
 		{`[{"a":{"x":null},"t":[]},{"a":{"x":1},"t":[2]}]`, `[{"a":{"x":null},"t":[]},{"a":{"x":1},"t":[2]}]`, []Options{placeholders(v36), placeholders(v371), placeholders(v38)}},
 		{crosswise, "text", []Options{placeholders(v371)}},
 		{crosswise, crosswise, []Options{placeholders(v38)}},
@@ -83,6 +65,15 @@ func TestMerging(t *testing.T) {
 		{`[[],[1]]`, `[[],[1]]`, []Options{v38, placeholders(v38)}},
 		{`[[{"x":1}],[{"y":2}]]`, `[[{"x":1}],[{"x":null}]]`, []Options{v36, v371}},
 		{`[[{"x":1}],[{"y":2}]]`, `[[{"x":1,"y":null}],[{"x":null,"y":2}]]`, []Options{v38}},
+		// Debezium's runs differ on these, so later inner arrays keep their members.
+		{`[[{"x":1},{"y":2}],[{"z":3}],[]]`, `[[{"x":1,"y":null,"z":null},{"x":null,"y":2,"z":null}],[{"x":null,"y":null,"z":3}],[]]`, []Options{v36, v371}},
+		{`[{"g":[[{"x":1}]]},{"g":[[{}],[{"y":2}]]}]`, `[{"g":[[{"x":1,"y":null}]]},{"g":[[{"x":null,"y":null}],[{"x":null,"y":2}]]}]`, []Options{v36, v371, v38}},
+		{`[[{"x":1},{"y":2}],[{"z":3}],[{"z":"s"}]]`, "fails", []Options{v36}},
+		{`[[{"x":1},{"y":2}],[{"z":3}],[{"z":"s"}]]`, "text", []Options{v371}},
+		{`[{"a":{},"g":[[1],[null]]},{"a":{"x":1}}]`, `[{"a":{"x":null},"g":[[1],[null]]},{"a":{"x":1},"g":null}]`, []Options{v36, v371}},
+		// Its runs agree on these.
+		{`[[{"x":1},{"x":1,"y":2}],[{"z":3}]]`, `[[{"x":1,"y":null},{"x":1,"y":2}],[{"x":null,"y":null}]]`, []Options{v36, v371}},
+		{`[{"a":{"x":1},"g":[[null],[1]]},{"a":{}}]`, "text", []Options{placeholders(v371)}},
 	} {
 		if test.want[0] == '[' {
 			test.want = `{"items":` + test.want + `}`
@@ -98,18 +89,18 @@ func TestMerging(t *testing.T) {
 	}
 }
 
-// Nested objects that serve as maps would gain a null for every key of every other element.
-func TestNestedMergingKeepsLargePayloadsPublishable(t *testing.T) {
+// TestMergingBeyondTheLimit uses nested objects as maps, which gain a null for every key of every other element.
+func TestMergingBeyondTheLimit(t *testing.T) {
 	t.Parallel()
-	for elements, limit := range map[int]int64{300: 0, 100: 200_000} {
-		items := make([]string, elements)
-		for i := range items {
-			items[i] = fmt.Sprintf(`{"stock":{"sku%d":1}}`, i)
-		}
-		payload := `{"items":[` + strings.Join(items, ",") + `]}`
-		want := published(t, newExpander(t, Options{Merging: MergeMembers}), payload)
-		if got := published(t, newExpander(t, Options{Merging: MergeNested, KeepMisfit: true, Limit: limit}), payload); got != want {
-			t.Errorf("%d elements: got %.80s, want %.80s", elements, got, want)
-		}
+	items := make([]string, 300)
+	for i := range items {
+		items[i] = fmt.Sprintf(`{"stock":{"sku%d":1}}`, i)
+	}
+	payload := `{"items":[` + strings.Join(items, ",") + `]}`
+	if got := published(t, newExpander(t, Options{Merging: MergeNested}), payload); strings.Count(got, ":1") != len(items) {
+		t.Errorf("without a limit: got %.80s", got)
+	}
+	if got := published(t, newExpander(t, Options{Merging: MergeNested, Limit: 1 << 20}), payload); got != "too large" {
+		t.Errorf("with a limit: got %.80s", got)
 	}
 }

@@ -123,8 +123,10 @@ type inference struct {
 	nullPrefix  bool // a name below none begins with null
 
 	merging   Merging // of the current pass over the document
-	conflicts onConflict
-	narrowed  bool // MergeMembers has chosen one of several shapes for a member
+	narrowed  bool    // MergeMembers has chosen one of several shapes for a member
+	reordered bool    // the order of merged members depends on the order in which the elements are taken
+	// oneMustFit makes MergeNested fail unless one element's shape fits the others, as every run of Debezium does.
+	oneMustFit bool
 
 	budget  kafkaconnect.Budget
 	longest int // path in this document, in bytes

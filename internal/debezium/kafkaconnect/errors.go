@@ -22,7 +22,8 @@ func (e *Error) Error() string { return e.Converter + ": " + e.Problem }
 func (e *Error) Hint() string { return e.HintText }
 
 // HintMisfit is the hint for an expanded payload that does not fit its inferred schema.
-const HintMisfit = "Debezium also fails on this payload, but from 3.7.1 publishes it as text; start the relay with --debezium-version 3.7 to do the same, or change the payload"
+const HintMisfit = "replace the payload with an object in whose arrays each member has one type, such as 10.0 beside 9.99; " +
+	"or, if consumers accept it as text, which Debezium publishes from 3.7.1, restart with --debezium-version 3.7 and retry the event"
 
 const (
 	hintBytes    = "this converter accepts only bytea; set the converter to " + ClassString + " or " + ClassJSON + ", or set delegate.converter.type"

@@ -96,18 +96,4 @@ type Registered interface {
 	IDVaries() bool
 	// LacksSchema reports whether the last call of Convert wrote the id 0, because the registry does not show the schema.
 	LacksSchema() bool
-	// Registers reports whether the options make it register a schema that the registry lacks.
-	Registers() bool
-}
-
-// WritesSchema reports whether a converter writes schemas into records or registers them.
-func WritesSchema(c Converter) bool {
-	switch c := c.(type) {
-	case *jsonConverter:
-		return c.schemas
-	case binary:
-		return WritesSchema(c.delegate)
-	}
-	_, registers := c.(Registered)
-	return registers
 }

@@ -75,7 +75,6 @@ type converter struct {
 	json       *jsonSchemas // JSON Schema in place of Avro; nil: it is not
 	idSize     int          // bytes of the number before the value; 0: it is in a header
 	idHeader   string
-	registers  bool          // the options say so, whatever NewReadOnly makes of them
 	globalIDs  bool          // Apicurio's ids of versions, which differ between topics
 	compares   bool          // see NewComparing
 	newest     bool          // write with the newest version, not with ours
@@ -135,9 +134,6 @@ func (c *converter) Topic(name string) { c.topic = name }
 
 // Headers implements kafkaconnect.Registered.
 func (c *converter) Headers() []codec.Header { return c.headers }
-
-// Registers implements kafkaconnect.Registered.
-func (c *converter) Registers() bool { return c.registers }
 
 // IDVaries implements kafkaconnect.Registered. A latest version can change at any time, and a global id is that of
 // the first topic that the converter has met.

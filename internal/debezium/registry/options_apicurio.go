@@ -44,7 +44,6 @@ func (c *converter) apicurio(r *reader, o kafkaconnect.Options) {
 	r.apicurioAccess(&a.client)
 	c.store = a
 	c.globalIDs = !a.contentID
-	c.registers = a.register && strings.HasSuffix(a.ifExists, "UPDATE") // the other modes add no version
 	if c.newest = r.flag(own+"find-latest", false) && !a.register; c.newest {
 		c.refresh = cmp.Or(r.period(own+"check-period-ms", time.Millisecond), 30*time.Second)
 		if !r.flag(own+"cache-latest", true) {

@@ -24,7 +24,6 @@ func (c *converter) schemaRegistry(r *reader, caller *kafkaconnect.Caller) {
 	}
 	r.confluentAccess(&s.client)
 	c.store, c.idSize = s, 4
-	c.registers = s.register
 	if c.newest = r.flag("use.latest.version", false) && !s.register; c.newest {
 		c.refresh = r.period("latest.cache.ttl.sec", time.Second)
 	}

@@ -47,7 +47,6 @@ func (r *Router) dropDerived() (err error) {
 	if resets := r.expander.Resets(); resets != r.resets {
 		r.resets = resets
 		clear(r.schemas.byPointer)
-		clear(r.refused)
 		r.after, err = transform.New(r.opt.After, r.opt.transforms())
 	}
 	return err

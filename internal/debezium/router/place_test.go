@@ -60,7 +60,6 @@ func (away) Convert(dst []byte, _ *kafkaconnect.Schema, _ kafkaconnect.Value) ([
 	return dst, false, &kafkaconnect.Error{Converter: "AvroConverter", Problem: "no answer", Passing: true}
 }
 func (away) Check(*kafkaconnect.Schema) error { return nil }
-func (away) Registers() bool                  { return true }
 func (away) SchemaID() codec.SchemaID         { return codec.SchemaID{} }
 func (away) IDVaries() bool                   { return false }
 func (away) LacksSchema() bool                { return false }

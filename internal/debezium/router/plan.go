@@ -45,8 +45,6 @@ type Plan struct {
 	made                      kafkaconnect.Value // the expanded payload, or the envelope
 	eventID                   []byte
 	expansionWarned, snapshot bool
-	attempt                   attempt         // of the last call of build
-	lossWarned                bool            // of nested members
 	fronts                    [2]headerPrefix // of a row, and of one with another key
 	work                      transform.Record
 	unsure                    error // see Unsure

@@ -59,43 +59,8 @@ func (p *Plan) check(c *decoder.Change) error {
 	return nil
 }
 
-// attempt is a value's schema for a topic, before the transforms.
-type attempt struct {
-	schema *kafkaconnect.Schema
-	topic  string
-}
-
-var errRefusedBefore = errors.New("the schema registry has refused the merged schema before")
-
-// publish makes the record of c.New; old is the tuple before a change of the key. If a converter or a registry refuses
-// the merged schema of a payload's arrays, the payload gets the narrower one, as in some runs of Debezium.
+// publish makes the record of c.New; old is the tuple before a change of the key.
 func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
-	outcome, refused := p.build(c, old, rec)
-	expander := p.router.expander
-	lacking := refused == nil && p.router.LacksSchema() // a relay may have been refused the merged schema
-	if refused == nil && !lacking || expander == nil || event.IsRegistryAway(refused) || p.router.merging() != expand.MergeUnlessConflict {
-		return outcome, refused
-	}
-	expander.Narrow = true
-	defer func() { expander.Narrow = false }()
-	merged := p.attempt
-	outcome, err := p.build(c, old, rec)
-	if lacking && !event.IsRegistryAway(err) && (err != nil || p.router.LacksSchema()) {
-		expander.Narrow = false
-		return p.build(c, old, rec)
-	}
-	if err != nil {
-		return outcome, err
-	}
-	if reject, ok := errors.AsType[*event.Reject](refused); ok && reject.SchemaRefused {
-		p.router.refused[merged] = true // or each such event would wait for the registry
-	}
-	p.warnOnce(&p.lossWarned, membersLost, refused)
-	return outcome, nil
-}
-
-// build is one attempt of publish.
-func (p *Plan) build(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
 	p.reset(rec)
 	front := &p.fronts[0]
 	if old != nil {
@@ -119,10 +84,6 @@ func (p *Plan) build(c *decoder.Change, old []decoder.Value, rec *sink.Record) (
 	}
 	if rec.Topic, err = p.topic(c); err != nil {
 		return 0, err
-	}
-	p.attempt = attempt{s, rec.Topic}
-	if p.router.refused[p.attempt] && !p.router.expander.Narrow {
-		return 0, errRefusedBefore
 	}
 	if p.router.after != nil {
 		return p.transformed(c, rec, s, *v)
@@ -364,7 +325,7 @@ func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.
 		return s, v, nil
 	}
 	if s.Type != kafkaconnect.String {
-		p.warnOnce(&p.expansionWarned, "payload is not a string and is not expanded", nil)
+		p.warnUnexpanded("payload is not a string and is not expanded", nil)
 		return s, v, nil
 	}
 	schema, value, outcome, err := p.router.expander.Expand(v.Bytes)
@@ -378,22 +339,18 @@ func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.
 		schema, value = s, v
 	}
 	if outcome != expand.Expanded {
-		p.warnOnce(&p.expansionWarned, "payload is not expanded", err)
-	} else if err != nil {
-		p.warnOnce(&p.lossWarned, membersLost, err)
+		p.warnUnexpanded("payload is not expanded", err)
 	}
 	return schema, value, nil
 }
 
-const membersLost = "payload is published without the nested members that only later elements of an array have"
-
-// warnOnce logs a warning about the current event, or a debug message if warned is set, and sets it.
-func (p *Plan) warnOnce(warned *bool, message string, err error) {
+// warnUnexpanded logs that the current event is not expanded: as a warning the first time, and then as a debug message.
+func (p *Plan) warnUnexpanded(message string, err error) {
 	log := p.router.log.Warn
-	if *warned {
+	if p.expansionWarned {
 		log = p.router.log.Debug
 	}
-	*warned = true
+	p.expansionWarned = true
 	log(message, zap.String("table", p.table), zap.ByteString("event_id", p.eventID), zap.Error(err))
 }
 

@@ -50,7 +50,6 @@ type Router struct {
 	renames      bool            // it can change the topic
 	valid        map[string]bool // topics, where transforms name them
 	registered   []kafkaconnect.Registered
-	refused      map[attempt]bool // merged schemas that a registry has refused, while it accepted the narrower ones
 	columns      []*javaregex.Regexp
 	keys         []*javaregex.Regexp
 }
@@ -69,7 +68,6 @@ func New(o Options) (*Router, error) {
 	}
 	o.defaults()
 	r := &Router{opt: o, log: o.Log, schemas: newEnvelopes(), valid: map[string]bool{}, maxRecord: kafkaconnect.MaxRecord(o.ExpandLimit)}
-	r.refused = map[attempt]bool{}
 	for _, c := range []kafkaconnect.Converter{o.Key, o.Value} {
 		if registered, ok := c.(kafkaconnect.Registered); ok {
 			r.registered = append(r.registered, registered)
@@ -96,7 +94,6 @@ func New(o Options) (*Router, error) {
 	expander, err := expand.New(expand.Options{
 		JSONNull: o.JSONNull, JSONEmptyArray: o.JSONEmptyArray, RootName: o.FieldEventPayload, Limit: o.ExpandLimit,
 		Merging: r.merging(), NullPrefix: o.before(3, 0), KeepMisfit: !o.before(3, 7, 1),
-		NeedsStruct: slices.ContainsFunc(o.After, func(c transform.Config) bool { return strings.Contains(c.Class, "Value") }),
 	})
 	if err != nil {
 		return nil, err
@@ -133,19 +130,13 @@ func New(o Options) (*Router, error) {
 	return r, err
 }
 
-// merging returns how the elements of expanded arrays are merged. Before 3.8, no nested members are added
-// to a schema that is fixed, because it is only looked up or belongs to a versioned envelope.
+// merging returns how the elements of expanded arrays are merged.
 func (r *Router) merging() expand.Merging {
-	registered, hasRegistry := r.opt.Value.(kafkaconnect.Registered)
 	switch o := &r.opt; {
 	case o.before(2, 3, 4):
 		return expand.MergeNone
 	case !o.before(3, 8):
 		return expand.MergeAll
-	case hasRegistry && !registered.Registers(), r.enveloped && o.FieldEventSchemaVersion != "":
-		return expand.MergeMembersAndReport
-	case kafkaconnect.WritesSchema(o.Value):
-		return expand.MergeUnlessConflict
 	}
 	return expand.MergeNested
 }
