@@ -345,41 +345,73 @@ func (c *converter) number(known *schema) (*written, error) {
 	if w := c.numbers[key]; w != nil && (w.until.IsZero() || !c.now().After(w.until)) {
 		return w, nil
 	}
-	w := &written{}
-	id, text := int64(0), known.text
-	if c.newest {
-		if id, text, err = c.store.latest(at); err == nil && id > 0 && text != known.text && !c.proto && c.json == nil && !c.extended {
-			if w.latest, err = parseLatest(text, known, c.strict); err != nil {
-				return nil, c.fail("the latest version of "+at.name+": "+err.Error(), "register a compatible schema version")
-			}
-		}
-	} else {
-		kind := "AVRO"
-		switch {
-		case c.extended:
-			kind = "KCONNECT"
-		case c.proto:
-			kind = "PROTOBUF"
-		case c.json != nil:
-			kind = "JSON"
-		}
-		id, err = c.store.id(at, kind, known.text)
-	}
-	if c.refresh > 0 {
-		w.until = c.now().Add(c.refresh)
-	}
-	if err == nil && id <= 0 {
-		err = errNoNumber
-	}
-	if no, ok := errors.AsType[*refusal](err); ok && c.compares && !no.outage {
-		w.lacking = true
-		id, text, err = 0, known.text, nil
+	return c.request(key, at, known)
+}
+
+// request asks the registry under a subject how values of the schema are written, and caches the answer.
+func (c *converter) request(key schemaKey, at subject, known *schema) (*written, error) {
+	id, text, err := c.lookUp(at, known)
+	no, isRefusal := errors.AsType[*refusal](err)
+	if isRefusal && !no.outage && c.compares {
+		return c.withoutID(known), nil // it is not cached by key, because another topic may have the schema
 	}
 	if err != nil {
 		if c.associations != nil { // the same fault may have hidden the topic's association
 			delete(c.associations.subjects, c.topic)
 		}
 		return nil, c.answer(at, err)
+	}
+	w := c.withID(id, text, known)
+	switch {
+	case text == known.text, c.json != nil, c.extended:
+	case c.proto:
+		err = checkLatestProto(text, known)
+	default:
+		w.latest, err = parseLatest(text, known, c.strict)
+	}
+	if err != nil {
+		return nil, c.fail("the latest version of "+at.name+": "+err.Error(), hintLatest)
+	}
+	c.makeRoom(len(text))
+	c.numbers[key] = w
+	return w, nil
+}
+
+const hintLatest = "replace the payload with one that has the schema's fields in their order, none of them null; " +
+	"or register a version that matches the payload, restart, and retry the event"
+
+// lookUp returns the id and the text of the schema that values are written with.
+func (c *converter) lookUp(at subject, known *schema) (id int64, text string, err error) {
+	text = known.text
+	if c.newest {
+		id, text, err = c.store.latest(at)
+	} else {
+		id, err = c.store.id(at, c.kind(), text)
+	}
+	if err == nil && id <= 0 {
+		err = errNoNumber
+	}
+	return id, text, err
+}
+
+// kind returns the registry's name for the format of the schemas.
+func (c *converter) kind() string {
+	switch {
+	case c.extended:
+		return "KCONNECT"
+	case c.proto:
+		return "PROTOBUF"
+	case c.json != nil:
+		return "JSON"
+	}
+	return "AVRO"
+}
+
+// withID returns how values are written with a registered schema of that id and text.
+func (c *converter) withID(id int64, text string, known *schema) *written {
+	w := &written{}
+	if c.refresh > 0 {
+		w.until = c.now().Add(c.refresh)
 	}
 	switch {
 	case c.extended:
@@ -397,11 +429,14 @@ func (c *converter) number(known *schema) (*written, error) {
 	if c.proto {
 		w.prefix = append(w.prefix, indexes(text, known.path)...)
 	}
-	c.makeRoom(len(text))
-	if !w.lacking { // another topic may have the schema
-		c.numbers[key] = w
-	}
-	return w, nil
+	return w
+}
+
+// withoutID returns how values are written for a comparison: with their own schema and the id 0.
+func (c *converter) withoutID(known *schema) *written {
+	w := c.withID(0, known.text, known)
+	w.lacking = true
+	return w
 }
 
 // subject names the place of a schema in the registry.

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -203,51 +202,6 @@ func (m *message) print(b *strings.Builder, indent string) {
 		n.print(b, indent+"  ")
 	}
 	b.WriteString(indent + "}\n")
-}
-
-// tokens of a .proto file, as far as blocks have to be told apart.
-var tokens = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[\w.]+|\S`)
-
-// messagesOf reads the names of the messages of a file.
-func messagesOf(text string) *message {
-	root := &message{}
-	stack := []*message{root} // nil: a block of another kind
-	list := slices.DeleteFunc(tokens.FindAllString(text, -1), func(t string) bool { return strings.HasPrefix(t, "//") || strings.HasPrefix(t, "/*") })
-	for i, t := range list {
-		switch {
-		case t == "{" && i > 1 && list[i-2] == "message" && stack[len(stack)-1] != nil:
-			m := &message{name: list[i-1]}
-			outer := stack[len(stack)-1]
-			outer.nested = append(outer.nested, m)
-			stack = append(stack, m)
-		case t == "{":
-			stack = append(stack, nil)
-		case t == "}" && len(stack) > 1:
-			stack = stack[:len(stack)-1]
-		}
-	}
-	return root
-}
-
-// indexes say where in a file the message of a path is. The first one is a zero, and
-// so is one that is not there: that is what Java writes.
-func indexes(text, path string) []byte {
-	var places []int64
-	at := messagesOf(text)
-	for part := range strings.SplitSeq(path, ".") {
-		if i := slices.IndexFunc(at.nested, func(m *message) bool { return m.name == part }); i >= 0 {
-			places = append(places, int64(i))
-			at = at.nested[i]
-		}
-	}
-	if len(places) == 0 || len(places) == 1 && places[0] == 0 {
-		return []byte{0}
-	}
-	out := binary.AppendVarint(nil, int64(len(places)))
-	for _, p := range places {
-		out = binary.AppendVarint(out, p)
-	}
-	return out
 }
 
 // proto appends a message: of a struct its fields, of anything else the one field of

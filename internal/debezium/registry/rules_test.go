@@ -122,6 +122,9 @@ func TestRulesOnEveryPath(t *testing.T) {
 		} {
 			r := script(t, map[string]string{subjects: test.answer, latest: test.answer, test.path: test.more})
 			for _, class := range []string{ClassConfluentAvro, ClassJSONSchema, ClassProtobuf} {
+				if class == ClassProtobuf {
+					r.set(latest, strings.Replace(test.answer, `[\"null\",\"string\"]`, "message M { string value = 1; }", 1))
+				}
 				c := onTopic(t, class, append(options, "schema.registry.url="+r.URL)...)
 				for range 2 { // a refusal must not leave the schema in a cache
 					if got := outcome(c); got != test.want {
