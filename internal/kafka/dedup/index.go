@@ -10,16 +10,23 @@ import (
 
 // Index counts the copies of events by their digest. Len and Has treat a nil Index as empty.
 type Index struct {
-	newest  map[Digest]stamp    // of each event's newest copy
+	newest  map[Digest]newestCopy
 	extra   map[Digest]int      // copies beyond the first, which are rare
 	matched map[Digest]struct{} // events that had several copies, of which one was taken
 	copies  int
+	runs    runs
 	epoch   int64 // of the stamps, in Unix milliseconds
 	// untraced reports that some copies were added by their digest without trace headers.
 	untraced bool
 	// aliases has the digests of copies by their digests without schemaIDs. A copy is counted under the former alone.
 	aliases   map[Digest]Digest
 	schemaIDs codec.SchemaIDs
+}
+
+// newestCopy says when and where an event was written last.
+type newestCopy struct {
+	written stamp
+	run     runID
 }
 
 // stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
@@ -31,7 +38,7 @@ const ownStamp stamp = math.MaxUint32
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
 	return &Index{
-		newest: make(map[Digest]stamp), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
+		newest: make(map[Digest]newestCopy), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
 		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
 	}
 }
@@ -40,19 +47,20 @@ func (x *Index) stampOf(t time.Time) stamp {
 	return stamp(min(max(t.UnixMilli()-x.epoch, 0), int64(ownStamp)-1))
 }
 
-// Add adds a copy that this installation wrote.
-func (x *Index) Add(d Digest) { x.add(d, ownStamp) }
+// Add adds a copy that this installation wrote, at an unknown place.
+func (x *Index) Add(d Digest) { x.add(d, ownStamp, 0) }
 
-// AddForeign adds a copy that another tool may have written, with the record's timestamp.
-func (x *Index) AddForeign(d Digest, written time.Time) { x.add(d, x.stampOf(written)) }
-
-func (x *Index) add(d Digest, written stamp) {
+func (x *Index) add(d Digest, written stamp, in runID) {
 	x.copies++
 	newest, known := x.newest[d]
 	if known {
 		x.extra[d]++
 	}
-	x.newest[d] = max(newest, written)
+	newest.written = max(newest.written, written)
+	if !x.runs.precedes(in, newest.run) {
+		newest.run = in
+	}
+	x.newest[d] = newest
 }
 
 // Len returns the number of copies.
@@ -120,9 +128,9 @@ func (x *Index) Unmatched(d Digest) bool {
 // They then belong to another row with the same content. A timestamp that the application chose is
 // the same in every copy, so a copy with the event's own timestamp is exempt.
 func (x *Index) predates(d Digest, timestamp, committed time.Time) bool {
-	written, known := x.newest[d]
-	if !known || written == ownStamp || committed.IsZero() {
+	newest, known := x.newest[d]
+	if !known || newest.written == ownStamp || committed.IsZero() {
 		return false
 	}
-	return written < x.stampOf(committed) && written != x.stampOf(timestamp)
+	return newest.written < x.stampOf(committed) && newest.written != x.stampOf(timestamp)
 }

@@ -21,12 +21,16 @@ type Candidate struct {
 // Once a record of a key is sent, all later records of that key are sent too, even those that Kafka
 // has. Otherwise an old value would follow the newest one. This only costs duplicates if the older
 // record was compacted, expired or unreadable, because a key's records are written in order.
+//
+// An interrupted predecessor may have sent the older record and not yet the later ones. So a copy only
+// counts if it does not precede the copy of its key's previous record.
 type Matcher struct {
-	index   *Index
-	hasher  *Hasher
-	seed    maphash.Seed
-	sent    map[uint64]struct{} // hashed keys of which a record was sent; nil once there are too many
-	maxSent int
+	index    *Index
+	hasher   *Hasher
+	seed     maphash.Seed
+	sent     map[uint64]struct{} // hashed keys of which a record was sent; nil once there are too many
+	maxSent  int
+	previous map[uint64]runID // by hashed key, where its last matched copy is; empty if one session wrote all copies
 	// trackAll also takes the copies of records that are sent anyway, so that the index ends up with
 	// exactly the events that did not come again.
 	trackAll bool
@@ -35,7 +39,10 @@ type Matcher struct {
 // NewMatcher returns a Matcher that takes copies from index. After sending records of maxKeys
 // different keys, it sends everything. Set trackAll to use Index.Unmatched afterwards.
 func NewMatcher(index *Index, maxKeys int, trackAll bool) *Matcher {
-	return &Matcher{index: index, hasher: NewHasher(), seed: maphash.MakeSeed(), sent: make(map[uint64]struct{}), maxSent: maxKeys, trackAll: trackAll}
+	return &Matcher{
+		index: index, hasher: NewHasher(), seed: maphash.MakeSeed(), trackAll: trackAll,
+		sent: make(map[uint64]struct{}), maxSent: maxKeys, previous: make(map[uint64]runID),
+	}
 }
 
 // Index returns the copies that are left. It is nil for a nil Matcher, and for one that has given up.
@@ -58,7 +65,10 @@ func (m *Matcher) Match(c *Candidate) bool {
 		}
 		return false
 	}
-	if m.takeCopy(c) {
+	if in, found := m.takeCopy(c); found && !m.index.runs.precedes(in, m.previous[key]) {
+		if m.index.runs.mixed {
+			m.previous[key] = in
+		}
 		return true
 	}
 	if len(m.sent) < m.maxSent {
@@ -66,18 +76,21 @@ func (m *Matcher) Match(c *Candidate) bool {
 		return false
 	}
 	m.sent = nil
+	m.previous = nil
 	if !m.trackAll {
 		m.index = nil
 	}
 	return false
 }
 
-func (m *Matcher) takeCopy(c *Candidate) bool {
+// takeCopy removes one copy of a record from the index, and returns the run of the newest one.
+func (m *Matcher) takeCopy(c *Candidate) (in runID, found bool) {
 	if !c.HasID() {
-		return false
+		return 0, false
 	}
 	d := m.index.DigestOf(m.hasher, c.Content)
-	return !m.index.predates(d, c.Time, c.Committed) && m.index.Take(d)
+	in = m.index.newest[d].run
+	return in, !m.index.predates(d, c.Time, c.Committed) && m.index.Take(d)
 }
 
 // orderKey hashes what records are ordered by. A collision costs a duplicate at most.

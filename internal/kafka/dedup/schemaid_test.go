@@ -16,7 +16,7 @@ func scanned(opt TailOptions, own bool, records ...Content) *Index {
 	tail, h := newTail(opt), NewHasher()
 	for _, c := range records {
 		exact, alias := opt.digests(h, c, own)
-		tail.addEvent(entry{digest: exact, alias: alias}, own)
+		tail.addEvent(at("t", 0), entry{digest: exact, alias: alias}, own)
 	}
 	return tail.Index
 }

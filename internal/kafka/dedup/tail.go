@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
-// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 70 MB, and up to three times
+// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 85 MB, and up to three times
 // as much with SchemaIDs.
 const DefaultMaxEvents = 2_000_000
 
@@ -150,6 +150,7 @@ func (s *Survey) startOffset(p Partition, offset int64, b client.Bounds) int64 {
 // entry is what a scan keeps of an event or a transaction marker.
 type entry struct {
 	Write
+	epoch         int16
 	digest        Digest
 	alias         Digest // without schema ids, or zero
 	time          time.Time
@@ -170,7 +171,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 		if err := failpoint.Fail("dedup.in-tail"); err != nil {
 			return err
 		}
-		e := entry{Write: Write{Offset: r.Offset, ProducerID: r.Producer.ID}, transactional: r.Transactional, marker: r.Marker}
+		e := entry{Write: Write{Offset: r.Offset, ProducerID: r.Producer.ID}, epoch: r.Producer.Epoch, transactional: r.Transactional, marker: r.Marker}
 		if r.Marker == codec.NoMarker {
 			if !isRelayedEvent(r) || nextUnskipped(skip, r.Offset) > r.Offset {
 				return nil
@@ -222,7 +223,7 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 		switch {
 		case e.marker == codec.Commit:
 			for _, committed := range open[e.ProducerID] {
-				t.addEvent(committed, own)
+				t.addEvent(p, committed, own)
 			}
 			delete(open, e.ProducerID)
 		case e.marker == codec.Abort:
@@ -230,26 +231,29 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 		case e.transactional:
 			open[e.ProducerID] = append(open[e.ProducerID], e)
 		default:
-			t.addEvent(e, own)
+			t.addEvent(p, e, own)
 		}
 	}
 	return !t.full
 }
 
-func (t *Tail) addEvent(e entry, own bool) {
-	switch {
-	case t.opt.sought != nil:
+func (t *Tail) addEvent(p Partition, e entry, own bool) {
+	if t.opt.sought != nil {
 		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
 		return
-	case t.Index.Len() == t.opt.MaxEvents:
+	}
+	if t.Index.Len() == t.opt.MaxEvents {
 		t.full = true
-	case own:
-		t.Index.Add(e.digest)
-	default:
-		t.Index.AddForeign(e.digest, e.time)
+		return
+	}
+	written := ownStamp
+	if !own {
+		written = t.Index.stampOf(e.time)
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
-	if e.alias != (Digest{}) && !t.full {
+	in := t.Index.runs.add(run{partition: p, producer: codec.Producer{ID: e.ProducerID, Epoch: e.epoch}})
+	t.Index.add(e.digest, written, in)
+	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest
 	}
 }
