@@ -184,7 +184,7 @@ func (r *checkpointRow) decode() (*Checkpoint, error) {
 		if err := json.Unmarshal([]byte(*r.AdvancedJSON), &a); err != nil {
 			return nil, err
 		}
-		c.Advanced = &Gap{From: a.From, To: a.To, Reason: SlotMoved, PublishedBefore: a.PublishedBefore, NotedAt: a.NotedAt, Offsets: offsetMap(a.Offsets)}
+		c.Advanced = &Gap{From: a.From, To: a.To, Reason: SlotMoved, PublishedBefore: a.PublishedBefore, NotedAt: a.NotedAt, Offsets: offsetMap(a.Offsets), Promoted: a.Promoted}
 	}
 	return c, nil
 }
@@ -338,6 +338,7 @@ type advance struct {
 	PublishedBefore string
 	NotedAt         time.Time
 	Offsets         []partitionOffset
+	Promoted        bool
 }
 
 // NoteAdvanced stores the gap that there is if an operator or another tool has advanced the slot, while the relay
@@ -345,7 +346,7 @@ type advance struct {
 func (s *Store) NoteAdvanced(ctx context.Context, gap *Gap) error {
 	var document *string
 	if gap != nil {
-		text, err := json.Marshal(advance{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetList(gap.Offsets)})
+		text, err := json.Marshal(advance{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetList(gap.Offsets), gap.Promoted})
 		if err != nil {
 			return err
 		}

@@ -72,6 +72,9 @@ type Gap struct {
 	// Apart reports that an operator must decide on each open gap separately.
 	Apart bool
 
+	// Promoted reports that the slot was found ahead of the checkpoint after a failover. Only Checkpoint.Advanced stores it.
+	Promoted bool
+
 	// Lengthened makes NoteGap move the end of an open gap, and never insert one.
 	Lengthened bool
 

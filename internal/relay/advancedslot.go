@@ -50,6 +50,9 @@ func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 			gap = *left.Advanced
 		}
 		gap.To = at
+		// A standby that has a parked position also has everything that its relay wrote.
+		promoted := left.Timeline != 0 && left.Timeline != session.found.Timeline && !continuity.IsParked(at)
+		gap.Promoted = gap.Promoted || promoted
 		*known = advanced{gap: &gap}
 	case left.Advanced != nil && known.gap == nil:
 		*known = advanced{gap: left.Advanced, kept: true}

@@ -28,6 +28,7 @@ import (
 //
 //	nothing is missing                            it is over
 //	the same, and the application deletes rows    a warning, and it is over
+//	the same, after a failover                    a gap, and it is over
 //	events are missing, also at a second look     a gap, and it is over
 //	the relay still catches up                    it is tried on, however long that takes
 //	a partition cannot be read now                the same
@@ -117,17 +118,26 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 			gap.Detail = "the last relay was killed, or the server was started after it, and walpost could not determine whether the slot was advanced since: " + err.Error()
 			a.Log.Error("the events could not be compared with Kafka", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 		}
-		a.Gaps.Note(gap)
-		for a.Gaps.Unwritten() && !a.CheckpointOff() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
-		}
-	case a.rowsAreDeleted(ctx):
+		a.noteGap(ctx, gap)
+	case !a.rowsAreDeleted(ctx):
+		a.Log.Info("verified that the slot was not advanced before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
+	case gap.Promoted:
+		gap.Detail = "after a failover, the slot may have passed quarantined events whose entries the standby had not received; " +
+			"Kafka has all events that remain in the table, but the table's rows get deleted"
+		a.noteGap(ctx, gap)
+	default:
 		// No gap: an application that deletes its rows at once would get one with each kill.
 		a.Log.Warn("cannot determine whether the slot was advanced before this start: Kafka has all events that remain in the table, but the table's rows get deleted",
 			zap.Stringer("hint", AdvancedHint))
-	default:
-		a.Log.Info("verified that the slot was not advanced before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
 	}
 	return true
+}
+
+// noteGap records a gap and waits until it is stored. From then on the gap keeps the rows.
+func (a *AdvancedSlot) noteGap(ctx context.Context, gap checkpoint.Gap) {
+	a.Gaps.Note(gap)
+	for a.Gaps.Unwritten() && !a.CheckpointOff() && retry.Wait(ctx, 100*time.Millisecond) == nil {
+	}
 }
 
 // AdvancedHint is for a start at which the relay cannot compare the events.
@@ -144,5 +154,5 @@ func (a *AdvancedSlot) rowsAreDeleted(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, continuity.StoreTimeout)
 	defer cancel()
 	d, err := a.Store.Deleted(ctx, now.OIDs())
-	return err != nil || d.Rows > 0
+	return err != nil || d.Rows > 0 || d.ByOthers
 }
