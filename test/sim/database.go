@@ -38,11 +38,12 @@ type checkpointRow struct {
 	checkpoint.Checkpoint // the columns that Load returns as they are
 	offsets               map[checkpoint.Partition]offsetRow
 	evidence
-	deletes   bool
-	advanced  *evidence // as it was when Advanced was first noted
-	updatedAt time.Time
-	shiftedAt time.Time
-	nextLSN   pglogrepl.LSN
+	deletes         bool
+	deletedByOthers bool      // stored.ForeignDeletion
+	advanced        *evidence // as it was when Advanced was first noted
+	updatedAt       time.Time
+	shiftedAt       time.Time
+	nextLSN         pglogrepl.LSN
 	// Transaction ids; zero is NULL.
 	publishedBefore, nextBefore, newerBefore pglogrepl.LSN
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -24,11 +25,15 @@ const (
 type fate struct {
 	missed  cause
 	givenUp bool
-	// cutShort says that its gap was given up while an interrupted backfill had queued only some quarantined events anew.
+	// backfilledAt is when the backfill ended that brought it, or when it was given up. It is zero until then.
+	backfilledAt time.Time
+	// skippedUnseen says that an operator has advanced the slot past it, by no more than a killed relay can have confirmed.
+	skippedUnseen bool
+	// cutShort says that its gap was given up after an interrupted backfill, which may have repeated or queued only some events.
 	// That excuses disorder, and no loss.
 	cutShort bool
 	// mayRepeat says that the event may be in Kafka twice, and the later ones of its key with it: "When duplicates occur"
-	// in docs/reference/limits.md. It keeps its place in the order.
+	// in docs/guarantees.md. It keeps its place in the order.
 	mayRepeat bool
 
 	discarded, replaced bool
@@ -37,15 +42,26 @@ type fate struct {
 	undone              bool // and Kafka does not prove the decision, so the relay cannot honor it
 }
 
-// mayComeLate is the judge's only allowance for disorder. It says that an event may follow newer events of its
-// key, which are then published again: "Late backfill" and "Restores" in docs/reference/limits.md.
-// waited says that the event's topic has to wait for what Kafka has lost.
-func (f *fate) mayComeLate(waited bool) bool {
+func (f *fate) miss(why cause) {
+	f.missed |= why
+	f.backfilledAt = time.Time{}
+}
+
+// lateUntil is the judge's only allowance for disorder. The event may follow those of its key that were committed until
+// that time, which are then published again: "Late backfill" and "Restores" in docs/reference/limits.md. It is zero for
+// an event that may not come late. waited says that the event's topic has to wait for what Kafka has lost.
+func (f *fate) lateUntil(waited bool) time.Time {
 	late := slotTooLarge | slotAdvanced | slotAhead
 	if !waited {
 		late |= topicLost | clusterLost
 	}
-	return f.missed&late != 0 || f.givenUp || f.cutShort || f.undone
+	switch {
+	case f.missed&late == 0 && !f.givenUp && !f.cutShort && !f.undone:
+		return time.Time{}
+	case f.cutShort || f.undone || f.backfilledAt.IsZero():
+		return time.Now()
+	}
+	return f.backfilledAt
 }
 
 // The server's mutex guards the fates, and is held in all of this file.
@@ -71,12 +87,13 @@ func (pg *postgres) safe(id string) bool {
 	return pg.world.cluster.has(id) || pg.keeps(id) || pg.fate(id).discarded
 }
 
-// skipped notes that the slot has jumped to lsn.
-func (pg *postgres) skipped(lsn pglogrepl.LSN, why cause) {
+// skipped notes that the slot has jumped to lsn. unseen is fate.skippedUnseen.
+func (pg *postgres) skipped(lsn pglogrepl.LSN, why cause, unseen bool) {
 	pg.world.cluster.with(func() {
 		pg.events(func(t *committed, e *row) {
 			if t.commit < lsn && !pg.safe(e.ID) {
-				pg.fate(e.ID).missed |= why
+				pg.fate(e.ID).miss(why)
+				pg.fate(e.ID).skippedUnseen = pg.fate(e.ID).skippedUnseen || unseen
 			}
 		})
 	})
@@ -85,7 +102,7 @@ func (pg *postgres) skipped(lsn pglogrepl.LSN, why cause) {
 // wiped notes that Kafka has lost these events.
 func (pg *postgres) wiped(ids []string, why cause) {
 	for _, id := range ids {
-		pg.fate(id).missed |= why
+		pg.fate(id).miss(why)
 	}
 	pg.loseProofs()
 }
@@ -117,24 +134,50 @@ func (g *gapRow) covers(t *committed, e *row) bool {
 	return t.commit >= min(g.From, parseXID(g.PublishedBefore)) && (g.To == 0 || t.commit < g.To)
 }
 
-func (pg *postgres) gaveUp(g *gapRow) {
-	pg.events(func(t *committed, e *row) {
-		if f := pg.fate(e.ID); f.missed != 0 && g.covers(t, e) {
-			f.givenUp = true
-		} else if g.Read > 0 && g.Requested && pg.keeps(e.ID) {
-			f.cutShort = true
+// readRow notes that a backfill has read an event. If Kafka lacks it, it comes with this backfill, whatever earlier ones did.
+func (pg *postgres) readRow(id string) {
+	c := pg.world.cluster
+	c.with(func() {
+		if !c.has(id) {
+			pg.fate(id).backfilledAt = time.Time{}
 		}
 	})
 }
 
-// accountedFor is invariant I9: an event is safe, or in a gap that is open or given up. The cluster's mutex is held, too.
+// backfilled notes that a gap's backfill has ended, or that none is to come.
+func (pg *postgres) backfilled(g *gapRow) {
+	g.backfilling = false
+	pg.events(func(t *committed, e *row) {
+		if f := pg.fate(e.ID); f.backfilledAt.IsZero() && g.covers(t, e) {
+			f.backfilledAt = time.Now()
+		}
+	})
+}
+
+func (pg *postgres) gaveUp(g *gapRow) {
+	pg.events(func(t *committed, e *row) {
+		f := pg.fate(e.ID)
+		missing := f.missed != 0 && g.covers(t, e)
+		f.givenUp = f.givenUp || missing
+		f.cutShort = f.cutShort || g.backfilling && (missing || pg.keeps(e.ID))
+	})
+	pg.backfilled(g)
+}
+
+// accountedFor is invariant I9 with its one limit. The cluster's mutex is held, too.
 func (pg *postgres) accountedFor(t *committed, e *row) bool {
-	f := pg.fate(e.ID)
-	if pg.safe(e.ID) || f.givenUp || slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.covers(t, e) }) {
-		return true
-	}
-	// A known limit: a slot that was advanced a little goes unnoticed if the rows are deleted, too.
-	return f.missed&(slotAdvanced|slotAhead) != 0 && slices.Contains(pg.wal[:pg.deleted], t)
+	return pg.isTracked(t, e) || pg.isExcusedLoss(t, e)
+}
+
+// isTracked says that an event is safe, or in a gap that is open or given up.
+func (pg *postgres) isTracked(t *committed, e *row) bool {
+	return pg.safe(e.ID) || pg.fate(e.ID).givenUp || slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.covers(t, e) })
+}
+
+// isExcusedLoss is "A moved slot" in docs/reference/limits.md: after a kill, an operator's small advance goes
+// unnoticed if the rows are deleted, too.
+func (pg *postgres) isExcusedLoss(t *committed, e *row) bool {
+	return pg.fate(e.ID).skippedUnseen && slices.Contains(pg.wal[:pg.deleted], t)
 }
 
 // mayStayOpen says that only an operator may close a gap: rows of it may be deleted, or the delete counter was reset.

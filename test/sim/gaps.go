@@ -9,13 +9,15 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // gapRow is a row of walpost.gap. Its maps and slices are replaced, never changed.
 type gapRow struct {
 	checkpoint.Gap
-	closed  bool
-	notedBy *instance // nil: a command
+	closed      bool
+	backfilling bool      // a backfill has begun, and none has ended since
+	notedBy     *instance // nil: a command
 }
 
 func (d *database) openGapRows() []*gapRow {
@@ -171,6 +173,7 @@ func (s *store) Refilling(ctx context.Context, rows int64) error {
 		for _, row := range s.pg.openGapRows() {
 			if row.Requested {
 				row.Read = rows
+				row.backfilling = true
 				s.pg.scansLostOffsets(row)
 			}
 		}
@@ -193,6 +196,7 @@ func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because str
 			lostAgain := (row.Reason == checkpoint.SlotMissing || row.Reason == checkpoint.SlotLost) && (row.To > end || row.To == 0 && end > 0)
 			if row.Requested && row.Losses == losses[row.ID] && !lostAgain {
 				row.closed, row.To = true, end
+				s.pg.backfilled(row)
 				s.pg.world.log("postgres", "gap %d closed by %s: %s", row.ID, s.who.name, because)
 			}
 		}
@@ -206,6 +210,9 @@ func (s *store) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why str
 		for _, row := range s.pg.among(gaps) {
 			if row.Requested {
 				row.Requested, row.Problem = false, why
+				if stored.ParseGapProblem(why).Backfilled {
+					s.pg.backfilled(row)
+				}
 				s.pg.world.log("postgres", "gap %d left open by %s: %s", row.ID, s.who.name, why)
 			}
 		}
@@ -218,6 +225,7 @@ func (s *store) NoteAdvanced(ctx context.Context, gap *checkpoint.Gap) error {
 	if gap != nil {
 		gap = &checkpoint.Gap{
 			From: gap.From, To: gap.To, Reason: checkpoint.SlotMoved, PublishedBefore: gap.PublishedBefore, NotedAt: gap.NotedAt, Offsets: maps.Clone(gap.Offsets),
+			Promoted: gap.Promoted,
 		}
 	}
 	return s.guarded(ctx, "note an advanced slot", func() {
@@ -236,6 +244,10 @@ func (s *store) Deleted(ctx context.Context, _ []uint32) (checkpoint.Deletions, 
 	return query(ctx, s, "count deleted rows", func() checkpoint.Deletions {
 		pg := s.pg
 		d := checkpoint.Deletions{Rows: pg.counted - pg.cleaned, Cleaned: pg.cleaned, In: pg.countedIn(), At: pg.end, All: true}
+		if c := pg.checkpoint; c != nil {
+			d.ByOthers = c.deletedByOthers || d.Rows > 0
+			c.deletedByOthers = c.deletedByOthers || d.ByOthers && s.epoch == c.Epoch
+		}
 		for _, row := range pg.openGapRows() {
 			row.Deletes = row.Deletes || d.Rows > 0
 		}

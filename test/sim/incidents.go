@@ -199,7 +199,7 @@ func (pg *postgres) restore(backup database, then replicationSlot, way int) {
 	pg.restores++
 	pg.loseDecisions()
 	if way == advancedSlot {
-		pg.skipped(pg.confirmed, slotAhead)
+		pg.skipped(pg.confirmed, slotAhead, false)
 	}
 }
 

@@ -6,7 +6,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
+
+// keyEvent is an event with its commit time.
+type keyEvent struct {
+	*row
+	at time.Time
+}
 
 // judge reads what is in Kafka when everything is over, and compares it with
 // what was committed.
@@ -17,11 +24,17 @@ func (w *world) judge() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := maps.Clone(pg.forgotten)
-	keys := map[[2]string][]*row{} // by commit
+	keys := map[[2]string][]keyEvent{} // by commit
 	pg.events(func(t *committed, e *row) {
 		key := [2]string{e.Topic, e.Aggregate}
-		known[e.ID], keys[key] = e, append(keys[key], e)
-		if !pg.accountedFor(t, e) {
+		known[e.ID] = e
+		keys[key] = append(keys[key], keyEvent{e, t.at})
+		if pg.isTracked(t, e) {
+			return
+		}
+		if pg.isExcusedLoss(t, e) {
+			w.judged.excusedLosses++
+		} else {
 			w.failEvent("lost", e.ID, "%s is not in Kafka, in quarantine or in a gap", e.ID)
 		}
 	})
@@ -54,32 +67,36 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 }
 
 // judgeOrder demands that the events of a key are in Kafka once, and in commit order. An event that may come late
-// is exempt, and so are the later ones, which are repeated after it.
-func (w *world) judgeOrder(events []*row) {
+// is exempt, and so are those committed before its backfill ended, which are repeated after it.
+func (w *world) judgeOrder(events []keyEvent) {
 	var before *copyOf
+	var exemptUntil time.Time
 	// The guarantees allow repeats after any restore. The relay avoids most of those of a single one.
 	once := w.plan.protected() && w.postgres.restores < 2 && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
-		if f.mayComeLate(w.mustWait(e.Topic)) {
-			return
-		}
-		if once = once && !f.mayRepeat; len(list) == 0 {
+		exemptUntil = later(exemptUntil, f.lateUntil(w.mustWait(e.Topic)))
+		once = once && !f.mayRepeat
+		if len(list) == 0 {
 			continue
 		}
-		if len(list) > 1 && once && !w.cluster.untold[e.ID] {
+		exempt := !e.at.After(exemptUntil)
+		w.judged.count(exempt, once)
+		if len(list) > 1 && once && !exempt && !w.cluster.untold[e.ID] {
 			w.failEvent("duplicate", e.ID, "%s is in Kafka %d times: %s", e.ID, len(list), where(list))
 		}
-		if before != nil && before.order > list[0].order {
+		if before == nil || before.order < list[0].order {
+			before = list[0]
+		} else if !exempt {
 			w.failEvent("order", e.ID, "%s of %s was written before %s", e.ID, e.Aggregate, before.id)
 		}
-		before = list[0]
 	}
 }
 
 // judgeLast demands that the newest event of a key is the last one that was written
 // for it: consumers of a compacted topic see nothing else in the end.
-func (w *world) judgeLast(events []*row) {
+func (w *world) judgeLast(events []keyEvent) {
+	w.judged.keys++
 	if w.plan.NoFence {
 		return // a predecessor may write at any time
 	}
@@ -87,7 +104,7 @@ func (w *world) judgeLast(events []*row) {
 	var last *copyOf
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
-		if f.givenUp || f.cutShort || f.undone || f.discarded && f.mayRepeat {
+		if f.cutShort || f.undone || f.discarded && f.mayRepeat {
 			return // an operator has cut the repetition short
 		}
 		for _, c := range list {
@@ -96,6 +113,7 @@ func (w *world) judgeLast(events []*row) {
 			}
 		}
 	}
+	w.judged.lastChecked++
 	if last != nil && last.id != newest {
 		w.failEvent("last", last.id, "%s is the last of %s in %s, and %s is newer", last.id, last.key, last.topic, newest)
 	}

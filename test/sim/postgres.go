@@ -238,6 +238,9 @@ func (pg *postgres) refused() error {
 	return nil
 }
 
+// isTableRead says that an instance has the advisory lock of a snapshot or backfill. The mutex is held.
+func (pg *postgres) isTableRead() bool { return pg.reading != nil && !pg.reading.isDead() }
+
 // open is START_REPLICATION with what slot.Open does around it.
 func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 	if err := begin.Before(); err != nil {
@@ -257,6 +260,9 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 	defer pg.mu.Unlock()
 	if err := cmp.Or(pg.unreachable(who, life), pg.refused()); err != nil {
 		return nil, err
+	}
+	if pg.isTableRead() {
+		return nil, &slot.Error{Kind: slot.ErrInUse, Text: pg.reading.name + " reads the table"}
 	}
 	if pg.confirmed > found.Slot {
 		return nil, &slot.Error{Kind: slot.ErrInUse, Text: "the slot moved while it was taken"}

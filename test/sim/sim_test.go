@@ -31,7 +31,7 @@ var (
 	flagSay       = flag.Bool("sim.say", false, "print every seed before it is played: a panic or a hang does not say which it was")
 	flagFaults    = flag.String("sim.faults", "", "do not avoid these open faults: names with commas between them, or all")
 	flagLog       = flag.Bool("sim.log", false, "print the whole history, with the relays' logs")
-	flagFailures  = flag.Int64("sim.failures", 5, "stop after so many schedules have failed")
+	flagFailures  = flag.Int64("sim.failures", 5, "print the history of so many failed schedules; the others are only counted")
 	flagShrink    = flag.Bool("sim.shrink", true, "cut a failing schedule down")
 )
 
@@ -119,30 +119,33 @@ func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) m
 	var next, failed atomic.Int64
 	var workers sync.WaitGroup
 	began := time.Now()
-	var virtual, events atomic.Int64
+	var virtual atomic.Int64
 	var mu sync.Mutex
 	sprung := map[trap]int{}
+	var total summary
 	for range runtime.GOMAXPROCS(0) {
 		workers.Add(1)
 		go func() {
 			defer workers.Done()
 			for {
 				i := next.Add(1) - 1
-				if i >= int64(n) || failed.Load() >= *flagFailures {
+				if i >= int64(n) {
 					return
 				}
 				p := draw(*flagSeed + uint64(i))
 				w := bubble(t, p)
 				virtual.Add(int64(w.trace[len(w.trace)-1].at))
-				events.Add(int64(len(w.cluster.copies)))
 				mu.Lock()
 				for _, trap := range w.sprung {
 					sprung[trap]++
 				}
+				total.add(w)
 				mu.Unlock()
 				if len(w.failures) > 0 {
-					failed.Add(1)
-					report(t, name, p, w)
+					t.Fail()
+					if failed.Add(1) <= *flagFailures {
+						report(t, name, p, w)
+					}
 				} else if n == 1 && testing.Verbose() {
 					t.Logf("%s", w.history(failure{}))
 				}
@@ -150,7 +153,7 @@ func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) m
 		}()
 	}
 	workers.Wait()
-	t.Logf("%d schedules, %d events, %v of virtual time in %v", next.Load(), events.Load(), time.Duration(virtual.Load()), time.Since(began))
+	t.Logf("%v of virtual time in %v\n%s", time.Duration(virtual.Load()), time.Since(began), &total)
 	return sprung
 }
 

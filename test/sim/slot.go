@@ -59,7 +59,7 @@ func (pg *postgres) createSlot(why cause) {
 	pg.end += 56
 	pg.replicationSlot = replicationSlot{confirmed: pg.end, saved: pg.end}
 	pg.world.log("postgres", "slot created at %v", pg.end)
-	pg.skipped(pg.end, why)
+	pg.skipped(pg.end, why, false)
 }
 
 // dropSlot drops or invalidates the slot. The mutex is held.
@@ -74,5 +74,7 @@ func (pg *postgres) advanceSlot() {
 	pg.drop(errReset)
 	pg.world.log("postgres", "slot advanced from %v to %v", pg.confirmed, pg.end)
 	pg.confirmed, pg.used = pg.end, true
-	pg.skipped(pg.end, slotAdvanced)
+	c := pg.checkpoint
+	withinReserve := c.Ahead != nil && pg.end <= c.LSN+pglogrepl.LSN(*c.Ahead) // a clean stop leaves no reserve
+	pg.skipped(pg.end, slotAdvanced, withinReserve)
 }

@@ -77,7 +77,7 @@ func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snap
 	pg := i.world.postgres
 	s := &snapshot{conn: pg.connect(i), since: since}
 	err := s.conn.do(ctx, "take a snapshot", func() error {
-		if pg.active != nil || pg.reading != nil && !pg.reading.isDead() {
+		if pg.active != nil || pg.isTableRead() {
 			return &slot.Error{Kind: slot.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
 		}
 		if ctx.Err() != nil { // the caller has given up
@@ -121,6 +121,7 @@ func (s *snapshot) Rows(ctx context.Context, _ *slot.Definition, each func([][]b
 		for _, t := range piece {
 			s.overlaps = t.commit >= s.start
 			for _, e := range t.events[skip:] {
+				s.conn.pg.with(func() { s.conn.pg.readRow(e.ID) })
 				if err := each(e.values(), nil); err != nil {
 					return err
 				}

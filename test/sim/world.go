@@ -20,6 +20,7 @@ type world struct {
 	postgres  *postgres
 	disturbed atomic.Bool // see calm
 	tasks     sync.WaitGroup
+	judged    tally
 
 	mu       sync.Mutex
 	trace    []entry
