@@ -2,8 +2,6 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"time"
 )
 
@@ -18,15 +16,29 @@ type Bookmark struct {
 	// SampleOffset and SampleChecksum identify a record that was read. Another record at that
 	// offset shows that the topic was recreated. SampleOffset is -1 if there is no sample.
 	SampleOffset, SampleChecksum int64
+	// FirstOffset and FirstChecksum identify the first record that was read, if the loop began after the partition's start.
+	// The consumer cannot deduplicate earlier records. FirstChecksum is 0 until that record has been read.
+	// FirstOffset is 0 if there is no such record, and -1 if it cannot be stored, as in tables older than version 13.
+	FirstOffset, FirstChecksum int64
 }
 
 const (
-	readBookmarkSQL = `select coalesce(next_offset, -1), coalesce(sample_offset, -1), coalesce(sample_checksum, 0), coalesce(workers, '{}')::text
-  from {schema}consumer_starts` + wherePartition
+	// readBookmarkSQL always returns a row. It reads the columns of version 13 through JSON, because the tables
+	// may lack them, also after a restore while the consumer runs.
+	readBookmarkSQL = `select coalesce(next_offset, -1), coalesce(sample_offset, -1), coalesce(sample_checksum, 0),
+  case when columns -> 'first_offset' is null then -1 else coalesce((columns ->> 'first_offset')::bigint, 0) end,
+  coalesce((columns ->> 'first_checksum')::bigint, 0), coalesce(workers, '{}')::text
+  from (select) one left join {schema}consumer_starts s on consumer = $1 and topic = $2 and partition = $3,
+       to_jsonb(jsonb_populate_record(s, '{}')) columns`
 	lockBookmarkSQL  = `select coalesce((select next_offset from {schema}consumer_starts` + wherePartition + ` for update), -1)`
 	writeBookmarkSQL = `insert into {schema}consumer_starts
+  (consumer, topic, partition, start_offset, log_offset, tries, next_offset, sample_offset, sample_checksum, first_offset, first_checksum)
+values ($1, $2, $3, -1, -1, 0, $4, $5, $6, $7, $8)` + updateBookmarkSQL + `, first_offset = excluded.first_offset, first_checksum = excluded.first_checksum`
+	// writeOldBookmarkSQL is writeBookmarkSQL for tables older than version 13.
+	writeOldBookmarkSQL = `insert into {schema}consumer_starts
   (consumer, topic, partition, start_offset, log_offset, tries, next_offset, sample_offset, sample_checksum)
-values ($1, $2, $3, -1, -1, 0, $4, $5, $6)
+values ($1, $2, $3, -1, -1, 0, $4, $5, $6)` + updateBookmarkSQL
+	updateBookmarkSQL = `
 on conflict (consumer, topic, partition) do update set next_offset = excluded.next_offset,
   sample_offset = excluded.sample_offset, sample_checksum = excluded.sample_checksum, updated_at = now()`
 	// unreadSinceSQL relies on the crash guard, which writes a row at a partition's first message, also in tables without bookmarks.
@@ -37,22 +49,23 @@ on conflict (consumer, topic, partition) do update set next_offset = excluded.ne
 // OpenPartition returns the bookmark of a newly assigned partition, whose end offset is end. Under
 // ConsumerOptions.Concurrent it also starts the partition's crash guard. Call Join first.
 func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition int32, end int64) (Bookmark, error) {
-	b := Bookmark{Topic: topic, Partition: partition, Next: -1, SampleOffset: -1}
+	b := Bookmark{Topic: topic, Partition: partition, Next: -1, SampleOffset: -1, FirstOffset: -1}
 	if !c.keepsBookmarks() {
 		return b, nil
 	}
-	workers := "{}"
+	var workers string
 	pin := c.pin.Load()
 	err := c.inTx(ctx, "read the stored offset", func(tx transaction) error {
 		if err := pin.check(ctx, tx); err != nil {
 			return err
 		}
 		row := tx.queryRow(ctx, c.sql.fill(readBookmarkSQL), c.opt.Name, topic, partition)
-		return row.Scan(&b.Next, &b.SampleOffset, &b.SampleChecksum, &workers)
+		return row.Scan(&b.Next, &b.SampleOffset, &b.SampleChecksum, &b.FirstOffset, &b.FirstChecksum, &workers)
 	})
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err != nil {
 		return b, err
 	}
+	c.hasFirstColumns.Store(b.FirstOffset >= 0)
 	key := topicPartition{topic, partition}
 	pin.noteOffset(key, b.Next)
 	if !c.guardsWorkers() {
@@ -80,7 +93,7 @@ func (c *Consumer) UnreadSince(ctx context.Context, topic string, partition int3
 }
 
 // SaveBookmark stores a bookmark. It does nothing with SharedName, or if Join found tables older than version 10.
-// Under PinServer, the partition must be open.
+// Under PinServer, and to store FirstOffset, the partition must be open.
 func (c *Consumer) SaveBookmark(ctx context.Context, b Bookmark) error {
 	if !c.keepsBookmarks() {
 		return nil
@@ -90,7 +103,11 @@ func (c *Consumer) SaveBookmark(ctx context.Context, b Bookmark) error {
 		if err := c.compareBookmark(ctx, tx, pin, b); err != nil {
 			return err
 		}
-		return tx.exec(ctx, c.sql.fill(writeBookmarkSQL), c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum)
+		args := []any{c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum}
+		if !c.hasFirstColumns.Load() || b.FirstOffset < 0 {
+			return tx.exec(ctx, c.sql.fill(writeOldBookmarkSQL), args...)
+		}
+		return tx.exec(ctx, c.sql.fill(writeBookmarkSQL), append(args, b.FirstOffset, b.FirstChecksum)...)
 	})
 	if err == nil {
 		pin.noteOffset(topicPartition{b.Topic, b.Partition}, b.Next)

@@ -21,10 +21,12 @@ type Consumer struct {
 	abortAfter time.Duration // how long a handler keeps its transaction after its context has ended
 	slowAfter  time.Duration // how long an event runs before it is logged
 
-	expectRepeats atomic.Bool // the last message was a repeat, so the next one probably is
-	noBookmarks   atomic.Bool // the tables are older than version 10
-	failures      failures
-	gate          gate
+	expectRepeats   atomic.Bool // the last message was a repeat, so the next one probably is
+	noBookmarks     atomic.Bool // the tables are older than version 10
+	hasFirstColumns atomic.Bool // OpenPartition found the columns of version 13
+	missingFirst    sync.Once   // warns that an aggregate's first versions have not arrived
+	failures        failures
+	gate            gate
 
 	pin          atomic.Pointer[serverPin] // nil unless PinServer is in effect
 	unidentified sync.Once                 // warns that the server's identity cannot be read

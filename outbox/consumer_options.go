@@ -31,18 +31,18 @@ const (
 	IgnoreVersions                      // apply events in the order of their arrival
 )
 
-// FirstPolicy selects the version at which an unknown aggregate may start.
+// FirstPolicy selects the version at which an unknown aggregate may start. The zero value
+// means FirstOne, unless versions are ignored.
 type FirstPolicy int
 
 // The policies.
 const (
-	// FirstAny accepts any version, because earlier events may have expired before this consumer existed.
-	// A lower version that arrives later, as after partitions were added, is Stale. If a repeated command creates
-	// a new aggregate whose first event reuses an id from DeriveID, that event is a Duplicate.
-	FirstAny FirstPolicy = iota
-	// FirstOne requires version 1, so that a late or lost first event is a version gap, and a reused id is
-	// noticed. It suits only a group that will read the first event of each aggregate.
-	FirstOne
+	// FirstOne requires version 1, so that a late or lost first event is a version gap, and a reused id is noticed.
+	FirstOne FirstPolicy = iota + 1
+	// FirstAny accepts any version. It is for a group that will not read each aggregate's first event, because that has expired,
+	// predates the outbox, or was handled by another client. A lower version that arrives later, as after partitions were added,
+	// is Stale. If a repeated command creates a new aggregate whose first event reuses an id from DeriveID, that event is a Duplicate.
+	FirstAny
 )
 
 // ConsumerOptions configure a Consumer. Only Name is required.
@@ -109,7 +109,7 @@ func (o *ConsumerOptions) validate() error {
 	switch {
 	case o.Dedup < ByBoth || o.Dedup > ByID,
 		o.Versions < ParkGaps || o.Versions > IgnoreVersions,
-		o.FirstVersion < FirstAny || o.FirstVersion > FirstOne:
+		o.FirstVersion < 0 || o.FirstVersion > FirstAny:
 		return o.invalid("unknown policy value", "use the constants of this package")
 	case o.Dedup == ByVersion && o.Versions == IgnoreVersions:
 		return o.invalid("cannot deduplicate by version while ignoring versions", "use ByID or ByBoth with IgnoreVersions")
@@ -123,6 +123,10 @@ func (o *ConsumerOptions) setDefaults() {
 	if o.Dedup == ByID {
 		o.Versions = IgnoreVersions
 	}
+	if o.Versions == IgnoreVersions {
+		o.FirstVersion = cmp.Or(o.FirstVersion, FirstAny) // FirstOne would store a position for each aggregate
+	}
+	o.FirstVersion = cmp.Or(o.FirstVersion, FirstOne)
 	o.GapWait = cmp.Or(o.GapWait, 30*time.Second)
 	o.RetryFor = cmp.Or(o.RetryFor, 4*time.Hour)
 	o.BackoffMin = cmp.Or(o.BackoffMin, 100*time.Millisecond)

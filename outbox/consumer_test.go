@@ -28,7 +28,7 @@ func TestPolicies(t *testing.T) {
 		steps   []step
 		applied string // versions, in order
 	}{
-		"both": {ConsumerOptions{}, []step{
+		"both": {ConsumerOptions{FirstVersion: FirstAny}, []step{
 			{message("a", 5), ok, "applied  1"}, {message("a", 4), ok, "stale  0"}, {message("a", 7), ok, "parked gap 0"},
 			{message("a", 6), ok, "applied  1"}, {message("a", 8), ok, "applied  1"}, {message("a", 8), ok, "stale  0"},
 		}, "5 6 7 8"},
@@ -39,7 +39,7 @@ func TestPolicies(t *testing.T) {
 		"by id": {ConsumerOptions{Dedup: ByID}, []step{
 			{message("a", 5), ok, "applied  1"}, {message("a", 2), ok, "applied  1"},
 		}, "5 2"},
-		"first one": {ConsumerOptions{FirstVersion: FirstOne}, []step{
+		"first one by default": {ConsumerOptions{}, []step{
 			{message("a", 2), ok, "parked gap 0"}, {message("a", 1), ok, "applied  1"}, {message("a", 3), ok, "applied  1"},
 		}, "1 2 3"},
 		"permanent": {ConsumerOptions{}, []step{
@@ -47,7 +47,7 @@ func TestPolicies(t *testing.T) {
 			{message("a", 2), ok, "parked gap 0"}, {message("b", 1), ok, "applied  1"},
 		}, "1"},
 		"attempts": {ConsumerOptions{MaxAttempts: 3}, []step{{message("a", 1), fails(failing), "parked failed 3"}}, ""},
-		"first seen fails": {ConsumerOptions{MaxAttempts: 1}, []step{
+		"first seen fails": {ConsumerOptions{FirstVersion: FirstAny, MaxAttempts: 1}, []step{
 			{message("a", 9), fails(failing), "parked failed 1"}, {message("a", 10), ok, "parked gap 0"}, {message("a", 8), ok, "stale  0"},
 		}, ""},
 		"held": {ConsumerOptions{MaxAttempts: 1}, []step{
@@ -215,7 +215,7 @@ func TestProcessBatch(t *testing.T) {
 		}
 		return nil
 	}
-	c := b.consumer(ConsumerOptions{MaxAttempts: 1})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny, MaxAttempts: 1})
 	bad := message("c", 1)
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
 		if m.ID == bad.ID {
@@ -499,7 +499,7 @@ func TestParkedEventsAndDiscard(t *testing.T) {
 func TestSweep(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	c := b.consumer(ConsumerOptions{Floor: day})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny, Floor: day})
 	for i := range 25 {
 		must(c.Process(b.ctx, message(fmt.Sprint(i), 1), effect("billing")))
 	}
@@ -526,7 +526,7 @@ func TestSweep(t *testing.T) {
 // have it applied, also after later ones.
 func TestDeletedPositions(t *testing.T) {
 	languages(t, func(b *bench, v variant) {
-		c := b.consumer(ConsumerOptions{Floor: day})
+		c := b.consumer(ConsumerOptions{FirstVersion: FirstAny, Floor: day})
 		first := old("a", 1, 3*day)
 		b.give(v, c, first)
 		b.exec(`update consumer_positions set updated_at = updated_at - interval '3 days'`)

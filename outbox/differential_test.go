@@ -70,7 +70,7 @@ type twins struct {
 }
 
 func newTwins(b *bench, seed uint64) *twins {
-	first := FirstPolicy(seed % 2)
+	first := []FirstPolicy{FirstAny, FirstOne}[seed%2]
 	return &twins{
 		bench: b, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), versions: map[string]int{}, failing: map[uuid.UUID]int{},
 		inGo:  b.consumer(ConsumerOptions{Name: "go", FirstVersion: first}),

@@ -33,8 +33,14 @@
 // A [Handler] or [SQLHandler] does its work in the transaction that records the event as applied:
 //
 //	func bill(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-//		_, err := tx.Exec(ctx, `insert into invoices (order_id) values ($1)`, m.AggregateID)
-//		return err
+//		switch {
+//		case m.Type == "OrderPlaced" && m.SchemaVersion == 1:
+//			_, err := tx.Exec(ctx, `insert into invoices (order_id) values ($1)`, m.AggregateID)
+//			return err
+//		case m.Type == "OrderPlaced" || m.Type == "":
+//			return outbox.Permanent(errors.New("unknown schema version, or no type")) // parks the event
+//		}
+//		return nil // another type
 //	}
 //
 // Pass it to [github.com/walpost/walpost/outbox/outboxkafka.Run], which is a complete consumer, and test it
@@ -62,7 +68,7 @@
 //   - A handler hangs or panics. Set HandlerTimeout and ParkPanics in [ConsumerOptions]. With CrashGuard, an event
 //     that keeps crashing the process is parked until you call [Consumer.Resume].
 //   - A version is missing. Later versions are parked until it arrives. If it is lost, publish it again, or call
-//     [Consumer.ContinueAt]. Set [FirstOne] to notice a missing first event too.
+//     [Consumer.ContinueAt]. That includes version 1, so set [FirstAny] if the group will not read each aggregate's first event.
 //   - A new event has a version that its aggregate has passed, as when the record's key is a tenant. It is [Stale] and
 //     not applied, but kept as a resolved row of parked_events. Fix the key, or set [IgnoreVersions].
 //   - processed_events grows. Set Floor and call [Consumer.Sweep], or use [ByVersion], which keeps one row
@@ -79,7 +85,7 @@
 //   - O2 An event that is rejected as invalid or too large leaves the transaction usable.
 //   - O3 An event's id and bytes do not change, even when it is parked. A jsonb column keeps the value, not its spelling.
 //   - O6 An event has one effect for each consumer, however often and to however many instances it is delivered.
-//   - O7 Versions are applied in order and without holes, from the first one seen.
+//   - O7 Versions are applied in order and without holes, from version 1, or with FirstAny from the first one seen.
 //   - O8 An offset may be committed exactly when the effect, or the parked event, is durable.
 //   - O10 An event below the floor is not applied, if Sweep may have deleted the row that would show it as a duplicate.
 //     Backfills and snapshots give records a new time. So for an event without a time of its own, this holds

@@ -197,7 +197,8 @@ func invoice(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 	return err
 }
 
-// A typed handler selects one event type and decodes its payload. A payload that does not decode is parked.
+// A typed handler selects one event type and decodes its payload. An event is parked if its
+// schema version is unknown, or its payload does not decode.
 func ExampleHandler_typed() {
 	type OrderMoved struct{ Warehouse string }
 	onMoved := func(_ context.Context, _ pgx.Tx, order string, e OrderMoved) error {
@@ -209,6 +210,9 @@ func ExampleHandler_typed() {
 		case "": // ignoring it would drop every event of a producer that sends no type
 			return outbox.Permanent(errors.New("the record has no event type header"))
 		case "OrderMoved":
+			if m.SchemaVersion != 1 {
+				return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
+			}
 			var e OrderMoved
 			if err := json.Unmarshal(m.Value, &e); err != nil {
 				return outbox.Permanent(err)

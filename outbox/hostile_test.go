@@ -129,5 +129,6 @@ func TestNoEventStopsAPartition(t *testing.T) {
 	if r, err := other.Resume(b.ctx, effect("other"), ParkedFilter{}); err != nil || r.Waiting == 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
-	b.expect("", `select coalesce(string_agg(left(error, 300), E'\n'), '') from parked_events where error <> 'refused' and error <> ''`)
+	// The records with a strange id share it between their versions.
+	b.expect("", `select coalesce(string_agg(left(error, 300), E'\n'), '') from parked_events where error not in ('refused', '', $1)`, errReused.Error())
 }

@@ -143,7 +143,7 @@ func invariantO6Killed(b *bench, v variant) error {
 // invariantO7: versions apply in order and without holes, from whichever came
 // first, and what waited for a version follows it.
 func invariantO7(b *bench, v variant) error {
-	c := v.consumer(b, ConsumerOptions{})
+	c := v.consumer(b, ConsumerOptions{FirstVersion: FirstAny})
 	random := rand.New(rand.NewPCG(1, 2))
 	starts := map[string]int64{"a": 1, "b": 5, "c": 900}
 	const length, hole = 9, 4

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -38,12 +39,12 @@ func (b *bench) give(v variant, c *Consumer, ms ...Message) string {
 func TestBeginningThatComesLate(t *testing.T) {
 	languages(t, func(b *bench, v variant) {
 		late := []Message{message("a", 4), message("a", 1), message("a", 2), message("a", 3), message("a", 5)}
-		if got := b.give(v, b.consumer(ConsumerOptions{FirstVersion: FirstOne}), late...); got != "1 2 3 4 5" {
+		if got := b.give(v, b.consumer(ConsumerOptions{}), late...); got != "1 2 3 4 5" {
 			b.Errorf("from the beginning: applied %q", got)
 		}
 		// One that takes any version first passes over the beginning. It does not say of it that it was applied.
 		b.exec(`truncate effects`)
-		other := b.consumer(ConsumerOptions{Name: "any"})
+		other := b.consumer(ConsumerOptions{FirstVersion: FirstAny, Name: "any"})
 		if got := b.give(v, other, late...); got != "4 5" {
 			b.Errorf("any first: applied %q", got)
 		}
@@ -54,11 +55,39 @@ func TestBeginningThatComesLate(t *testing.T) {
 	})
 }
 
+// TestSQLWaitsForVersion1ByDefault leaves from_beginning out of both functions.
+func TestSQLWaitsForVersion1ByDefault(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const record = `'orders', 0, 0, convert_to($2, 'UTF8'), '{}', '{id,aggregate_version}', array[$1::text, '2']::bytea[], now()`
+	b.expect("gap", `select outcome from receive_record('billing', `+record+`)`, message("a", 2).ID.String(), "a")
+	b.exec(`select park_record('billing', $1::text::uuid, 'a bug', `+record+`)`, message("b", 2).ID.String(), "b")
+	b.expect("0 0", `select string_agg(version::text, ' ') from consumer_positions`)
+}
+
+// TestMissingFirstVersionIsLoggedOnce first parks events for other reasons, which the hint does not fit.
+func TestMissingFirstVersionIsLoggedOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var log strings.Builder
+	c := b.consumer(ConsumerOptions{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	must(c.Process(b.ctx, message("failed", 1), refuseEvent))
+	b.give(variant{}, c, message("failed", 2), message("holed", 1), message("holed", 3))
+	if strings.Contains(log.String(), "FirstAny") {
+		t.Errorf("no first version is missing:\n%s", &log)
+	}
+	b.give(variant{}, c, message("a", 5), message("a", 6), message("b", 2))
+	if strings.Count(log.String(), "FirstAny") != 1 || strings.Count(log.String(), "continue_at_first") != 1 {
+		t.Errorf("want one hint:\n%s", &log)
+	}
+	b.expect("5", `select count(*)::text from parked_events where resolved_at is null and reason = 'gap'`)
+}
+
 // TestRescueWhileEventsCome: a consumer that ignores versions gives stale events their effect, and applies
 // what comes meanwhile. The one that looks at versions goes on behind that.
 func TestRescueWhileEventsCome(t *testing.T) {
 	languages(t, func(b *bench, v variant) {
-		c := b.consumer(ConsumerOptions{})
+		c := b.consumer(ConsumerOptions{FirstVersion: FirstAny})
 		late := message("a", 1)
 		b.give(v, c, message("a", 4), late)
 		b.give(variant{}, b.consumer(ConsumerOptions{Versions: IgnoreVersions}), late, message("a", 5), message("a", 6))
@@ -73,7 +102,7 @@ func TestRescueWhileEventsCome(t *testing.T) {
 func TestRescueBySQL(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	c := b.consumer(ConsumerOptions{})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny})
 	late := message("a", 1)
 	b.give(byRecord, c, message("a", 4), late)
 	again := late

@@ -45,7 +45,17 @@ func (c *Consumer) logParked(r *Result) {
 			"compare the two events, and call Consumer.Resume if this one is not a duplicate"
 	}
 	log.Warn("event parked", "reason", string(r.Reason), "hint", hint)
+	if r.Reason == Gap && r.Position == 0 && r.Since.IsZero() && c.opt.FirstVersion == FirstOne {
+		c.missingFirst.Do(func() {
+			log.Warn("an aggregate's first version has not arrived; further such aggregates are logged only as parked events",
+				"hint", "a late first version needs no action. "+midHistoryHint+", let the consumer catch up, and call the SQL function continue_at_first: "+
+					"see docs/reference/consumer-repairs.md#events-from-before-the-consumers-first-start")
+		})
+	}
 }
+
+// midHistoryHint is the remedy for a group that will never read its aggregates' first versions.
+const midHistoryHint = "If the group took over from another client, started late, or has aggregates older than the outbox, set FirstVersion to FirstAny"
 
 // logWhenSlow logs the event after slowAfter, unless the returned timer is stopped first.
 func (c *Consumer) logWhenSlow(ctx context.Context, m *Message) *time.Timer {

@@ -14,7 +14,7 @@ func TestServiceWithItsOwnProcessedEvents(t *testing.T) {
 	seen := message("a", 1)
 	b.exec(`create table processed_events (message_id text primary key)`)
 	b.exec(`insert into processed_events values ($1)`, seen.ID.String())
-	c := b.consumer(ConsumerOptions{})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny})
 	for _, columns := range []string{"add consumer text", "add event_id uuid, add processed_at timestamptz"} {
 		b.exec(`alter table processed_events ` + columns)
 		err := c.Join(b.ctx, "billing")

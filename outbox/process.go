@@ -233,9 +233,13 @@ func (d *delivery) park(ctx context.Context, reason Reason, attempts int) error 
 }
 
 func gapError(m *Message, cl *claim) error {
+	hint := "find the missing events and send them again, or change the consumer's version policy"
+	if cl.position == nil {
+		hint += ". " + midHistoryHint
+	}
 	return &Error{
 		Text:     fmt.Sprintf("%s: the aggregate is at version %d", m, cl.previousVersion()),
-		HintText: "find the missing events and send them again, or change the consumer's version policy",
+		HintText: hint,
 		Kind:     ErrGap,
 	}
 }

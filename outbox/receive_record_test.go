@@ -267,7 +267,7 @@ func TestRecipeForSwitching(t *testing.T) {
 		}
 		for _, step := range steps {
 			b.expect(step[1], `select string_agg(outcome, ' ') from receive_record('billing', 't', 0, 0, convert_to($1, 'UTF8'), '{}',
-				array['id', 'aggregate_type', $2], array[md5($1 || $3), '"order"', $3]::bytea[], now())`, key, header, step[0])
+				array['id', 'aggregate_type', $2], array[md5($1 || $3), '"order"', $3]::bytea[], now(), from_beginning => false)`, key, header, step[0])
 		}
 	}
 }

@@ -148,7 +148,7 @@ func TestConsumerOnVersion10(t *testing.T) {
 		testkit.Exec(t, dsn, step...)
 	}
 	b := &bench{TB: t, ctx: t.Context(), pool: newPool(t, dsn)}
-	c := b.consumer(ConsumerOptions{})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny})
 	failed := message("a", 2)
 	for _, m := range []Message{failed, message("a", 1), message("a", 3), message("a", 0)} {
 		must(c.Process(b.ctx, m, refuseEvent))

@@ -23,6 +23,7 @@ var consumerTableFiles = [...]string{
 	10: "consumer_10",
 	11: "consumer_11",
 	12: "",
+	13: "consumer_13",
 }
 
 // consumerFunctionFiles hold the current functions and views, which the newest step creates or replaces.

@@ -17,8 +17,8 @@ type SweepPolicy struct {
 	// hour. It should be longer than the topic keeps records.
 	Processed time.Duration
 	// Positions is for aggregates of which nothing has come for so long; also at
-	// least Floor and an hour. Only consumers that accept any first version may
-	// forget positions.
+	// least Floor and an hour. Only a consumer with FirstAny, or one that ignores
+	// versions, may forget positions.
 	Positions time.Duration
 	// Resolved is for parked events that have been applied or discarded.
 	Resolved time.Duration
@@ -136,8 +136,11 @@ func (p SweepPolicy) Check(o ConsumerOptions) error {
 			return wrong(fmt.Sprintf("%s is less than %s (the floor plus one hour)", age, least), "keep the rows longer, or lower the floor")
 		}
 	}
+	o.setDefaults()
 	if p.Positions > 0 && o.FirstVersion == FirstOne {
-		return wrong("cannot delete the positions of a consumer that requires version 1 first", "leave Positions 0: there is one row for each aggregate")
+		return wrong("cannot delete the positions of a consumer that requires version 1 first",
+			"leave Positions 0, which keeps one row for each aggregate; "+
+				"or set FirstVersion to FirstAny, which skips an aggregate's older versions if a newer one arrives first")
 	}
 	return nil
 }

@@ -78,8 +78,7 @@ func (a *assignment) run(ctx context.Context, to dispatcher, fetchBytes int64) {
 			return
 		}
 		a.updateBookmarks(func(place *bookmarks) {
-			place.finished.SampleOffset = b.sample.offset
-			place.finished.SampleChecksum = b.sample.checksum
+			setSamples(&place.finished, b.sample, b.origin)
 			place.uncommitted = true
 		})
 		to.dispatch(ctx, b.records, b.next)

@@ -117,7 +117,7 @@ func TestResetOnAnotherLog(t *testing.T) {
 			}
 			r.setOffsets(end)
 			m := r.start(Options{})
-			testkit.Await(t, "a bookmark without a sample", func() bool { return r.scalar("select sample_offset from consumer_starts") < 0 })
+			testkit.Await(t, "the reset to be stored", func() bool { return r.scalar("select first_offset from consumer_starts") == int(end) })
 			m.stop()
 			r.publish(r.some(4, 4)...)
 			r.consumeTo(end+1, Options{})

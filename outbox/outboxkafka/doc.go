@@ -2,15 +2,15 @@
 // Package [outbox] writes them. One call is a complete consumer:
 //
 //	err := outboxkafka.Run(ctx, pool, outboxkafka.Options{
-//		Brokers:  []string{"kafka-1:9092", "kafka-2:9092", "kafka-3:9092"},
-//		Group:    "billing",
-//		Topics:   []string{"outbox.event.order"},
-//		Handler:  bill,
-//		Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne},
+//		Brokers: []string{"kafka-1:9092", "kafka-2:9092", "kafka-3:9092"},
+//		Group:   "billing",
+//		Topics:  []string{"outbox.event.order"},
+//		Handler: bill,
 //	})
 //
-// [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. Use FirstOne only if the
-// group will read each aggregate's first event: not if that has expired, with kafka.LastOffset, or after another client.
+// [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. An aggregate's events are parked until
+// its version 1 arrives. Set Consumer.FirstVersion to [outbox.FirstAny] if the group will not read each aggregate's first event:
+// because that has expired or predates the outbox, with kafka.LastOffset, or after another client.
 //
 // The handler gets each aggregate's events in order, with a transaction that also records the event as applied.
 // An offset is committed only after its event is applied, skipped or parked, so crashes and rebalances neither lose
@@ -44,7 +44,9 @@
 //     it has stored there, and applies the lost events again. For a partition without a stored offset, it only
 //     logs and counts the possible loss. docs/reference/go-runner.md has the steps and the limits.
 //   - A topic is recreated or truncated. The runner logs that, finishes what it has fetched, and reads the partition
-//     from its start. It can then repeat the effect of an event that the group's earlier client handled.
+//     again, but nothing before the first record that it read. If it began after the partition's start and
+//     that record is gone too, the partition is blocked until you reset its offset.
+//   - Kafka forgets the group's offsets during a long stop. The runner continues at the offsets in its database.
 //   - The consumer's tables grow. Set Options.Sweep.
 //
 // Consumer.SharedName turns off the crash guard, and the copy of the offsets in the database that reveals

@@ -22,7 +22,8 @@ type batch struct {
 	bytes   int64 // of the records, decompressed
 	next    int64 // where the partition continues after the records
 	sample  sample
-	rewound bool // the topic was recreated, and is read from next; there are no records
+	origin  sample // fetcher.origin after this batch
+	rewound bool   // the topic was recreated or truncated, and is read from next; there are no records
 }
 
 // fetcher reads a partition in order.
@@ -33,6 +34,7 @@ type fetcher struct {
 
 	next      int64
 	sample    sample // the last record that was fetched
+	origin    sample // the first record that the runner read, as in Bookmark.FirstOffset
 	verified  bool   // the topic cannot have been recreated since the sample was taken or checked
 	throttled bool   // the quota has been logged
 }
@@ -51,11 +53,15 @@ func (f *fetcher) run(ctx context.Context, to chan<- batch) {
 		}
 		f.next = b.next
 		f.sample = b.sample
+		if f.origin.offset > 0 && f.origin.checksum == 0 && len(b.records) > 0 {
+			f.origin = sampleOf(&b.records[0])
+		}
+		b.origin = f.origin
 		paused := time.Now()
 		f.send(ctx, to, b)
 		if b.bytes > 2*f.maxBytes {
 			// These records fill the room of both fetches. An empty batch is taken only after they are dispatched.
-			b = batch{next: b.next, sample: b.sample}
+			b = batch{next: b.next, sample: b.sample, origin: b.origin}
 			f.send(ctx, to, b)
 		}
 		f.verified = f.verified && time.Since(paused) < maxUnwatched

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
@@ -15,17 +16,49 @@ import (
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
 
+var fromTheEnd = Options{Start: kafka.LastOffset, Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstAny}}
+
+// TestLastOffsetNeedsFirstVersion also covers Sweep.Positions. Neither needs a choice if versions are ignored.
+func TestLastOffsetNeedsFirstVersion(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		consumer              outbox.ConsumerOptions
+		lastOffset, positions bool // whether the option is accepted
+	}{
+		{outbox.ConsumerOptions{}, false, false},
+		{outbox.ConsumerOptions{FirstVersion: outbox.FirstOne}, true, false},
+		{outbox.ConsumerOptions{FirstVersion: outbox.FirstAny}, true, true},
+		{outbox.ConsumerOptions{Versions: outbox.IgnoreVersions}, true, true},
+		{outbox.ConsumerOptions{Dedup: outbox.ByID}, true, true},
+	} {
+		accepts := func(o Options) bool {
+			o.Brokers = []string{"localhost:9092"}
+			o.Group = "billing"
+			o.Topics = []string{"orders"}
+			o.Consumer = c.consumer
+			o.Consumer.Floor = time.Hour
+			_, err := newRunner(o, true)
+			return err == nil
+		}
+		lastOffset := accepts(Options{Start: kafka.LastOffset})
+		positions := accepts(Options{Sweep: outbox.SweepPolicy{Positions: 2 * time.Hour}})
+		if lastOffset != c.lastOffset || positions != c.positions {
+			t.Errorf("%+v: LastOffset accepted: %v, Sweep.Positions accepted: %v", c.consumer, lastOffset, positions)
+		}
+	}
+}
+
 // TestStartAtTheEnd: events from before the group are not read. Events that come while
 // the group has no members are.
 func TestStartAtTheEnd(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
 	r.publish(r.some(1, 3)...)
-	m := r.start(Options{Start: kafka.LastOffset})
+	m := r.start(fromTheEnd)
 	testkit.Await(t, "the end to be the group's offset", func() bool { return r.committed()[0] == 3 })
 	m.stop()
 	r.publish(r.some(4, 6)...)
-	m = r.start(Options{Start: kafka.LastOffset})
+	m = r.start(fromTheEnd)
 	r.awaitEffects(3)
 	m.stop()
 	if least := r.scalar("select min(version) from effects"); least != 4 {
@@ -39,12 +72,12 @@ func TestPartitionAddedLater(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
 	r.publish(r.some(1, 3)...)
-	m := r.start(Options{Start: kafka.LastOffset})
+	m := r.start(fromTheEnd)
 	testkit.Await(t, "the end to be the group's offset", func() bool { return r.committed()[0] == 3 })
 	m.stop()
 	r.grow(2)
 	r.publish(event(1, "b", 1), event(1, "b", 2))
-	m = r.start(Options{Start: kafka.LastOffset})
+	m = r.start(fromTheEnd)
 	r.awaitEffects(2)
 	m.stop()
 	r.check(2)
@@ -58,7 +91,7 @@ func TestOffsetPastTheEnd(t *testing.T) {
 	r.publish(r.some(1, 3)...)
 	r.setOffsets(1000)
 	m := r.start(Options{})
-	m.awaitLog("reading from the start")
+	m.awaitLog("the topic was recreated")
 	r.awaitEffects(3)
 	m.stop()
 	r.check(3)

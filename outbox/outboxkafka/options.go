@@ -30,8 +30,8 @@ type Options struct {
 	// Dialer has the TLS, SASL and client id of all connections. The default is plain TCP. Its Resolver is not used.
 	// To log in with a token, see OAuthBearer.
 	Dialer *kafka.Dialer
-	// Start is where a partition is read from if the group has no offset: kafka.FirstOffset (the default), or
-	// kafka.LastOffset, which skips the records that are older than the group.
+	// Start is where a partition is read from if the group has no offset and the database no bookmark: kafka.FirstOffset (the default),
+	// or kafka.LastOffset, which skips the records that are older than the group, and needs a choice of Consumer.FirstVersion.
 	Start int64
 	// Batch is how many events are applied in one transaction. The default is 1. More is faster,
 	// but when one of them fails, the others' handlers run again.
@@ -121,6 +121,9 @@ func (o *Options) validate(hasHandler bool) error {
 		return o.invalid("the handler is nil", "pass the function that applies an event")
 	case o.Start != kafka.FirstOffset && o.Start != kafka.LastOffset:
 		return o.invalid(fmt.Sprintf("invalid start offset %d", o.Start), "use kafka.FirstOffset or kafka.LastOffset")
+	case o.Start == kafka.LastOffset && o.Consumer.FirstVersion == 0 && o.checksVersions():
+		return o.invalid("kafka.LastOffset skips the first versions of existing aggregates, so Consumer.FirstVersion must be set",
+			"use outbox.FirstAny to begin each aggregate at the first version that arrives, or outbox.FirstOne to park its events until version 1 arrives")
 	case o.Batch < 0 || o.Workers < 0 || o.MaxBytes < 0,
 		min(o.CommitEvery, o.Drain, o.SessionTimeout, o.RebalanceTimeout, o.WatchEvery, o.SweepEvery) < 0:
 		return o.invalid("a numeric option is negative", "leave it 0 for the default")
@@ -134,6 +137,11 @@ func (o *Options) validate(hasHandler bool) error {
 			"reduce Drain, otherwise the group reassigns the partitions before draining finishes")
 	}
 	return o.Sweep.Check(o.Consumer)
+}
+
+// checksVersions reports whether the consumer applies an aggregate's events in the order of their versions.
+func (o *Options) checksVersions() bool {
+	return o.Consumer.Dedup != outbox.ByID && o.Consumer.Versions != outbox.IgnoreVersions
 }
 
 // coordinatorTimeout bounds a request that the group's coordinator can answer at once.

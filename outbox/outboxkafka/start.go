@@ -12,6 +12,7 @@ import (
 //
 // A runner's offset says that effects were committed, but only the bookmark shows that the database still has them.
 // Any other offset is somebody's decision, and becomes the bookmark before a commit marks it as a runner's.
+// Without an offset, the bookmark decides, and without both, Options.Start.
 func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 	var first, end int64
 	ok := a.retryRead(ctx, func() (err error) {
@@ -30,33 +31,87 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 		return false
 	}
 	f.sample = sample{stored.SampleOffset, stored.SampleChecksum}
+	f.origin = sample{stored.FirstOffset, stored.FirstChecksum}
+	skips := false // the group's offset moves the partition out of the range that the runner has read
 	switch {
+	case a.groupOffset.next < 0 && stored.Next >= 0:
+		ok = a.retryRead(ctx, func() error { return f.resumeAtBookmark(ctx, stored.Next) })
 	case a.groupOffset.marked && stored.Next < 0:
 		ok = retryBlocking(ctx, func() error { return a.reportMissingBookmark(ctx) }, a)
 	case a.groupOffset.marked:
 		f.next = min(f.next, stored.Next)
 	case a.groupOffset.next >= 0:
 		ok = a.retryRead(ctx, func() error { return f.dropReplacedSample(ctx, first, end) })
-	case stored.Next >= 0 && stored.Next < first:
-		a.reportLoss(ctx, stored.Next, first) // the group's offset has expired too
+		skips = f.next > stored.Next || f.next < f.origin.offset
+	}
+	if ok && (skips || f.sample == noSample) {
+		ok = a.retryRead(ctx, func() error { return f.begin(ctx) })
 	}
 	if !ok {
 		return false
 	}
 	a.rewinding.Store(f.next < a.groupOffset.next)
-	if stored.Next != f.next || stored.SampleOffset != f.sample.offset {
-		stored.Next = f.next
-		stored.SampleOffset = f.sample.offset
-		stored.SampleChecksum = f.sample.checksum
-		save := func() error { return a.runner.consumer.SaveBookmark(ctx, stored) }
+	place := stored
+	place.Next = f.next
+	setSamples(&place, f.sample, f.origin)
+	if place != stored {
+		save := func() error { return a.runner.consumer.SaveBookmark(ctx, place) }
 		if !retryBlocking(ctx, save, a) {
 			return false
 		}
 	}
 	a.updateBookmarks(func(b *bookmarks) {
-		*b = bookmarks{opened: true, uncommitted: true, finished: stored, committed: stored, stored: stored}
+		*b = bookmarks{opened: true, uncommitted: true, finished: place, committed: place, stored: place}
 	})
 	return true
+}
+
+// resumeAtBookmark moves the fetcher from Options.Start to the bookmark of a partition whose group has no offset. Kafka also
+// deletes a group's offsets with their topic, so the bookmark counts only if it has a sample, and that was not replaced.
+func (f *fetcher) resumeAtBookmark(ctx context.Context, bookmark int64) error {
+	first, end, err := f.queryBounds(ctx)
+	if err != nil {
+		return err
+	}
+	replaced, err := f.isSampleReplaced(ctx, first, end)
+	if err != nil {
+		return err
+	}
+	b := batch{next: bookmark, sample: f.sample}
+	switch {
+	case bookmark < first:
+		f.reportLoss(ctx, bookmark, first)
+		b = batch{next: first, sample: noSample}
+	case replaced || bookmark > end:
+		b, err = f.rewind(ctx, f.next, first, end)
+	case f.sample == noSample && bookmark > first:
+		b, err = f.restartAt(ctx, f.next, first, end)
+	}
+	if err != nil {
+		return err
+	}
+	f.next = b.next
+	f.sample = b.sample
+	return nil
+}
+
+// begin makes the next record the runner's origin, unless it is the partition's first. It also samples
+// the preceding record, so that the bookmark can be verified before any record has been read.
+func (f *fetcher) begin(ctx context.Context) error {
+	first, end, err := f.queryBounds(ctx)
+	if err != nil || f.next > end { // the first fetch rewinds an offset past the end
+		return err
+	}
+	if f.next <= first {
+		f.setOrigin(0)
+		return nil
+	}
+	f.setOrigin(f.next)
+	preceding, err := f.querySample(ctx, f.next-1, first, end)
+	if preceding != noSample {
+		f.sample = preceding
+	}
+	return err
 }
 
 // reportMissingBookmark logs that a runner's offset has no bookmark, and counts the records since the consumer's registration

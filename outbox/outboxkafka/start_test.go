@@ -12,6 +12,9 @@ import (
 
 const lostEffectsWarning = "has lost committed effects"
 
+// midHistory are the options of a group that does not read its aggregates' first events.
+var midHistory = Options{Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstAny}}
+
 func (r *rig) exec(statements string) {
 	r.Helper()
 	if err := r.db.Exec(r.Context(), statements); err != nil {
@@ -104,7 +107,7 @@ func TestPostdatedRecordIsNoLossInAFreshDatabase(t *testing.T) {
 	r.consumeTo(3, Options{})
 	r.exec("select reset_consumer(consumer) from consumer_groups")
 	r.publish(r.some(4, 4)...)
-	if lost := r.consumeTo(4, Options{}).progress().Lost; lost != 0 {
+	if lost := r.consumeTo(4, midHistory).progress().Lost; lost != 0 {
 		t.Errorf("%d records were reported lost", lost)
 	}
 	r.check(4)
@@ -140,14 +143,14 @@ func TestStartWithoutBookmark(t *testing.T) {
 			m.stop()
 			r.exec("truncate effects, processed_events, consumer_positions; " + c.change)
 			r.publish(r.some(4, 4)...)
-			m = r.start(Options{})
+			m = r.start(midHistory)
 			awaitOffsets(4)
 			m.stop()
 			if got := m.progress().Lost; got != 3*c.lost {
 				t.Errorf("%d records were reported lost, want %d", got, 3*c.lost)
 			}
 			r.publish(r.some(5, 5)...)
-			m = r.start(Options{})
+			m = r.start(midHistory)
 			awaitOffsets(5)
 			if got := m.progress().Lost; got != 0 {
 				t.Errorf("%d records were reported lost again", got)

@@ -140,7 +140,7 @@ func (a *assignment) noteRead(ctx context.Context, err error) {
 	isNew := ctx.Err() == nil && a.fetchError.update(err)
 	a.mu.Unlock()
 	if isNew {
-		a.log.WarnContext(ctx, "cannot read the partition", "err", err)
+		a.log.WarnContext(ctx, "cannot read the partition", errorAttrs(err)...)
 	}
 }
 

@@ -180,7 +180,7 @@ end $$;
 create or replace function {schema}receive_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default false, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
@@ -231,7 +231,7 @@ create or replace function {schema}park_record(
   consumer text, event_id uuid, why text,
   topic text default null, partition integer default null, "offset" bigint default null, key bytea default null, value bytea default null,
   header_names text[] default null, header_values bytea[] default null, record_time timestamptz default null,
-  from_beginning boolean default false, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false
 ) returns void language plpgsql set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare

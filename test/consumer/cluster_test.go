@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
 )
 
@@ -85,6 +86,7 @@ func startClusterRun(t *testing.T) *clusterRun {
 		runner, _ := r.service.start(outboxkafka.Options{
 			Brokers: r.topic.brokers, Group: r.topic.name, Topics: []string{r.topic.name},
 			Start: kafka.LastOffset, Workers: 4 * instance, Log: log.With("instance", instance),
+			Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne},
 		}, apply)
 		r.runners = append(r.runners, runner)
 	}

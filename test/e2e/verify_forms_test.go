@@ -113,7 +113,7 @@ func TestVerifyConsumer(t *testing.T) {
 	}
 	_, err := service.Migrate(t.Context(), o.db, service.MigrateOptions{})
 	must.OK(t, err)
-	c, err := service.NewConsumer(o.db, service.ConsumerOptions{Name: "billing"})
+	c, err := service.NewConsumer(o.db, service.ConsumerOptions{Name: "billing", FirstVersion: service.FirstAny})
 	must.OK(t, err)
 	var events []service.Message
 	for _, rec := range o.read("order") {

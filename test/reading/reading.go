@@ -18,7 +18,7 @@ const receiveSQL = `
 select event_id, event_type, aggregate_type, aggregate_id, coalesce(aggregate_version, 0), payload, schema_version,
        coalesce(occurred_at, '0001-01-01Z'), coalesce(tenant_id, ''), coalesce(traceparent, ''), coalesce(tracestate, ''),
        header_names, header_values, topic, key
-  from receive_record(gen_random_uuid()::text, $1, 0, 0, $2, $3, $4, $5, now(), any_id => true) where outcome = 'apply'`
+  from receive_record(gen_random_uuid()::text, $1, 0, 0, $2, $3, $4, $5, now(), from_beginning => false, any_id => true) where outcome = 'apply'`
 
 // Compare gives a record to outbox.ParseWith and to receive_record, and fails the test if they disagree.
 // It returns whether the record is an event. The database must have the consumer's tables.

@@ -28,7 +28,6 @@ func TestRepairingVersions(t *testing.T) {
 			delete from consumer_positions where aggregate_id = '%[2]s'`, id, order))
 		return id
 	}
-	s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
 	s.consumer.start()
 
 	t.Log("the missing event is still in the outbox")
@@ -122,13 +121,12 @@ func newShopAfterAnotherClient(t *testing.T) *shop {
 	return s
 }
 
-// TestContinuingAfterAnotherClient starts with FirstOne, so that the next version waits for events that have had their effects.
+// TestContinuingAfterAnotherClient starts with the default, so that the next version waits for events that have had their effects.
 func TestContinuingAfterAnotherClient(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	page := manual.Read(t, "reference/consumer-repairs.md", earlierEvents)
 	s := newShopAfterAnotherClient(t)
-	s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
 	s.consumer.start()
 	s.awaitParked(s.app.write("42", `{}`))
 	release := page.Step(2).Inline("continue_at_first")

@@ -59,7 +59,7 @@ func TestContractInSQL(t *testing.T) {
 	receive := manual.Fill(t, page.Block("receive_record"),
 		"topic, partition, offset, key, value", "'order', 0, 0, '7', ''",
 		"header_names, header_values, record_time", "'{id,aggregate_version}', '{"+id+",1}', now()")
-	row := "|" + id + `||order|7|1|\x`
+	row := "|" + id + `||1|order|7|1|\x`
 	wantRows("apply"+row, billingRole, receive)
 	s.psql(ownerRole, "set search_path = inbox;\n"+install) // as after an upgrade
 	wantRows("duplicate"+row, billingRole, receive)

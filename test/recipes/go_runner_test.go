@@ -53,6 +53,7 @@ func TestRestoringABackupFromBeforeAPartition(t *testing.T) {
 	t.Parallel()
 	page := manual.Read(t, "reference/go-runner.md", "Partitions without a bookmark")
 	s := newShopAfterAnotherClient(t)
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
 	s.consumer.start()
 	s.awaitTrue(consumerRole, `select count(next_offset) = $1 from consumer_starts`, topicPartitions)
 	s.consumer.stop()
@@ -111,6 +112,7 @@ func TestMovingAConsumer(t *testing.T) {
 	s.awaitEffects()
 
 	t.Log("without them")
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
 	old := parkAndMove("forgotten", `pg_dump "$OLD" -t effects | psql "$NEW"`)
 	lost := s.sh(consumerRole, "psql -XAt "+shell.Quote(old)+" -c "+shell.Quote(page.Inline("select event_id")))
 	s.sh(relayRole, "walpost drain")

@@ -69,8 +69,9 @@ func TestFillingAPollingGap(t *testing.T) {
 
 			replay := manual.Fill(t, page.Step(1).Inline("--in-topic"), "TOPIC", s.topic)
 			if fromBeginning {
-				s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
 				replay = manual.Fill(t, page.Step(1).Inline("--from"), "TIME", "1h")
+			} else {
+				s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
 			}
 			s.sh(relayRole, replay)
 			s.wantNothingMissing(page.Step(2).Inline("walpost verify"))

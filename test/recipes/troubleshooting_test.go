@@ -84,7 +84,6 @@ func TestRollBackTopicTemplate(t *testing.T) {
 			if wrongTopicExists {
 				result := s.shExit(3, relayRole, verify+" 2>&1")
 				s.sh(relayRole, s.printed(result.Stdout, `(walpost replay [^"\n]*)`))
-				s.awaitDroppedAsStale(first)
 			}
 			s.sh(relayRole, verify)
 			s.sh(relayRole, page.Step(4).Inline("acknowledge"))

@@ -101,7 +101,7 @@ func (f *facts) unconsumedStep(e *event) *problem.Remedy {
 	}
 	release := f.inSchema(fmt.Sprintf("select continue_at_first(%s)", pg.QuoteLiteral(f.Consumer.Name)))
 	return step.Or("if it has caught up without the event: %s", command.EarlierEffect).
-		Then("If the effect exists and later versions wait for it, restart the consumer without FirstOne, let it catch up, and run %q", release).
+		Then("If the effect exists and later versions wait for it, restart the consumer with FirstAny, let it catch up, and run %q", release).
 		Then("That releases every waiting aggregate, so run it only after the relay's quarantine is empty and its gaps are closed").
 		Then("Only if the effect is missing: %s", e.republish)
 }

@@ -177,7 +177,7 @@ func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
 		return
 	}
 	r.Log.Warn("events were published before this snapshot: older events will follow newer ones in Kafka, and newer ones may be duplicated",
-		zap.String("hint", "consumers that begin with version 1 (FirstOne, from_beginning) put them in order; "+
+		zap.String("hint", "consumers that begin with version 1 (the default) put them in order; "+
 			`other consumers that check versions drop the older events as stale: see "The consumer" in docs/contract.md`))
 }
 

@@ -1,0 +1,131 @@
+package outboxkafka
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/outbox/internal/testkit"
+)
+
+// takeOver returns a rig whose group has passed from another client, which handled the first three
+// of the records, to a runner that has read up to next. Each record has its own aggregate.
+func takeOver(t *testing.T, next int) (*rig, []kafka.Message) {
+	r := setup(t, 1)
+	records := firstEvents("old", next)
+	r.publish(records...)
+	r.setOffsets(3)
+	m := r.start(Options{})
+	r.awaitBookmark(next)
+	m.stop()
+	return r, records
+}
+
+// firstEvents returns the first event of each of n aggregates.
+func firstEvents(prefix string, n int) []kafka.Message {
+	var records []kafka.Message
+	for i := range n {
+		records = append(records, event(0, fmt.Sprint(prefix, i), 1))
+	}
+	return records
+}
+
+// expireGroup deletes the group, as Kafka does after a week without members.
+func (r *rig) expireGroup() {
+	r.Helper()
+	response, err := r.client.DeleteGroups(r.Context(), &kafka.DeleteGroupsRequest{GroupIDs: []string{r.group}})
+	if err != nil || response.Errors[r.group] != nil {
+		r.Fatal(response, err)
+	}
+}
+
+func TestExpiredGroupContinuesAtBookmark(t *testing.T) {
+	t.Parallel()
+	for _, read := range []int{0, 2} {
+		t.Run(fmt.Sprint(read, " records read"), func(t *testing.T) {
+			t.Parallel()
+			r, _ := takeOver(t, 3+read)
+			r.expireGroup()
+			r.exec("truncate processed_events, consumer_positions") // any rewind has effects
+			r.publish(firstEvents("new", 2)...)
+			r.consumeTo(int64(3+read+2), Options{})
+			r.check(read + 2)
+		})
+	}
+}
+
+// TestTruncationRewindsToOrigin imitates a truncation by a new topic that has the old one's first records.
+func TestTruncationRewindsToOrigin(t *testing.T) {
+	t.Parallel()
+	for name, keepsOffset := range map[string]bool{"with the group's offset": true, "without it": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, old := takeOver(t, 6)
+			r.recreateTopic()
+			r.publish(append(old[:4], firstEvents("new", 4)...)...)
+			if keepsOffset {
+				r.setOffsetsWith("walpost:"+r.group, 6)
+			}
+			r.consumeTo(8, Options{})
+			r.check(3 + 4)
+		})
+	}
+}
+
+// TestReplacedOriginBlocksUntilReset also restarts the blocked member, and then follows the error's hint.
+func TestReplacedOriginBlocksUntilReset(t *testing.T) {
+	t.Parallel()
+	for _, read := range []int{0, 2} {
+		t.Run(fmt.Sprint(read, " records read"), func(t *testing.T) {
+			t.Parallel()
+			r, old := takeOver(t, 3+read)
+			m := r.start(Options{})
+			testkit.Await(t, "the partition", func() bool { return m.owned() == 1 })
+			r.recreateTopic()
+			r.publish(append(old[:2], firstEvents("new", 5)...)...)
+			m.awaitLog("#recreated-and-truncated-topics")
+			m.stop()
+			m = r.start(Options{})
+			m.awaitLog("#recreated-and-truncated-topics")
+			if m.progress().Blocked == 0 {
+				t.Error("the partition does not count as blocked")
+			}
+			m.stop()
+			r.check(read)
+
+			r.setOffsets(2)
+			r.consumeTo(7, Options{})
+			r.check(read + 5)
+		})
+	}
+}
+
+func TestBookmarkWithoutOriginRewindsToStart(t *testing.T) {
+	t.Parallel()
+	r, _ := takeOver(t, 5)
+	r.exec("update consumer_starts set first_offset = null, first_checksum = null")
+	r.recreateTopic()
+	r.publish(firstEvents("new", 7)...)
+	r.consumeTo(7, Options{})
+	r.check(2 + 7)
+}
+
+// TestRunnerOnVersion12 drops the newer columns but not their mark, so that Join does not add them.
+func TestRunnerOnVersion12(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.exec("alter table consumer_starts drop first_offset, drop first_checksum")
+	r.publish(firstEvents("old", 5)...)
+	r.setOffsets(3)
+	r.consumeTo(5, Options{})
+	r.expireGroup()
+	r.publish(firstEvents("later", 1)...)
+	r.consumeTo(6, Options{})
+	r.check(3)
+
+	r.recreateTopic()
+	r.publish(firstEvents("new", 7)...)
+	r.consumeTo(7, Options{})
+	r.check(3 + 7)
+}
