@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -21,8 +23,25 @@ import (
 // pool is the service's *pgxpool.Pool.
 var pool outbox.Beginner
 
+// isOrderPlaced reports whether the event is one that these examples handle. Its error parks the event.
+func isOrderPlaced(m outbox.Message) (bool, error) {
+	switch {
+	case m.Type == "": // ignoring it would drop every event of a producer that sends no type
+		return false, outbox.Permanent(errors.New("the record has no event type header"))
+	case m.Type != "OrderPlaced":
+		return false, nil
+	case m.SchemaVersion != 1:
+		return false, outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
+	}
+	return true, nil
+}
+
 func reserveStock(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	_, err := tx.Exec(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
+	placed, err := isOrderPlaced(m)
+	if !placed {
+		return err
+	}
+	_, err = tx.Exec(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
 	return err
 }
 
@@ -59,7 +78,11 @@ func ExampleRunSQL() {
 		Consumer: outbox.ConsumerOptions{HandlerTimeout: 30 * time.Second, ParkPanics: true, Floor: 29 * day},
 		Sweep:    outbox.SweepPolicy{Processed: 30 * day, Resolved: 30 * day},
 	}, func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-		_, err := tx.ExecContext(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
+		placed, err := isOrderPlaced(m)
+		if !placed {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
 		return err
 	})
 	if err != nil {

@@ -24,7 +24,7 @@
 //
 // RUN consume: reads TOPIC from the group's committed offset, or from its start, until
 // SIGTERM, and then ends with exit code 0. Each record is one transaction: what
-// receive_record gives for it, and for each row with the outcome apply the effect,
+// receive_record gives for it, and for each row with the outcome apply and the type Deposited or none, the effect,
 //
 //	insert into account_view (id, balance, events) values (id, amount, 1)
 //	on conflict (id) do update set balance = balance + amount, events = events + 1
@@ -33,6 +33,7 @@
 // error and tries the same record again. It logs the events that are skipped (stale) or wait
 // (gap). It parks an event that it cannot apply, and retries the due ones every few seconds.
 // Every SWEEP_SECONDS (3600 by default, 0 for never) it sweeps the ids older than 30 days.
+// Other types have no effect, and a deposit whose schema version is not 1 fails.
 // An event also fails if its handler catches a statement's error or violates a deferred constraint.
 // It waits for a missing topic without creating it, and skips a tombstone that has no id.
 // At any other record that is not an event, it prints topic, partition and offset, and exits with 1.

@@ -37,6 +37,7 @@ func TestExamplesParkRetryAndSweep(t *testing.T) {
 			a := newArena(t, e.prepare(t))
 			consumer := a.consumeWith("SWEEP_SECONDS=1")
 			a.checkOutage(consumer)
+			a.checkTypesAndVersions(consumer)
 			a.checkParking(consumer)
 			a.checkRetries(consumer)
 			a.checkSweep(consumer)
@@ -57,6 +58,19 @@ func (a *arena) checkOutage(consumer *process) {
 	must.OK(a.t, consumer.await("the offset is committed", a.allCommitted))
 	a.requireLines(`select aggregate_id from parked_events`)
 	a.requireLines(viewSQL, "delayed 1")
+	a.exec(`delete from account_view`)
+}
+
+// checkTypesAndVersions requires that another type is skipped whatever its payload, and that an unknown schema version is parked.
+func (a *arena) checkTypesAndVersions(consumer *process) {
+	a.deliver(consumer,
+		typed(deposit("known", 1, "not JSON"), "Renamed", 2),
+		typed(deposit("known", 2, oneDeposit), "Withdrawn", 1),
+		typed(deposit("known", 3, oneDeposit), "Deposited", 1),
+		typed(deposit("newer", 1, oneDeposit), "Deposited", 2))
+	a.requireLines(viewSQL, "known 1")
+	a.requireLines(failedSQL, "newer")
+	a.exec(`select skip_event(consumer, event_id, 'tested') from parked_events`)
 	a.exec(`delete from account_view`)
 }
 
@@ -127,6 +141,14 @@ func deposit(account string, version int, payload string) topic.Record {
 		headers = append(headers, topic.Header{Key: "aggregateVersion", Value: []byte(strconv.Itoa(version))})
 	}
 	return topic.Record{Key: []byte(account), Value: []byte(payload), Headers: headers, Time: time.Now()}
+}
+
+// typed adds an event type and a schema version to a record.
+func typed(record topic.Record, eventType string, schemaVersion int) topic.Record {
+	record.Headers = append(record.Headers,
+		topic.Header{Key: "event_type", Value: []byte(eventType)},
+		topic.Header{Key: "schema_version", Value: []byte(strconv.Itoa(schemaVersion))})
+	return record
 }
 
 // consumeWith starts the consumer with further variables. Its output is logged if the test fails.

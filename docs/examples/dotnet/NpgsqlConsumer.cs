@@ -15,7 +15,9 @@ public static class NpgsqlConsumer
     // The probe fails if the handler has caught a statement's error, or has violated a deferred constraint.
     // COMMIT would roll back the former without an error, and could not trace the latter to its event.
     private const string Probe = "set constraints all immediate; set constraints all deferred";
-    private const string Select = "select outcome, event_id, aggregate_id, payload from ";
+    private const string Select = "select outcome, event_id, event_type, schema_version, aggregate_id, payload from ";
+
+    private sealed record Event(string Outcome, Guid Id, string Type, int SchemaVersion, string Aggregate, byte[]? Payload);
 
     public static async Task ConsumeAsync(NpgsqlDataSource db)
     {
@@ -123,13 +125,13 @@ public static class NpgsqlConsumer
         while (true) // parking rolls back the other events too, so the query runs again
         {
             await using var tx = await connection.BeginTransactionAsync();
-            var events = new List<(string Outcome, Guid Id, string Aggregate, byte[]? Payload)>();
+            var events = new List<Event>();
             await using (var command = Command(connection, query, [Name, .. record]))
             await using (var rows = await command.ExecuteReaderAsync())
             {
                 while (await rows.ReadAsync())
                 {
-                    events.Add((rows.GetString(0), rows.GetGuid(1), rows.GetString(2), rows[3] as byte[]));
+                    events.Add(new Event(rows.GetString(0), rows.GetGuid(1), rows.GetString(2), rows.GetInt32(3), rows.GetString(4), rows[5] as byte[]));
                 }
             }
             var inHandler = Guid.Empty;
@@ -140,7 +142,7 @@ public static class NpgsqlConsumer
                     inHandler = e.Id;
                     if (e.Outcome == "apply")
                     {
-                        await ApplyAsync(connection, e.Aggregate, e.Payload);
+                        await ApplyAsync(connection, e);
                         await using var probe = Command(connection, Probe);
                         await probe.ExecuteNonQueryAsync();
                     }
@@ -166,15 +168,24 @@ public static class NpgsqlConsumer
         error is PostgresException sql && sql.SqlState != "25P02" && Outage.Contains(sql.SqlState[..2]);
 
     /// <summary>The effect, in the transaction that the connection is in.</summary>
-    private static async Task ApplyAsync(NpgsqlConnection connection, string account, byte[]? payload)
+    private static async Task ApplyAsync(NpgsqlConnection connection, Event e)
     {
-        using var json = JsonDocument.Parse(payload);
+        // A record without a type header counts as a deposit, the bank's only event. If your writer has several types, throw instead.
+        if (e.Type is not ("Deposited" or ""))
+        {
+            return;
+        }
+        if (e.SchemaVersion != 1) // the event is parked until a release knows its version
+        {
+            throw new NotSupportedException($"unknown schema version {e.SchemaVersion} of {e.Type}");
+        }
+        using var json = JsonDocument.Parse(e.Payload);
         await using var upsert = Command(connection,
             """
             insert into account_view as v (id, balance, events) values ($1, $2, 1)
             on conflict (id) do update
                set balance = v.balance + excluded.balance, events = v.events + 1
-            """, account, json.RootElement.GetProperty("amount").GetInt64());
+            """, e.Aggregate, json.RootElement.GetProperty("amount").GetInt64());
         await upsert.ExecuteNonQueryAsync();
     }
 

@@ -161,6 +161,10 @@ async function consume(pool) {
 
 // apply is the effect, in the client's transaction.
 async function apply(client, event) {
+  // A record without a type header counts as a deposit, the bank's only event. If your writer has several types, throw instead.
+  if (!['Deposited', ''].includes(event.event_type)) return;
+  // The event is parked until a release knows its version.
+  if (event.schema_version !== 1) throw new Error(`unknown schema version ${event.schema_version} of ${event.event_type}`);
   await client.query(
     `insert into account_view as v (id, balance, events) values ($1, $2, 1)
      on conflict (id) do update

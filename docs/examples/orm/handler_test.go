@@ -26,7 +26,7 @@ func TestHandlers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx := t.Context()
 			m := outbox.Message{
-				ID: must(uuid.NewV7()), AggregateType: "order", AggregateID: name, Version: 1, Type: "Placed",
+				ID: must(uuid.NewV7()), AggregateType: "order", AggregateID: name, Version: 1, Type: "Placed", SchemaVersion: 1,
 				Record: outbox.Record{Topic: "orders", Key: []byte(name), Value: []byte("{}")},
 			}
 			tx := must(library.db.BeginTx(ctx, nil))
@@ -36,7 +36,7 @@ func TestHandlers(t *testing.T) {
 
 			consumer := must(outbox.NewSQLConsumer(library.db, outbox.ConsumerOptions{Name: name}))
 			for _, want := range []outbox.Outcome{outbox.Applied, outbox.Duplicate} {
-				if got, err := consumer.ProcessSQL(ctx, m, library.handle); err != nil || got.Outcome != want {
+				if got, err := consumer.ProcessSQL(ctx, m, onPlaced(library.handle)); err != nil || got.Outcome != want {
 					t.Fatalf("got %+v, %v, want %v", got, err, want)
 				}
 			}

@@ -182,6 +182,11 @@ def consume(pool: ConnectionPool) -> None:
 
 def apply(db: psycopg.Connection[Any], event: Any) -> None:
     """The effect, in the transaction that db is in."""
+    # A record without a type header counts as a deposit, the bank's only event. If your writer has several types, raise instead.
+    if event.event_type not in ("Deposited", ""):
+        return
+    if event.schema_version != 1:  # the event is parked until a release knows its version
+        raise ValueError(f"unknown schema version {event.schema_version} of {event.event_type}")
     amount = int(json.loads(event.payload)["amount"])
     db.execute(
         """insert into account_view as v (id, balance, events) values (%s, %s, 1)

@@ -215,6 +215,11 @@ class AccountView(Base):
 
 def apply(session: Session, event: Any) -> None:
     """The effect. Events of one account come one after the other, so nobody else makes its view."""
+    # A record without a type header counts as a deposit, the bank's only event. If your writer has several types, raise instead.
+    if event.event_type not in ("Deposited", ""):
+        return
+    if event.schema_version != 1:  # the event is parked until a release knows its version
+        raise ValueError(f"unknown schema version {event.schema_version} of {event.event_type}")
     amount = int(json.loads(event.payload)["amount"])
     view = session.get(AccountView, event.aggregate_id)
     if view is None:

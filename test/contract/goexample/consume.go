@@ -38,7 +38,7 @@ func consume(ctx context.Context, broken mistake) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
-	settings := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER"), FirstVersion: outbox.FirstOne}
+	settings := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER")}
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour
 	}
@@ -163,6 +163,13 @@ func headers(record *kgo.Record) iter.Seq2[string, []byte] {
 
 // apply is the effect of an event.
 func apply(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+	// A record without a type header counts as a deposit, the bank's only event. If your writer has several types, return a Permanent error instead.
+	if m.Type != "Deposited" && m.Type != "" {
+		return nil
+	}
+	if m.SchemaVersion != 1 { // the event is parked until a release knows its version
+		return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
+	}
 	var deposited struct{ Amount int64 }
 	if err := json.Unmarshal(m.Value, &deposited); err != nil {
 		return outbox.Permanent(err)

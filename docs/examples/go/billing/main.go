@@ -81,8 +81,8 @@ func consume(ctx context.Context, pool *pgxpool.Pool) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
-	// Leave FirstVersion out unless this group will read the first event of each order.
-	settings := outbox.ConsumerOptions{FirstVersion: outbox.FirstOne, Observe: show}
+	// Set FirstVersion to outbox.FirstAny unless this group will read the first event of each order.
+	settings := outbox.ConsumerOptions{Observe: show}
 	var sweep outbox.SweepPolicy
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour
@@ -128,21 +128,26 @@ func show(r outbox.Result) {
 // bill is the effect of one event. It shares its transaction with the note that
 // the event has been applied.
 func bill(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
+	var statement string
+	switch m.Type {
+	case "OrderPlaced":
+		statement = `insert into invoices (order_id, amount) values ($1, $2)`
+	case "OrderPaid":
+		statement = `update invoices set paid = paid + $2 where order_id = $1`
+	case "": // ignoring it would drop every event of a producer that sends no type
+		return outbox.Permanent(errors.New("the record has no event type header"))
+	default:
+		return nil // a type that this service has no use for
+	}
+	if m.SchemaVersion != 1 { // the event is parked until a release knows its version
+		return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
+	}
 	var order struct{ Amount int64 }
 	if err := json.Unmarshal(m.Value, &order); err != nil {
 		return outbox.Permanent(fmt.Errorf("read the order: %w", err))
 	}
-	switch m.Type {
-	case "": // ignoring it would drop every event of a producer that sends no type
-		return outbox.Permanent(errors.New("the record has no event type header"))
-	case "OrderPlaced":
-		_, err := tx.Exec(ctx, `insert into invoices (order_id, amount) values ($1, $2)`, m.AggregateID, order.Amount)
-		return err
-	case "OrderPaid":
-		_, err := tx.Exec(ctx, `update invoices set paid = paid + $2 where order_id = $1`, m.AggregateID, order.Amount)
-		return err
-	}
-	return nil // a type that this service has no use for
+	_, err := tx.Exec(ctx, statement, m.AggregateID, order.Amount)
+	return err
 }
 
 func printInvoices(ctx context.Context, pool *pgxpool.Pool) error {

@@ -160,9 +160,12 @@ public final class JdbcExample {
 
     /** The bank's handler. */
     private static void apply(Connection db, ResultSet event) throws SQLException {
+        if (!Deposit.matches(event.getString("event_type"))) {
+            return;
+        }
         try (PreparedStatement upsert = db.prepareStatement(Deposit.UPSERT)) {
             upsert.setString(1, event.getString("aggregate_id"));
-            upsert.setLong(2, Deposit.amount(event.getBytes("payload")));
+            upsert.setLong(2, Deposit.amount(event.getInt("schema_version"), event.getBytes("payload")));
             upsert.executeUpdate();
         }
     }

@@ -27,7 +27,10 @@ public class SpringKafkaExample {
     @Bean
     Inbox inbox(JdbcClient jdbc, TransactionTemplate transaction, @Value("${spring.kafka.consumer.group-id}") String group) {
         return new Inbox(jdbc, transaction, group, event -> {
-            long amount = Deposit.amount((byte[]) event.get("payload"));
+            if (!Deposit.matches((String) event.get("event_type"))) {
+                return;
+            }
+            long amount = Deposit.amount((int) event.get("schema_version"), (byte[]) event.get("payload"));
             jdbc.sql(Deposit.UPSERT).params(event.get("aggregate_id"), amount).update();
         });
     }
