@@ -195,7 +195,7 @@ func headerOption(registryOption) verdict { return same("HTTP header for registr
 
 const (
 	topicStrategy  = "remove it, so that schemas are named by their topic"
-	itsCache       = "applies to the converter's cache; walpost requests each schema once"
+	itsCache       = "applies to the converter's cache; walpost has its own"
 	itsReader      = "applies only to deserialization, which a source connector does not do"
 	itsConnections = "applies to the converter's connections"
 	itsRetries     = "walpost retries until the registry responds"

@@ -59,6 +59,12 @@ func (a *apicurio) latest(at subject) (id int64, text string, err error) {
 	return a.number(&found), string(body), err
 }
 
+// stopRegistering makes id look a schema up, and compare it as a registration does.
+func (a *apicurio) stopRegistering() {
+	a.exactFirst = a.exactFirst || a.register && !a.canonical
+	a.register = false
+}
+
 func (a *apicurio) number(of *artifact) int64 {
 	if a.contentID {
 		return of.ContentID

@@ -66,6 +66,17 @@ type client struct {
 	token      string
 	headers    []string             // names and values
 	caller     *kafkaconnect.Caller // may be nil
+	limit      time.Duration        // replaces patience, unless it is zero
+}
+
+// within returns a client that gives a request up after limit, and reports no wait.
+func (c *client) within(limit time.Duration) client {
+	quick := *c
+	quick.limit = limit
+	if c.caller != nil {
+		quick.caller = &kafkaconnect.Caller{Context: c.caller.Context}
+	}
+	return quick
 }
 
 func (c *client) ask(method, path, body string, into any, headers ...string) (text []byte, err error) {

@@ -58,31 +58,34 @@ type store interface {
 	id(at subject, kind, text string) (int64, error)
 	// latest gives the newest version.
 	latest(at subject) (id int64, text string, err error)
+	// recheck returns the id to use in place of a cached one. It waits only briefly for the registry.
+	recheck(w *written, kind, text string) (int64, error)
 }
 
 // converter makes the bytes; its options decide where the schema's number stands.
 type converter struct {
-	class      string // short
-	role       kafkaconnect.Role
-	dialect    dialect
-	store      store
-	naming     naming
-	group      string       // instead of the strategy's
-	artifact   string       // instead of the strategy's
-	confluent  bool         // some details are those of Confluent's converters
-	extended   bool         // JSON with the schema's number
-	proto      bool         // Protobuf in place of Avro
-	json       *jsonSchemas // JSON Schema in place of Avro; nil: it is not
-	idSize     int          // bytes of the number before the value; 0: it is in a header
-	idHeader   string
-	globalIDs  bool          // Apicurio's ids of versions, which differ between topics
-	compares   bool          // see NewComparing
-	newest     bool          // write with the newest version, not with ours
-	strict     bool          // the newest version has to be compatible with ours
-	refresh    time.Duration // of what the registry answered; 0: never
-	now        func() time.Time
-	payload    kafkaconnect.Converter // of extended and json
-	withSchema kafkaconnect.Converter
+	class        string // short
+	role         kafkaconnect.Role
+	dialect      dialect
+	store        store
+	naming       naming
+	group        string       // instead of the strategy's
+	artifact     string       // instead of the strategy's
+	confluent    bool         // some details are those of Confluent's converters
+	extended     bool         // JSON with the schema's number
+	proto        bool         // Protobuf in place of Avro
+	json         *jsonSchemas // JSON Schema in place of Avro; nil: it is not
+	idSize       int          // bytes of the number before the value; 0: it is in a header
+	idHeader     string
+	globalIDs    bool          // Apicurio's ids of versions, which differ between topics
+	compares     bool          // see NewComparing
+	newest       bool          // write with the newest version, not with ours
+	strict       bool          // the newest version has to be compatible with ours
+	refresh      time.Duration // of what the registry answered; 0: never
+	recheckAfter time.Duration // see recheck; 0: never
+	now          func() time.Time
+	payload      kafkaconnect.Converter // of extended and json
+	withSchema   kafkaconnect.Converter
 
 	associations *associations // asked before naming applies; nil: there are none
 
@@ -92,6 +95,8 @@ type converter struct {
 	held    int // bytes of the texts in both
 	headers []codec.Header
 	lacking bool // see LacksSchema
+
+	silentUntil time.Time // nothing is rechecked before, because a recheck got no answer
 }
 
 var _ kafkaconnect.Registered = (*converter)(nil)
@@ -119,6 +124,10 @@ type written struct {
 	latest  *node          // schema that values are written with; nil: their own
 	until   time.Time      // zero: for ever
 	lacking bool           // the number is 0; see NewComparing
+
+	id        int64
+	at        subject   // that gave the id
+	recheckAt time.Time // zero: never
 }
 
 // Check implements kafkaconnect.Registered.
@@ -183,7 +192,7 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 		c.schemas[s] = known
 	}
 	w, had := known.written[c.topic]
-	if !had || !w.until.IsZero() && c.now().After(w.until) {
+	if !had || c.isPast(w.until) || c.isPast(w.recheckAt) {
 		var err error
 		if w, err = c.number(known); err != nil {
 			return dst, false, err
@@ -342,10 +351,19 @@ func (c *converter) number(known *schema) (*written, error) {
 	if !c.confluent && !c.newest {
 		key.at = subject{}
 	}
-	if w := c.numbers[key]; w != nil && (w.until.IsZero() || !c.now().After(w.until)) {
+	switch w := c.numbers[key]; {
+	case w == nil || c.isPast(w.until):
+		return c.request(key, at, known)
+	case c.isPast(w.recheckAt):
+		return c.recheck(w, key, at, known)
+	default:
 		return w, nil
 	}
-	return c.request(key, at, known)
+}
+
+// isPast reports whether a deadline is set and has passed.
+func (c *converter) isPast(deadline time.Time) bool {
+	return !deadline.IsZero() && c.now().After(deadline)
 }
 
 // request asks the registry under a subject how values of the schema are written, and caches the answer.
@@ -371,6 +389,10 @@ func (c *converter) request(key schemaKey, at subject, known *schema) (*written,
 	}
 	if err != nil {
 		return nil, c.fail("the latest version of "+at.name+": "+err.Error(), hintLatest)
+	}
+	w.at = at
+	if c.recheckAfter > 0 {
+		w.recheckAt = c.now().Add(c.recheckAfter)
 	}
 	c.makeRoom(len(text))
 	c.numbers[key] = w
@@ -409,7 +431,7 @@ func (c *converter) kind() string {
 
 // withID returns how values are written with a registered schema of that id and text.
 func (c *converter) withID(id int64, text string, known *schema) *written {
-	w := &written{}
+	w := &written{id: id}
 	if c.refresh > 0 {
 		w.until = c.now().Add(c.refresh)
 	}

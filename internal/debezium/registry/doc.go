@@ -12,7 +12,7 @@
 //
 // A schema with rules for writing is refused, because they may encrypt fields (rules.go).
 //
-// A schema is asked for once. What the registry refuses is the row's fault, and the
-// row is set aside. A registry that does not answer, or refuses the login, is tried again
+// A schema's id is cached, and checked again periodically (recheck.go). What the registry refuses is the row's fault, and the
+// row is quarantined. A registry that does not answer, or refuses the login, is tried again
 // (kafkaconnect.Error's Passing).
 package registry

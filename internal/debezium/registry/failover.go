@@ -20,7 +20,8 @@ type response struct {
 // keeps waiting for the overdue ones. If all fail, a refusal is preferred, because an optional lookup can do with it.
 func (c *client) askAll(request func(ctx context.Context, base string) ([]byte, error)) ([]byte, error) {
 	caller := cmp.Or(c.caller, &kafkaconnect.Caller{})
-	ctx, cancel := context.WithTimeoutCause(cmp.Or(caller.Context, context.Background()), patience, fmt.Errorf("no response for %s", patience))
+	limit := cmp.Or(c.limit, patience)
+	ctx, cancel := context.WithTimeoutCause(cmp.Or(caller.Context, context.Background()), limit, fmt.Errorf("no response for %s", limit))
 	defer cancel()
 	responses := make(chan response, len(c.bases))
 	onSlow := caller.OnSlow

@@ -81,8 +81,7 @@ func (c *converter) stopRegistering() (registered bool) {
 		s.register = false
 	case *apicurio:
 		registered = s.register
-		s.exactFirst = s.exactFirst || s.register && !s.canonical // as a registration compares
-		s.register = false
+		s.stopRegistering()
 	}
 	return registered
 }

@@ -44,11 +44,14 @@ func (c *converter) apicurio(r *reader, o kafkaconnect.Options) {
 	r.apicurioAccess(&a.client)
 	c.store = a
 	c.globalIDs = !a.contentID
-	if c.newest = r.flag(own+"find-latest", false) && !a.register; c.newest {
-		c.refresh = cmp.Or(r.period(own+"check-period-ms", time.Millisecond), 30*time.Second)
-		if !r.flag(own+"cache-latest", true) {
-			c.refresh = minRefresh
-		}
+	c.newest = r.flag(own+"find-latest", false) && !a.register
+	switch period := cmp.Or(r.period(own+"check-period-ms", time.Millisecond), 30*time.Second); {
+	case !c.newest:
+		c.recheckAfter = period
+	case r.flag(own+"cache-latest", true):
+		c.refresh = period
+	default:
+		c.refresh = minRefresh
 	}
 	c.group, c.artifact = r.text(own+"artifact.group-id"), r.text(own+"artifact.artifact-id")
 	c.naming = r.naming(own+"artifact-resolver-strategy", map[string]naming{

@@ -36,6 +36,10 @@ func script(t *testing.T, answers map[string]string) *scripted {
 				answer = text
 			}
 		}
+		if answer == lostData {
+			w.WriteHeader(http.StatusNotFound)
+			answer = `{"error_code":404}`
+		}
 		if status, err := strconv.Atoi(answer); err == nil {
 			w.WriteHeader(status)
 			return

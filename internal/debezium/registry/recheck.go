@@ -1,0 +1,59 @@
+package registry
+
+import (
+	"errors"
+	"time"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+)
+
+// idPatience is how long the stream waits for Apicurio Registry to confirm a cached id.
+const idPatience = time.Second
+
+// recheck asks again about a cached id, under the subject that gave it. own is the subject of the current record.
+// Events with a cached id must flow during an outage, so without an answer the id is kept for another period.
+func (c *converter) recheck(w *written, key schemaKey, own subject, known *schema) (*written, error) {
+	began := c.now()
+	if began.Before(c.silentUntil) {
+		w.recheckAt = c.silentUntil
+		return w, nil
+	}
+	id, err := c.store.recheck(w, c.kind(), known.text)
+	no, isRefusal := errors.AsType[*refusal](err)
+	switch {
+	case isRefusal && !no.outage:
+		return c.requestAgain(key, w.at, own, known)
+	case err != nil && c.now().Sub(began) >= idPatience: // or each cached schema would cost such a wait
+		c.silentUntil = c.now().Add(c.recheckAfter)
+	case err == nil && id > 0 && id != w.id:
+		w.id = id
+		changed := c.withID(id, known.text, known)
+		w.prefix = changed.prefix
+		w.headers = changed.headers
+	}
+	w.recheckAt = c.now().Add(c.recheckAfter)
+	return w, nil
+}
+
+// requestAgain replaces an id that the registry does not confirm. If the subject that gave the id refuses the schema,
+// the record's own subject decides.
+func (c *converter) requestAgain(key schemaKey, former, own subject, known *schema) (*written, error) {
+	delete(c.numbers, key)
+	w, err := c.request(key, former, known)
+	e, failed := errors.AsType[*kafkaconnect.Error](err)
+	if former != own && (failed && e.SchemaRefused || err == nil && w.lacking) {
+		return c.request(key, own, known)
+	}
+	return w, err
+}
+
+// recheck looks the schema up, because a registration can add a version each time, or fail for an existing one.
+func (a *apicurio) recheck(w *written, kind, text string) (int64, error) {
+	quick := *a
+	quick.client = a.within(idPatience)
+	quick.stopRegistering()
+	return quick.id(w.at, kind, text)
+}
+
+// recheck keeps the id, as Confluent's converters do.
+func (c *confluent) recheck(w *written, _, _ string) (int64, error) { return w.id, nil }
