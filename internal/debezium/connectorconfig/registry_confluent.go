@@ -193,14 +193,16 @@ func unlessRegistering(rule optionRule) optionRule {
 	}
 }
 
-// ruleOption does not refuse the connector, because only the registry knows whether its
-// schemas have rules.
+// ruleOption refuses the settings of a rule executor. They show that rules are in use, and the registry may hide those from walpost.
 func ruleOption(o registryOption) verdict {
 	switch {
 	case o.is(""):
 		return moot("it is the default")
 	case strings.HasPrefix(o.name, "rule.executors.") && strings.HasSuffix(o.name, ".disabled"):
 		return flagOption(o)
+	case strings.HasPrefix(o.name, "rule.executors."):
+		return refused("walpost does not run schema rules, and could publish a field in the clear that a rule encrypts",
+			"keep this connector in Debezium; remove the key only if no schema of its topics has or will get a rule for writing")
 	}
 	return differs(Ignored, "walpost does not run schema rules, such as field encryption",
 		"an event whose schema has a rule for writing is quarantined, where Debezium runs the rule",

@@ -11,6 +11,7 @@ import (
 type confluent struct {
 	client
 	register      bool
+	usesLatest    bool
 	normalize     bool
 	propagateTags bool
 	rules         ruleOptions

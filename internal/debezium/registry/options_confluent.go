@@ -27,6 +27,8 @@ func (c *converter) schemaRegistry(r *reader, caller *kafkaconnect.Caller) {
 	if c.newest = r.flag("use.latest.version", false) && !s.register; c.newest {
 		c.refresh = r.period("latest.cache.ttl.sec", time.Second)
 	}
+	s.usesLatest = c.newest
+	c.recheckAfter = rulesPeriod
 	c.strict = r.flag("latest.compatibility.strict", true)
 	const strategies = "io.confluent.kafka.serializers.subject."
 	option := part(c.role) + ".subject.name.strategy"

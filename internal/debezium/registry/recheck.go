@@ -7,8 +7,14 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
-// idPatience is how long the stream waits for Apicurio Registry to confirm a cached id.
-const idPatience = time.Second
+const (
+	// idPatience is how long the stream waits for Apicurio Registry to confirm a cached id.
+	idPatience = time.Second
+	// rulesPeriod is how often the rules of a cached schema are read again.
+	rulesPeriod = 5 * time.Minute
+	// rulesPatience is how long each request for them may take. It lets the next address answer for a silent one.
+	rulesPatience = overdue + time.Second
+)
 
 // recheck asks again about a cached id, under the subject that gave it. own is the subject of the current record.
 // Events with a cached id must flow during an outage, so without an answer the id is kept for another period.
@@ -20,8 +26,9 @@ func (c *converter) recheck(w *written, key schemaKey, own subject, known *schem
 	}
 	id, err := c.store.recheck(w, c.kind(), known.text)
 	no, isRefusal := errors.AsType[*refusal](err)
+	_, hasRule := errors.AsType[*ruleError](err)
 	switch {
-	case isRefusal && !no.outage:
+	case hasRule, isRefusal && !no.outage:
 		return c.requestAgain(key, w.at, own, known)
 	case err != nil && c.now().Sub(began) >= idPatience: // or each cached schema would cost such a wait
 		c.silentUntil = c.now().Add(c.recheckAfter)
@@ -55,5 +62,19 @@ func (a *apicurio) recheck(w *written, kind, text string) (int64, error) {
 	return quick.id(w.at, kind, text)
 }
 
-// recheck keeps the id, as Confluent's converters do.
-func (c *confluent) recheck(w *written, _, _ string) (int64, error) { return w.id, nil }
+// recheck repeats the requests of a start for the rules in their answers. It keeps the id, as Confluent's converters do.
+func (c *confluent) recheck(w *written, kind, text string) (int64, error) {
+	quick := *c
+	quick.client = c.within(rulesPatience)
+	var err error
+	if c.usesLatest {
+		_, _, err = quick.latest(w.at)
+	} else {
+		_, err = quick.id(w.at, kind, text)
+	}
+	_, isRefusal := errors.AsType[*refusal](err)
+	if isRefusal {
+		return w.id, nil
+	}
+	return w.id, err
+}

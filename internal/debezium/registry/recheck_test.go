@@ -106,3 +106,31 @@ func TestSilentApicurioCostsOneSecond(t *testing.T) {
 		}
 	})
 }
+
+func TestRuleAddedLater(t *testing.T) {
+	t.Parallel()
+	const subjects, latest, config = "POST /subjects/", "GET /subjects/", "GET /config/"
+	for mode, options := range map[string][]string{
+		"register": nil, "lookup": {"auto.register.schemas=false"}, "latest": {"auto.register.schemas=false", "use.latest.version=true"},
+	} {
+		for name, test := range map[string]struct{ version, config, want string }{
+			"in a new version":   {withRules(encrypt), "404", "refused"},
+			"in the subject":     {plainAnswer, `{"defaultRuleSet":` + encrypt + `}`, "refused"},
+			"registry is down":   {"503", "503", "written"},
+			"subject is deleted": {lostData, "404", "written"},
+		} {
+			r := script(t, map[string]string{subjects: plainAnswer, latest: plainAnswer})
+			c := onTopic(t, ClassConfluentAvro, append(options, "schema.registry.url="+r.URL)...)
+			advance := withClock(c)
+			for _, want := range []string{"written", "written", test.want, test.want} {
+				if got := outcome(c); got != want {
+					t.Errorf("%s, %s, after %d s: got %s, want %s", mode, name, c.now().Unix(), got, want)
+				}
+				r.set(subjects, test.version)
+				r.set(latest, test.version)
+				r.set(config, test.config)
+				advance(3 * time.Minute)
+			}
+		}
+	}
+}
