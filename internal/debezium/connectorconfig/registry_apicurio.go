@@ -36,7 +36,7 @@ var apicurioOptions = optionTable{
 	"apicurio.registry.tls.client-certificate":      tlsOption,
 	"apicurio.registry.tls.client-key":              tlsOption,
 	"apicurio.registry.tls.trust-all":               flagOption,
-	"apicurio.registry.tls.verify-host":             flagOption,
+	"apicurio.registry.tls.verify-host":             verifyHostOption,
 	"apicurio.registry.proxy.host":                  anyOption,
 	"apicurio.registry.proxy.port":                  numberOption,
 	"apicurio.registry.proxy.username":              anyOption,

@@ -172,7 +172,12 @@ func registryTLS(o registryOption) verdict {
 	_, option, _ := strings.Cut(o.name, "ssl.")
 	switch option {
 	case "truststore.certificates", "truststore.location", "truststore.password", "keystore.location", "keystore.password",
-		"key.password", "keystore.key", "keystore.certificate.chain", "endpoint.identification.algorithm":
+		"key.password", "keystore.key", "keystore.certificate.chain":
+		return tlsOption(o)
+	case "endpoint.identification.algorithm":
+		if o.is("", "none") && !o.hasTruststore() {
+			return nameIsVerified
+		}
 		return tlsOption(o)
 	case "truststore.type", "keystore.type":
 		return ignored(itsStoreType)
@@ -182,6 +187,29 @@ func registryTLS(o registryOption) verdict {
 		return ignored("it selects an implementation in the JVM")
 	}
 	return refused("walpost does not support this TLS option", "provide the certificates in a keystore or truststore")
+}
+
+// nameIsVerified is the verdict on an option that turns the name check off, if no truststore is set.
+var nameIsVerified = differs(Ignored, "the registry's host name is verified, because no truststore is set", "Debezium skips host name verification",
+	"if the certificate does not match the host name, put its private CA in the converter's truststore")
+
+// verifyHostOption decides about Apicurio's tls.verify-host.
+func verifyHostOption(o registryOption) verdict {
+	if o.is("false") && !o.hasTruststore() && !o.besideIs("apicurio.registry.tls.trust-all", "true") {
+		return nameIsVerified
+	}
+	return flagOption(o)
+}
+
+// hasTruststore reports whether the converter's options name the certificate authorities to trust.
+func (o registryOption) hasTruststore() bool {
+	for name, value := range o.all() {
+		isStore := strings.HasSuffix(name, ".truststore.location") || strings.HasSuffix(name, ".certificates")
+		if isStore && strings.TrimSpace(value) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 func tlsOption(o registryOption) verdict {

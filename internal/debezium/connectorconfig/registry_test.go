@@ -75,6 +75,7 @@ func TestRegistryOptions(t *testing.T) {
 		{v + "validation.rules.execution", "AFTER_DOMAIN_RULES", Refused, SeverityRefused, "validation", lookup},
 		{v + "rule.executors._default_.param.secret", "s", Refused, SeverityRefused, "rules", avro},
 		{v + "rule.executors.check.class", "a.B", Refused, SeverityRefused, "rules", avro},
+		{v + "schema.registry.ssl.endpoint.identification.algorithm", "", Ignored, SeverityDiffers, "truststore", avro},
 		{v + "rule.actions", "dlq", Ignored, SeverityDiffers, "quarantined", avro},
 		{v + "rule.executors.check.disabled", "true", Honoured, SeveritySame, "", avro},
 		{v + "proxy.host", "proxy", Honoured, SeveritySame, "", avro},

@@ -180,6 +180,16 @@ func TestTLSOptions(t *testing.T) {
 	}
 }
 
+func TestNameCheckStaysWithoutATruststore(t *testing.T) {
+	t.Parallel()
+	for _, option := range []string{"tls.verify-host=false", "tls.endpoint.identification.algorithm="} {
+		r := &reader{options: optionMap([]string{option})}
+		if config := r.tls("tls."); config != nil && config.InsecureSkipVerify {
+			t.Errorf("%s turns the name check off", option)
+		}
+	}
+}
+
 func TestBadKeyIsNotShown(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"swordfish", pemMark + "PRIVATE KEY-----\nswordfish"} {

@@ -46,7 +46,8 @@ func (r *reader) tls(prefixes ...string) *tls.Config {
 		}
 		t.Certificates = []tls.Certificate{pair}
 	}
-	if !t.InsecureSkipVerify && (!r.flag(option("verify-host"), true) || r.anyHost(prefixes)) {
+	// Without a truststore, anyone with a public certificate for any name could pose as the registry.
+	if t.RootCAs != nil && (!r.flag(option("verify-host"), true) || r.anyHost(prefixes)) {
 		keystore.SkipHostname(t)
 	}
 	if t.RootCAs == nil && t.Certificates == nil && !t.InsecureSkipVerify {
