@@ -173,7 +173,7 @@ func (f *dateFormat) parse(text string) (int64, error) {
 	at := map[byte]int{'y': 1970, 'M': 1, 'd': 1}
 	rest, offset, pm := text, 0, -1
 	fail := func() (int64, error) {
-		return 0, errors.New(strconv.Quote(text) + " does not match the format " + f.pattern)
+		return 0, errors.New("the value does not match the format " + f.pattern)
 	}
 	for i := range f.parts {
 		p := &f.parts[i]

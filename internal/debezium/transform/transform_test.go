@@ -192,3 +192,16 @@ func TestChain(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestDateErrorOmitsTheValue checks the error that reaches the log and the quarantine, which must not show event data.
+func TestDateErrorOmitsTheValue(t *testing.T) {
+	t.Parallel()
+	format, err := newDateFormat("format", "yyyy-MM-dd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = format.parse("born in 1987")
+	if err == nil || strings.Contains(err.Error(), "1987") {
+		t.Errorf("got %v", err)
+	}
+}
