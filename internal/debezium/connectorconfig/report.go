@@ -74,9 +74,12 @@ type Report struct {
 }
 
 // Sorted gives the entries, the worst first and before others of their severity the
-// keys that look misspelt, else in the order of the files.
+// keys that look misspelt, else in the order of the files. They are masked for printing.
 func (r *Report) Sorted() []Entry {
-	list := slices.Clone(r.Entries)
+	list := make([]Entry, len(r.Entries))
+	for i, e := range r.Entries {
+		list[i] = e.masked()
+	}
 	place := func(e *Entry) int {
 		place := 2 * e.Severity.rank()
 		if !e.near {
@@ -126,7 +129,7 @@ func (r *Report) Differences() int {
 func (r *Report) refusals() Errors {
 	var errs Errors
 	for i := range r.Entries {
-		e := &r.Entries[i]
+		e := r.Entries[i].masked()
 		if e.Severity != SeverityRefused {
 			continue
 		}

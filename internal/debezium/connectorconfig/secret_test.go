@@ -57,3 +57,19 @@ func TestHeadersAreNotPrinted(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoredValuesAndSaltsAreNotPrinted(t *testing.T) {
+	t.Parallel()
+	for key, value := range map[string]string{
+		"confluent.license":                          "hunter2",
+		"transforms.unused.salt":                     "hunter2",
+		"driver.options":                             "hunter2",
+		"column.mask.hash.SHA-256.with.salt.hunter2": "public.users.email",
+		"column.mask.hash.MD5.with.salt.hunter2":     "public.outbox.payload",
+	} {
+		_, report, err := readMap(t, map[string]string{key: value})
+		if said := texts(err) + fmt.Sprintf("%+v", report.Sorted()); strings.Contains(said, "hunter2") {
+			t.Errorf("%s: got %s", key, said)
+		}
+	}
+}
