@@ -247,7 +247,7 @@ func TestConvertedFileIsValid(t *testing.T) {
 	_, text, _ := strings.Cut(got.stdout, "\n")
 	want := `postgres:
   # The password is omitted: set PGPASSWORD, or put the whole DSN in a file and set dsn_file.
-  dsn: "postgres://u@db:5432/shop?sslmode=prefer"
+  dsn: "postgres://u@db:5432/shop"
   slot: outbox
   publication: dbz_publication
   tables: [public.outbox]

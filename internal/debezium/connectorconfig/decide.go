@@ -155,6 +155,9 @@ func (r *reading) prepareTables() {
 
 // table finds the rule of a setting; nil when there is none.
 func (r *reading) table(s *setting) *rule {
+	if isDriverSecurityKey(s.key) {
+		return &rule{key: s.key, own: true, decide: decideDriverKey}
+	}
 	for _, group := range r.tables {
 		key, ok := strings.CutPrefix(s.key, group.prefix)
 		if !ok {

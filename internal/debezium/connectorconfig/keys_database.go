@@ -59,8 +59,6 @@ func databaseRules() []rule {
 			return same("password")
 		}},
 		{key: "database.dbname", show: true, own: true, decide: required("database", "add database.dbname", func(r *reading, v string) { r.spec.Database.Name = v })},
-		{key: "database.sslfactory", own: true, decide: refuseUnless([]string{""},
-			"walpost cannot run a Java class that opens the TLS connection", "remove it, and use database.sslmode, sslrootcert, sslcert and sslkey")},
 		{key: "database.shutdown.drain.timeout.ms", decide: ignore("walpost confirms events as soon as Kafka acknowledges them")},
 		{key: "database.tcpKeepAlive", def: "true", own: true, decide: func(r *reading, s *setting) verdict {
 			v, hint := parseBool(s)

@@ -1,20 +1,26 @@
 package connectorconfig
 
 import (
+	"cmp"
 	"fmt"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
 )
 
-// sslModes are in order of strength.
 var sslModes = []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
 
 // tlsRules are the JDBC driver's TLS parameters. Debezium passes them on from database.* and from driver.*.
 func tlsRules(prefix, defaultMode string) []rule {
 	return []rule{
 		{key: prefix + "sslmode", def: defaultMode, own: true, decide: decideSSLMode},
-		{key: prefix + "ssl", own: true, decide: decideSSL},
+		{key: prefix + "ssl", own: true, decide: decideDriverKey},
+		{key: prefix + "sslfactory", own: true, decide: decideDriverKey},
+		{key: prefix + "channelBinding", own: true, decide: decideDriverKey},
 		{key: prefix + "sslrootcert", own: true, decide: pemFile("certificate authority", "openssl x509 -inform DER -in %[1]s -out %[1]s.pem",
 			func(r *reading, v string) { r.spec.Database.SSLRootCert = v })},
 		{key: prefix + "sslcert", own: true, decide: text("client certificate",
@@ -28,34 +34,83 @@ func tlsRules(prefix, defaultMode string) []rule {
 	}
 }
 
-// sslMode is the strongest mode that any key asks for. As in the JDBC driver, ssl=true without a mode verifies the server.
-func (r *reading) sslMode() string {
-	rank := -1
-	for _, key := range []string{"database.sslmode", "driver.sslmode"} {
-		rank = max(rank, slices.Index(sslModes, strings.ToLower(strings.TrimSpace(r.value(key, "")))))
+// driverProperty returns the name under which the JDBC driver gets a key, or "".
+func driverProperty(key string) string {
+	prefix, name, _ := strings.Cut(key, ".")
+	if prefix != "database" && prefix != "driver" || strings.Contains(name, ".") {
+		return ""
 	}
-	on := slices.ContainsFunc([]string{"database.ssl", "driver.ssl"}, func(key string) bool {
-		return r.is(key, "false", "true") || r.is(key, "false", "")
-	})
-	switch {
-	case on && rank < 0 && !strings.HasSuffix(r.value("driver.sslfactory", ""), ".NonValidatingFactory"):
-		return "verify-full"
-	case on:
-		return sslModes[max(rank, slices.Index(sslModes, "require"))]
-	case rank < 0:
-		return "prefer"
-	}
-	return sslModes[rank]
+	return name
 }
 
-func decideSSL(r *reading, _ *setting) verdict {
-	r.spec.Database.SSLMode = r.sslMode()
-	return same("TLS to PostgreSQL, with sslmode=" + r.spec.Database.SSLMode)
+// propertyOf returns a setting as the JDBC driver gets it.
+func propertyOf(s *setting) config.JDBCProperty {
+	return config.JDBCProperty{Name: driverProperty(s.key), Value: strings.TrimSpace(s.value)}
+}
+
+// isDriverSecurityKey reports whether a key secures the connection to PostgreSQL, and is none of those that have a
+// field in Database.
+func isDriverSecurityKey(key string) bool {
+	name := driverProperty(key)
+	hasField := slices.Contains([]string{"sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword"}, strings.ToLower(name))
+	return !hasField && config.IsSecurityProperty(name)
+}
+
+// securityParams translates the keys that secure the connection to PostgreSQL, as the parameters of a DSN are. Of
+// several TLS modes the strongest holds.
+func (r *reading) securityParams() (url.Values, error) {
+	var properties []config.JDBCProperty
+	for _, s := range r.connector.order {
+		property := propertyOf(s)
+		inEffect := r.connector.byKey[s.key] == s && s.unresolved == nil
+		if !inEffect || property.Name != "sslmode" && !isDriverSecurityKey(s.key) {
+			continue
+		}
+		_, err := config.TranslateJDBC([]config.JDBCProperty{property}, "")
+		if err == nil { // decideDriverKey reports the others
+			properties = append(properties, property)
+		}
+	}
+	return config.TranslateJDBC(properties, r.env["PGSSLMODE"])
+}
+
+// sslMode is the mode that the keys ask for, or "" for the default.
+func (r *reading) sslMode() string {
+	params, _ := r.securityParams() // decideDriverKey reports the error
+	return params.Get("sslmode")
+}
+
+// setSecurity puts the translated keys into the Spec. It leaves out the default mode, so that PGSSLMODE applies.
+func (r *reading) setSecurity() {
+	db := &r.spec.Database
+	db.Security, _ = r.securityParams() // decideDriverKey reports the error
+	if db.Security.Get("sslmode") == "prefer" {
+		db.Security.Del("sslmode")
+	}
+}
+
+// decideDriverKey honors or refuses a key for which isDriverSecurityKey holds.
+func decideDriverKey(r *reading, s *setting) verdict {
+	property := propertyOf(s)
+	params, err := config.TranslateJDBC([]config.JDBCProperty{property}, "")
+	switch {
+	case err != nil && r.opt.HasDSN:
+		return moot("postgres.dsn says how to connect")
+	case err != nil:
+		return refused("walpost can neither honor nor safely ignore this setting of the Java driver", problem.HintOr(err, ""))
+	case len(params) == 0 && property.Name != "sslfactory":
+		return ignored("with this value, it asks for no protection")
+	}
+	_, err = r.securityParams()
+	if err != nil {
+		return refused("it cannot be translated together with the Java driver's other settings", problem.HintOr(err, ""))
+	}
+	return same("secures the connection to PostgreSQL")
 }
 
 func decideSSLMode(r *reading, s *setting) verdict {
-	mode := r.sslMode()
-	v := oneOf(sslModes, "TLS to PostgreSQL", func(r *reading, _ string) { r.spec.Database.SSLMode = mode })(r, s)
+	mode := cmp.Or(r.sslMode(), "prefer")
+	v := oneOf(sslModes, "TLS to PostgreSQL", func(*reading, string) {})(r, s)
 	switch {
 	case v.severity == SeverityRefused:
 	case mode == "require" && r.hasRootCert():

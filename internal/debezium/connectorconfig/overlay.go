@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -42,11 +43,11 @@ func (d *Database) dsn(password bool) string {
 			q.Set(name, value)
 		}
 	}
-	add("sslmode", d.SSLMode)
+	maps.Copy(q, d.Security)
 	if d.VerifyFull {
 		add("sslmode", "verify-full")
 	}
-	if d.SSLMode != "disable" { // else the Java driver does not read these files, and they may not be there
+	if q.Get("sslmode") != "disable" { // else the Java driver does not read these files, and they may not be there
 		add("sslrootcert", d.SSLRootCert)
 		add("sslcert", d.SSLCert)
 		add("sslkey", d.SSLKey)
@@ -105,6 +106,7 @@ func (r *reading) finish() {
 	if !r.set("slot.max.retries") {
 		spec.SlotRetries = 6
 	}
+	r.setSecurity()
 	if host := r.connector.byKey["database.hostname"]; host != nil && spec.Database.Hostname != "" {
 		r.over("postgres.dsn", spec.Database.dsn(true), host).Secret = true
 	}

@@ -23,7 +23,7 @@ func TestOverlay(t *testing.T) {
 		t.Fatal(texts(err))
 	}
 	want := map[string]string{
-		"postgres.dsn":               "postgres://a%20b:p%40%3A%2F%3F@db:5432/shop?sslcert=%2Fc%20d.pem&sslmode=prefer",
+		"postgres.dsn":               "postgres://a%20b:p%40%3A%2F%3F@db:5432/shop?sslcert=%2Fc%20d.pem",
 		"postgres.slot":              "debezium",
 		"postgres.publication":       "dbz_publication",
 		"postgres.status_interval":   "10s",

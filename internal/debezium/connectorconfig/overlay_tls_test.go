@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 func TestUnusedCertificate(t *testing.T) {
 	t.Parallel()
 	for mode, named := range map[string]bool{"disable": false, "verify-full": true} {
-		d := Database{Hostname: "db", Port: 5432, Name: "shop", SSLMode: mode, SSLRootCert: "ca.pem"}
+		d := Database{Hostname: "db", Port: 5432, Name: "shop", Security: url.Values{"sslmode": {mode}}, SSLRootCert: "ca.pem"}
 		if dsn := d.dsn(false); strings.Contains(dsn, "ca.pem") != named {
 			t.Errorf("%s: %s", mode, dsn)
 		}
@@ -24,7 +25,12 @@ func TestStrongerTLSKeyHolds(t *testing.T) {
 		keys map[string]string
 		want string
 	}{
-		{map[string]string{"database.ssl": "false"}, "sslmode=prefer"},
+		{map[string]string{"database.ssl": "false"}, ""}, // so that PGSSLMODE applies
+		{map[string]string{"database.sslmode": "prefer"}, ""},
+		{map[string]string{"database.sslmode": "disable"}, "sslmode=disable"},
+		{map[string]string{"database.channelBinding": "require", "driver.channelBinding": "prefer"}, "channel_binding=require"},
+		{map[string]string{"driver.requireAuth": "scram-sha-256", "driver.gssEncMode": "disable"}, "require_auth=scram-sha-256"},
+		{map[string]string{"database.sslmode": "require", "database.sslfactory": "org.postgresql.ssl.DefaultJavaSSLFactory"}, "sslmode=verify-ca"},
 		{map[string]string{"database.ssl": "true"}, "sslmode=verify-full"},
 		{map[string]string{"database.ssl": "true", "database.sslmode": "disable"}, "sslmode=require"},
 		{map[string]string{"database.ssl": "false", "database.sslmode": "verify-ca"}, "sslmode=verify-ca"},
@@ -36,6 +42,18 @@ func TestStrongerTLSKeyHolds(t *testing.T) {
 		must.OK(t, err)
 		if _, got, _ := strings.Cut(spec.Database.dsn(false), "?"); got != test.want {
 			t.Errorf("%v: got %s, want %s", test.keys, got, test.want)
+		}
+	}
+}
+
+func TestUntranslatableDriverKeyIsRefused(t *testing.T) {
+	t.Parallel()
+	for key, value := range map[string]string{
+		"driver.gssEncMode": "require", "database.socketFactory": "a.B", "driver.sslfactory": "a.B", "database.sslhostnameverifier": "a.B",
+	} {
+		_, report, _ := readMap(t, map[string]string{key: value})
+		if got := entry(t, report, key).Decision; got != Refused {
+			t.Errorf("%s=%s is %s", key, value, got)
 		}
 	}
 }

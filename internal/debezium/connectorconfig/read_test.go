@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
@@ -19,7 +20,7 @@ func TestDefaults(t *testing.T) {
 	must.OK(t, err)
 	modes := column.Modes{Binary: "bytes", Decimal: "precise", Time: "adaptive", HStore: "json", Interval: "numeric", MoneyDigits: 2, Failure: "warn"}
 	want := &Spec{
-		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5432, SSLMode: "prefer", KeepAlive: true},
+		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5432, Security: url.Values{}, KeepAlive: true},
 		SlotName:              "debezium",
 		SlotRetries:           6,
 		SlotRetryDelay:        defaultRetryDelay,
@@ -76,7 +77,7 @@ func TestEverythingSet(t *testing.T) {
 	modes := column.Modes{Binary: "hex", Decimal: "string", Time: "connect", HStore: "map", Interval: "string", MoneyDigits: 3, IncludeUnknown: true, Failure: "fail"}
 	want := &Spec{
 		Name:                  "orders",
-		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5433, SSLMode: "verify-full", SSLRootCert: "/ca.pem", KeepAlive: true},
+		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5433, Security: url.Values{"sslmode": {"verify-full"}}, SSLRootCert: "/ca.pem", KeepAlive: true},
 		SlotName:              "s",
 		SlotDropOnStop:        true,
 		SlotFailover:          true,

@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"net/url"
 	"time"
 
 	"github.com/walpost/walpost/internal/debezium/column"
@@ -20,13 +21,13 @@ type ConverterSpec struct {
 type Database struct {
 	Hostname, User, Password, Name string
 	Port                           int
-	SSLMode                        string
+	Security                       url.Values // sslmode, channel_binding and the like
 	SSLRootCert, SSLCert, SSLKey   string
 	SSLPassword                    string
 	KeepAlive                      bool
 	InitialStatements              string
 
-	VerifyFull bool // a token is sent, and SSLMode would not verify the server
+	VerifyFull bool // a token is sent, and Security would not verify the server
 }
 
 // Kafka is what the file, or the worker's, says about the producer.

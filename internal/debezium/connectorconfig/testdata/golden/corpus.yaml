@@ -1,7 +1,7 @@
 # Converted from corpus.json. It produces the same records.
 postgres:
   # The password is omitted: set PGPASSWORD, or put the whole DSN in a file and set dsn_file.
-  dsn: "postgres://postgres@127.0.0.1:25432/golden?sslmode=prefer"
+  dsn: "postgres://postgres@127.0.0.1:25432/golden"
   slot: golden
   publication: golden
   tables: [public.outboxevent]

@@ -1,7 +1,7 @@
 # Converted from outbox.json. It produces the same records.
 postgres:
   # The password is omitted: set PGPASSWORD, or put the whole DSN in a file and set dsn_file.
-  dsn: "postgres://postgresuser@order-db:5432/orderdb?sslmode=prefer"
+  dsn: "postgres://postgresuser@order-db:5432/orderdb"
   slot: debezium
   publication: dbz_publication
   tables: [inventory.outboxevent]

@@ -1,7 +1,7 @@
 # Converted from application.yaml. It produces the same records.
 postgres:
   # The password is omitted: set PGPASSWORD, or put the whole DSN in a file and set dsn_file.
-  dsn: "postgres://debezium@db:5432/shop?sslmode=prefer"
+  dsn: "postgres://debezium@db:5432/shop"
   slot: debezium
   publication: dbz_publication
   tables: [public.outbox]

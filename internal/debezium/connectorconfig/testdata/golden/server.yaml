@@ -1,7 +1,7 @@
 # Converted from application.properties. It produces the same records.
 postgres:
   # The password is omitted: set PGPASSWORD, or put the whole DSN in a file and set dsn_file.
-  dsn: "postgres://quarkus@pg:5432/quarkus?sslmode=prefer"
+  dsn: "postgres://quarkus@pg:5432/quarkus"
   slot: debezium
   publication: dbz_publication
   tables: [public.outboxevent]
