@@ -29,6 +29,7 @@ type locateRig struct {
 
 	failOn         string // the version that the handler refuses
 	ignoreVersions bool
+	anyFirst       bool // from_beginning is false
 }
 
 // newLocateRig creates the topic and the consumer's tables. older removes the repairs that version 10 of those lacks.
@@ -99,7 +100,7 @@ func (l *locateRig) consume() {
 			l.billing.exec("select park_record($1, $10, $11, $2, $3, $4, $5, $6, $7, $8, $9)", append(args, eventID(r), "bad\x1b[2J\nNext: currency")...)
 			l.billing.exec("update parked_events set next_attempt_at = now() + interval '1 hour'") // only a repair makes it due
 		} else {
-			l.billing.exec(apply+"receive_record($1, $2, $3, $4, $5, $6, $7, $8, $9) where outcome = 'apply'", args...)
+			l.billing.exec(apply+"receive_record($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) where outcome = 'apply'", append(args, !l.anyFirst)...)
 		}
 	}
 	l.billing.exec(apply+"retry_parked($1) where outcome = 'apply'", locateConsumer)
@@ -311,6 +312,7 @@ func TestLocateNextStep(t *testing.T) {
 			l.follow(l.locate(3, "applied parked").Next)
 		}},
 		{name: "stale", effects: "2 1", stage: func(l *locateRig) {
+			l.anyFirst = true
 			l.emit(2, 1)
 			l.deliver()
 			l.ignoreVersions = true
