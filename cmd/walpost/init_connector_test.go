@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"net"
 	"strings"
 	"testing"
@@ -61,19 +62,22 @@ func TestInitWarnsOfNarrowing(t *testing.T) {
 	t.Parallel()
 	const converter = "org.apache.kafka.connect.storage.StringConverter"
 	for _, c := range []struct {
-		mode, before string
-		warns        bool
+		mode, before, updates string
+		warns, notes          bool
 	}{
-		{mode: "all_tables", warns: true},
+		{mode: "all_tables", notes: true},
+		{mode: "all_tables", updates: "fatal", warns: true},
 		{mode: "all_tables", before: "create publication p for all tables with (publish = 'insert')"},
 		{mode: "filtered"},
 	} {
 		dsn := testkit.Postgres(t, 0).NewDB(t)
 		testkit.Exec(t, dsn, "create table outbox (id uuid primary key, aggregatetype text, aggregateid text, type text, payload jsonb)", c.before)
 		file := takeoverFile(t, "publication.autocreate.mode", c.mode, "publication.name", "p", "slot.name", testkit.Unique("narrowed"),
+			"transforms.outbox.table.op.invalid.behavior", cmp.Or(c.updates, "warn"),
 			"table.include.list", "public.outbox", "key.converter", converter, "value.converter", converter)
 		got := execute(t, []string{"WALPOST_DSN=" + dsn}, "init", "--debezium", file)
-		if got.code != 0 || strings.Contains(got.stderr, "debezium.md#tables-created-later") != c.warns {
+		if got.code != 0 || strings.Contains(got.stderr, "debezium.md#tables-created-later") != c.warns ||
+			strings.Contains(got.stderr, "publication.name") != (c.warns || c.notes) {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}

@@ -9,12 +9,14 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/recovercmd"
 	"github.com/walpost/walpost/internal/command/slotcmd"
-	"github.com/walpost/walpost/internal/command/takeovercmd"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -73,7 +75,10 @@ func (p *Process) runInstance(intake, hard context.Context, guardPause time.Dura
 	case err != nil:
 		return classify(err)
 	}
-	takeovercmd.DropOnStop(hard, p.App, p.Config, p.Log)
+	if outbox.DropsSlot && p.Config.Sink == config.SinkKafka {
+		p.Log.Warn("slot kept despite slot.drop.on.stop=true, so that the next start misses no event", zap.String("slot", p.Config.Postgres.Slot),
+			zap.String("hint", p.App.Textf("the slot retains WAL until the next start; if there will be none, run %q", walpost.SlotDropWhy)))
+	}
 	return Outcome{Result: Stopped}
 }
 
@@ -86,7 +91,9 @@ func (p *Process) startOutbox(ctx context.Context) (*tables.Outbox, error) {
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
-	return debezium.Start(ctx, p.App.StartOptions(p.Config, conn, p.Log))
+	opt := p.App.StartOptions(p.Config, conn, p.Log)
+	opt.FirstStart = &p.firstStart
+	return debezium.Start(ctx, opt)
 }
 
 // serveInstance runs an instance behind the endpoint, and the command beside it. The port opens no earlier, so that a
@@ -114,8 +121,9 @@ func (p *Process) serveInstance(intake, hard context.Context, instance *wire.Ins
 // classify returns the outcome of an error that has its exit code.
 func classify(err error) Outcome {
 	o := Outcome{Result: Failed, Err: err, Reason: relay.ReasonOf(err)}
+	lost := errors.Is(err, slot.ErrNotFound) || errors.Is(err, slot.ErrLost)
 	switch {
-	case errors.Is(err, slot.ErrNotFound), errors.Is(err, slot.ErrLost):
+	case lost && !errors.Is(err, checkpoint.ErrNoStore): // a recovery needs walpost's tables
 		o.Result = SlotLost
 	case cli.ExitCode(err) == cli.Decision:
 		o.Result = NeedsOperator

@@ -183,7 +183,7 @@ func (m *migration) restartAndGoBack(takeover *relay, run string) {
 	} else {
 		m.run(m.block("Takeover", "-X DELETE"))
 	}
-	m.stopWriters() // walpost honours slot.drop.on.stop only if no event is waiting
+	m.stopWriters()
 	m.awaitConfirmed()
 	takeover.stop()
 	m.exec(writeAndDeleteSQL)

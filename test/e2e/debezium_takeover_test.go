@@ -79,9 +79,10 @@ func TestDebeziumTakeoverTerminates(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 100)
-	if left := query[int](o, `select count(*)::int from pg_replication_slots where slot_name = $1`, o.slot); left != 0 {
-		t.Error("slot.drop.on.stop=true, and the slot is there after a clean stop")
+	if left := query[int](o, `select count(*)::int from pg_replication_slots where slot_name = $1`, o.slot); left != 1 || !strings.Contains(r.logText(), "walpost slot drop") {
+		t.Errorf("slot.drop.on.stop=true has left %d slots, or the log does not name the command that drops it", left)
 	}
+	o.dropSlot()
 	r = o.takeover(connector, worker)
 	if code := r.wait(); code != 4 || !strings.Contains(r.logText(), "does not exist: slot.drop.on.stop=true") {
 		t.Errorf("exit code %d, want 4", code)

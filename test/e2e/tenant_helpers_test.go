@@ -51,6 +51,11 @@ func (o *tenants) connector(mode string, more ...string) []string {
 	return []string{"--debezium", connector, "--worker", worker}
 }
 
+// narrowed returns the flags for a connector whose publication lists its tables, even in the mode all_tables.
+func (o *tenants) narrowed(mode string, more ...string) []string {
+	return o.connector(mode, append(more, "transforms.outbox.table.op.invalid.behavior", "fatal")...)
+}
+
 // own returns the flags for walpost's own settings.
 func (o *tenants) own() []string {
 	o.table = "tenant_*.outbox"

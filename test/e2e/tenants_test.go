@@ -22,7 +22,7 @@ func TestI9TenantsCreatedLater(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			o := newTenants(t, 0)
-			flags := o.connector(mode)
+			flags := o.narrowed(mode)
 			if mode == "own" {
 				flags = o.own()
 			}
@@ -77,7 +77,7 @@ func TestI9TenantThatCannotBeAdded(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			o := newTenants(t, 0)
-			flags, role := o.connector(mode), testkit.Unique("relay")
+			flags, role := o.narrowed(mode), testkit.Unique("relay")
 			switch mode {
 			case "own":
 				flags = o.own()
@@ -120,14 +120,32 @@ func TestI9TenantThatCannotBeAdded(t *testing.T) {
 	}
 }
 
+// TestI9TenantThatDeletesItsRows checks that the default publication has a new table's events from its first transaction.
+func TestI9TenantThatDeletesItsRows(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := newTenants(t, 0)
+	flags := o.connector("all_tables")
+	o.command(0, flags, "init")
+	r := o.relay(flags)
+	o.exec("begin")
+	o.create("tenant_b")
+	o.write("tenant_b")
+	o.exec("delete from tenant_b.outbox")
+	o.exec("commit")
+	o.arrived(r)
+	o.command(0, flags, "status")
+	r.stop()
+}
+
 // TestTenantsOfTwoConnectors: both use Debezium's default publication, and each publishes only its own tables.
 func TestTenantsOfTwoConnectors(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newTenants(t, 0)
 	o.create("shop_a")
-	first := o.connector("all_tables")
-	second := o.connector("all_tables", "table.include.list", `shop_.*\.outbox`, "slot.name", testkit.Unique("shops"))
+	first := o.narrowed("all_tables")
+	second := o.narrowed("all_tables", "table.include.list", `shop_.*\.outbox`, "slot.name", testkit.Unique("shops"))
 	var relays []*relay
 	for _, flags := range [][]string{first, second} {
 		o.command(0, flags, "init")

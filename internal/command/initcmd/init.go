@@ -99,6 +99,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			reportTopics(ctx, s, opt.Tables)
 		} else {
 			warnOfNarrowing(ctx, s)
+			noteInsertsOnly(ctx, s, result)
 			result.Older = 0 // Debezium has published them, or run takes its snapshot
 		}
 		result.Undecided = opt.OlderRows == setup.Ask && !opt.Switches && awaitsFirstDecision(ctx, s)
@@ -131,8 +132,24 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Desired, 
 	for _, w := range s.Source.WarningsAfterInit(ctx, s.Conn) {
 		s.Warn(w.Text, w.Remedy())
 	}
-	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Items, func(s setup.Item) bool { return s.Name == "publication" && s.State == setup.Created }) {
+	if s.Config.Messages() && result.StartLSN == "" && hasCreatedPublication(result) {
 		tellPublicationIsBack(ctx, s)
+	}
+}
+
+func hasCreatedPublication(result *setup.Report) bool {
+	return slices.ContainsFunc(result.Items, func(s setup.Item) bool { return s.Name == "publication" && s.State == setup.Created })
+}
+
+// noteInsertsOnly says that a new publication of all tables does not suit other connectors, which look for it under
+// the same default name.
+func noteInsertsOnly(ctx context.Context, s *command.Session, result *setup.Report) {
+	if !hasCreatedPublication(result) {
+		return
+	}
+	p, err := slot.FindPublication(ctx, s.Conn, s.Outbox.Publication)
+	if err == nil && p != nil && p.AllTables {
+		s.Note(fmt.Sprintf("publication %q covers all tables, but only inserts: other connectors need their own publication, with another publication.name", p.Name))
 	}
 }
 

@@ -70,22 +70,6 @@ func onSlot(ctx context.Context, a *command.App, f *Options, do func(*slotRun, c
 	})
 }
 
-// Unpublished describes the events that the slot has not sent, or returns "" if there are none. It waits briefly
-// for a relay that has just stopped to leave the slot.
-func Unpublished(ctx context.Context, s *command.Session) (_ string, err error) {
-	r := &slotRun{Session: s, flags: &Options{Wait: 10 * time.Second}}
-	if r.info, err = slot.Inspect(ctx, s.SlotConn, s.Config.Postgres.Slot); err != nil || !r.info.Exists {
-		return "", err
-	}
-	if err := r.awaitIdle(ctx); err != nil {
-		return "", err
-	}
-	if err := r.look(ctx); err != nil {
-		return "", err
-	}
-	return r.givenUp(ctx), nil
-}
-
 // idle refuses while a relay is there.
 func (r *slotRun) idle(ctx context.Context) (err error) {
 	if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {

@@ -1,3 +1,3 @@
-// Package takeovercmd implements "walpost debezium takeover" and a connector's slot.drop.on.stop. Package takeover
-// inspects Debezium's state and waits for its slot.
+// Package takeovercmd implements "walpost debezium takeover". Package takeover inspects Debezium's state and waits for
+// its slot.
 package takeovercmd

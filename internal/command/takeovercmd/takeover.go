@@ -6,9 +6,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
@@ -16,11 +14,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
@@ -134,50 +129,4 @@ func Plan(ctx context.Context, a *command.App, cfg *config.Config, asked takeove
 		set, err := started.Resolve(ctx, s.Conn, tables.ForSnapshot)
 		return cmp.Or(err, set.In(tables.Unfit, tables.Refused).Err())
 	})
-}
-
-// DropOnStop does what slot.drop.on.stop asks for, after a clean stop. What is
-// printed was not delivered, so that the slot is still needed.
-func DropOnStop(ctx context.Context, a *command.App, cfg *config.Config, log *zap.Logger) {
-	if a.Connector == nil || !a.Connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
-		return
-	}
-	if !fileNamesSlot(a, cfg) {
-		log.Warn("slot kept: slot.drop.on.stop=true applies only to the slot that the file names", zap.String("slot", cfg.Postgres.Slot),
-			zap.String("hint", a.Textf("the slot retains WAL until the next start; if there will be none, run %q", walpost.SlotDropWhy)))
-		return
-	}
-	conn, err := connection.Postgres(cfg)
-	if err != nil {
-		return // it was right when the relay began
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	var unread string
-	err = a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) (err error) {
-		unread, err = slotcmd.Unpublished(ctx, s)
-		return err
-	})
-	if err == nil && unread != "" {
-		log.Warn("slot kept, although slot.drop.on.stop=true: it has events that are not published", zap.String("slot", cfg.Postgres.Slot), zap.String("events", unread),
-			zap.String("hint", "the next start publishes them"))
-		return
-	}
-	if err == nil {
-		err = takeover.Drop(ctx, conn, "walpost/"+cfg.Postgres.Slot+"/stop", cfg.Postgres.Slot)
-	}
-	if err != nil {
-		log.Warn("slot not dropped, although slot.drop.on.stop=true", zap.String("slot", cfg.Postgres.Slot), zap.Error(err))
-		return
-	}
-	log.Warn("slot dropped because slot.drop.on.stop=true: events committed before the next start will not be published", zap.String("slot", cfg.Postgres.Slot))
-}
-
-// fileNamesSlot reports whether the relay's slot is the connector's slot.name, or the postgres.slot of a converted file.
-func fileNamesSlot(a *command.App, cfg *config.Config) bool {
-	if a.Connector.SlotName != "" {
-		return a.Connector.SlotName == cfg.Postgres.Slot
-	}
-	origin := cfg.Origin("postgres.slot")
-	return !strings.HasPrefix(origin, "flag ") && !strings.HasPrefix(origin, "env ")
 }

@@ -1,18 +1,14 @@
 package takeovercmd
 
 import (
-	"io"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -59,33 +55,5 @@ func TestNoteTakeover(t *testing.T) {
 		if err != nil || c.LSN != test.want || len(c.Producers) > 0 {
 			t.Errorf("%s: the checkpoint is at %s, want %s; producers %v, %v", name, c.LSN, test.want, c.Producers, err)
 		}
-	}
-}
-
-// TestDropOnStop: slot.drop.on.stop gives up no event that is committed already.
-func TestDropOnStop(t *testing.T) {
-	t.Parallel()
-	cfg, conn := slotWithEvent(t)
-	core, logs := observer.New(zap.WarnLevel)
-	a := &command.App{Stderr: io.Discard, Connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
-	a.Connector.Router.TopicPrefix = "app"
-	there := func() (is bool) {
-		must.OK(t, conn.QueryRow(t.Context(), "select exists (select from pg_replication_slots where slot_name = 's')").Scan(&is))
-		return is
-	}
-	DropOnStop(t.Context(), a, cfg, zap.New(core))
-	if !there() || logs.FilterMessageSnippet("slot kept").Len() != 1 {
-		t.Errorf("there is an event, and the slot is there: %t; %v", there(), logs.All())
-	}
-	testkit.Exec(t, cfg.Postgres.DSN, "select pg_replication_slot_advance('s', pg_current_wal_insert_lsn())", "insert into other values (1)")
-	a.Connector.SlotName = "original"
-	DropOnStop(t.Context(), a, cfg, zap.New(core))
-	if !there() || logs.FilterMessageSnippet("slot kept").Len() != 2 {
-		t.Errorf("the file names another slot, and this one exists: %t; %v", there(), logs.All())
-	}
-	a.Connector.SlotName = "s"
-	DropOnStop(t.Context(), a, cfg, zap.New(core))
-	if there() {
-		t.Errorf("there is no event, and the slot is kept: %v", logs.All())
 	}
 }

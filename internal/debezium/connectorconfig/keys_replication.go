@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
@@ -25,7 +26,7 @@ func replicationRules() []rule {
 			r.over("postgres.slot", v, s)
 			return same("replication slot, which walpost takes over unchanged")
 		}},
-		{key: "slot.drop.on.stop", def: "false", decide: boolean("drops the slot on a clean stop", "keeps the slot on shutdown", func(r *reading, v bool) { r.spec.SlotDropOnStop = v })},
+		{key: "slot.drop.on.stop", def: "false", decide: decideDropOnStop},
 		{key: "slot.failover", def: "false", decide: boolean("a new slot is created with FAILOVER on PostgreSQL 17 and later", "a new slot is created without FAILOVER", func(r *reading, v bool) { r.spec.SlotFailover = v })},
 		{key: "slot.stream.params", decide: refuseUnless([]string{""}, "walpost sets the parameters of the stream itself", "remove it")},
 		{key: "slot.max.retries", decide: retries(number(0, "", func(r *reading, v int) { r.spec.SlotRetries = v }))},
@@ -90,6 +91,20 @@ const (
 	manualDoes = "confirms no LSN: the slot retains WAL until you advance it"
 )
 
+// decideDropOnStop keeps the slot, because events that are committed without one would be lost.
+func decideDropOnStop(r *reading, s *setting) verdict {
+	drops, hint := parseBool(s)
+	if hint != "" {
+		return malformed(s, hint)
+	}
+	r.spec.SlotDropOnStop = drops
+	if !drops {
+		return same("keeps the slot on shutdown")
+	}
+	return differs(Ignored, "walpost keeps the slot on shutdown, and it retains WAL", "Debezium drops it, and misses the events until its next start",
+		problem.If("you stop the relay for good", "run %q", walpost.SlotDropWhy))
+}
+
 // decidePlugin: every PostgreSQL has pgoutput, and no record shows which plugin
 // its row came through.
 func decidePlugin(r *reading, s *setting) verdict {
@@ -133,7 +148,8 @@ func decideAutocreate(r *reading, s *setting) verdict {
 	case "no_tables":
 		return noted("a missing publication is an error", "Debezium creates an empty publication and publishes nothing")
 	default:
-		return noted("a missing publication is created for the outbox tables", "Debezium creates it FOR ALL TABLES, which needs a superuser")
+		return noted("a missing publication is created for inserts into all tables, or for the selected tables if the role or the records require that",
+			"Debezium creates it for all tables and operations, which needs a superuser")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/config"
 )
 
 // snapshotRules are about the rows that are there before the stream.
@@ -117,13 +118,17 @@ func decideSnapshotMode(r *reading, s *setting) verdict {
 			return noted("streams without a snapshot, as no_data does", "Debezium accepts this value only up to 3.2")
 		}
 		return same("streams without a snapshot")
-	case "initial_only", "always", "when_needed":
+	case "initial_only":
 		r.spec.SnapshotMode = mode
-		return same(map[string]string{
-			"initial_only": "publishes the table's existing rows, then stops",
-			"always":       "publishes the table's existing rows at every start, then streams",
-			"when_needed":  "streams; publishes the table's existing rows when the slot has lost its WAL",
-		}[mode])
+		return same("publishes the table's existing rows, then stops")
+	case "always":
+		r.spec.SnapshotMode = mode
+		r.over("postgres.on_lost_slot", config.LostSlotRecover, s)
+		return same("publishes the table's existing rows at every start, then streams; recreates a lost slot and backfills its gap")
+	case "when_needed":
+		r.spec.SnapshotMode = mode
+		r.over("postgres.on_lost_slot", config.LostSlotRecover, s)
+		return same("publishes existing rows if nothing has been published yet, then streams; recreates a lost slot and backfills its gap")
 	case "exported":
 		if !r.version.atLeast(2, 0) {
 			r.spec.SnapshotMode = "initial"

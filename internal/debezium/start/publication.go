@@ -38,7 +38,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		if _, err := slot.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
 			return nil, err
 		}
-		return create(ctx, conn, spec, captured, len(found.Others) > 0 || spec.Router.TransactionTopic != "")
+		return create(ctx, conn, spec, found, captured)
 	}
 	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
 		return nil, err // as it is; whether it will do is for the slot to say
@@ -89,13 +89,14 @@ func IsNarrowed(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec)
 	return mayExtend(ctx, conn, spec, p)
 }
 
-func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) ([]Step, error) {
+func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []slot.Table) ([]Step, error) {
 	name := spec.PublicationName
-	operations, limit, err := operations(ctx, conn, spec, tables, deletes)
+	deletes := len(found.Others) > 0 || spec.Router.TransactionTopic != ""
+	operations, limit, err := operations(ctx, conn, spec, captured, deletes)
 	if err != nil {
 		return nil, err
 	}
-	step := Step{Text: "publication " + name + " is created", Statement: statement(spec, tables, operations)}
+	step := Step{Text: "publication " + name + " is created", Statement: statement(spec, "table "+tables.Quoted(captured), operations)}
 	switch spec.PublicationAutocreate {
 	case "disabled":
 		return nil, &slot.Error{
@@ -110,14 +111,36 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tab
 			HintText: "create it: " + step.Statement,
 		}
 	case "all_tables":
-		step.Text += " for only the tables that the connector needs, whereas Debezium would include all tables"
 		step.Statement += "; comment on publication " + pg.QuoteIdent(name) + " is " + pg.QuoteLiteral(allTablesComment)
+		if !deletes && needsOnlyInserts(spec, found) {
+			return []Step{widen(spec, step)}, nil
+		}
+		step.Text += " for only the tables that the connector needs, whereas Debezium would include all tables"
 	}
 	if limit != nil {
 		step.Note = "it publishes only inserts, because " + limit.String()
 		step.Text += "; " + step.Note
 	}
 	return []Step{step}, nil
+}
+
+// needsOnlyInserts reports whether the connector can do without updates. It cannot if they are fatal, or if its lists
+// leave room for a table that does not exist yet and that the router's predicate may exclude.
+func needsOnlyInserts(spec *connectorconfig.Spec, found Selected) bool {
+	mayGetOthers := spec.Router.Predicate != nil && (len(spec.TableInclude) == 0 || len(spec.TableInclude) > len(found.Outbox))
+	return !mayGetOthers && spec.Router.OpInvalid != "fatal"
+}
+
+// widen returns a step that publishes inserts into all tables, or takes the narrow step if the role may not do that.
+// The server decides, because managed services allow it to roles that are not superusers. Publishing updates or deletes
+// would make them fail on every table without a replica identity.
+func widen(spec *connectorconfig.Spec, narrow Step) Step {
+	wide := statement(spec, "all tables", "insert")
+	return Step{
+		Text: narrow.Text + " for inserts into all tables, or for the selected tables if the role may not publish all; " +
+			"other connectors need their own publication",
+		Statement: pg.DoBlock("walpost", "begin "+wide+"; exception when insufficient_privilege then "+narrow.Statement+"; end"),
+	}
 }
 
 // operations lists those that make records: inserts, updates that change a primary key, and deletes if they are wanted.
@@ -142,9 +165,8 @@ func splitOperations(spec *connectorconfig.Spec) []string {
 	return strings.Split(strings.ReplaceAll(spec.SkippedOperations, " ", ""), ",")
 }
 
-func statement(spec *connectorconfig.Spec, captured []slot.Table, operations string) string {
-	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for table " + tables.Quoted(captured) +
-		" with (publish = '" + operations + "'"
+func statement(spec *connectorconfig.Spec, target, operations string) string {
+	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for " + target + " with (publish = '" + operations + "'"
 	if spec.PublishViaRoot {
 		s += ", publish_via_partition_root = true"
 	}

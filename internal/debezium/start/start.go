@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -27,7 +28,9 @@ type Options struct {
 	Select slot.Selector
 	// Look makes nothing that is missing.
 	Look bool
-	Log  *zap.Logger
+	// FirstStart, unless it is nil, is set when Run creates the publication.
+	FirstStart *atomic.Bool
+	Log        *zap.Logger
 }
 
 // selected returns the tables of opt, or else those that the connector selects.
@@ -120,9 +123,11 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 	if err != nil {
 		return err
 	}
-	if p, err := slot.FindPublication(ctx, conn, opt.Spec.PublicationName); err != nil {
+	p, err := slot.FindPublication(ctx, conn, opt.Spec.PublicationName)
+	if err != nil {
 		return err
-	} else if p == nil && info.Exists {
+	}
+	if p == nil && info.Exists {
 		// The server looks publications up as of the WAL that it decodes.
 		return &slot.Error{
 			Kind: slot.ErrPublication,
@@ -149,6 +154,9 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 			}
 		}
 		opt.Log.Info(s.Text, zap.String("statement", s.Statement))
+	}
+	if p == nil && opt.FirstStart != nil {
+		opt.FirstStart.Store(true)
 	}
 	return nil
 }

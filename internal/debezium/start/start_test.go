@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -70,6 +71,10 @@ select coalesce((select case when puballtables then 'all' else coalesce((select 
 func TestPublication(t *testing.T) {
 	t.Parallel()
 	other := "create table other (n int primary key)"
+	withOther := func(s *connectorconfig.Spec) {
+		s.TableInclude = append(s.TableInclude, `public\.other`)
+		s.Router.Predicate = topicMatches(`app\.public\.out`)
+	}
 	for name, test := range map[string]struct {
 		mode   string
 		before []string
@@ -78,23 +83,29 @@ func TestPublication(t *testing.T) {
 		fault  string
 		hint   string
 	}{
-		"filtered, none":           {mode: "filtered", want: "out +insert +update"},
-		"filtered, complete":       {mode: "filtered", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
-		"filtered, without":        {mode: "filtered", before: []string{other, "create publication p for table other with (publish = 'insert')"}, want: "out other +insert"},
-		"filtered, empty":          {mode: "filtered", before: []string{"create publication p"}, want: "out +insert +update +delete +truncate"},
-		"filtered, all tables":     {mode: "filtered", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
-		"all_tables, none":         {mode: "all_tables", want: "out +insert +update"},
-		"all_tables, all tables":   {mode: "all_tables", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
-		"all_tables, without":      {mode: "all_tables", before: []string{other, "create publication p for table other"}, want: "other +insert +update +delete +truncate"},
-		"disabled, none":           {mode: "disabled", fault: `publication "p" does not exist, and publication.autocreate.mode is disabled`, hint: `create publication "p" for table "public"."out"`, want: "none"},
-		"disabled, complete":       {mode: "disabled", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
-		"no_tables, none":          {mode: "no_tables", fault: "it would publish nothing", hint: "create publication", want: "none"},
-		"no_tables, complete":      {mode: "no_tables", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
-		"mixed case":               {mode: "filtered", before: []string{`create publication "P"`}, want: "out +insert +update"},
-		"updates skipped":          {mode: "filtered", change: func(s *connectorconfig.Spec) { s.HasSkipped, s.SkippedOperations = true, "u, d,t" }, want: "out +insert"},
-		"only truncates skipped":   {mode: "filtered", change: func(s *connectorconfig.Spec) { s.HasSkipped, s.SkippedOperations = true, "t" }, want: "out +insert +update"},
-		"no replica identity":      {mode: "filtered", before: []string{"alter table out drop constraint out_pkey"}, want: "out +insert"},
-		"replica identity nothing": {mode: "filtered", before: []string{"alter table out replica identity nothing"}, want: "out +insert"},
+		"filtered, none":            {mode: "filtered", want: "out +insert +update"},
+		"filtered, complete":        {mode: "filtered", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
+		"filtered, without":         {mode: "filtered", before: []string{other, "create publication p for table other with (publish = 'insert')"}, want: "out other +insert"},
+		"filtered, empty":           {mode: "filtered", before: []string{"create publication p"}, want: "out +insert +update +delete +truncate"},
+		"filtered, all tables":      {mode: "filtered", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
+		"all_tables, none":          {mode: "all_tables", want: "all +insert"},
+		"all_tables, via root":      {mode: "all_tables", change: func(s *connectorconfig.Spec) { s.PublishViaRoot = true }, want: "all +insert via root"},
+		"all_tables, fatal updates": {mode: "all_tables", change: func(s *connectorconfig.Spec) { s.Router.OpInvalid = "fatal" }, want: "out +insert +update"},
+		"all_tables, transactions":  {mode: "all_tables", change: func(s *connectorconfig.Spec) { s.Router.TransactionTopic = "tx" }, want: "out +insert +update +delete"},
+		"all_tables, predicate":     {mode: "all_tables", change: func(s *connectorconfig.Spec) { s.Router.Predicate = topicMatches(`app\.public\.out`) }, want: "all +insert"},
+		"all_tables, another table": {mode: "all_tables", before: []string{other}, change: withOther, want: "out other +insert +update +delete"},
+		"all_tables, a later table": {mode: "all_tables", change: withOther, want: "out +insert +update"},
+		"all_tables, all tables":    {mode: "all_tables", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
+		"all_tables, without":       {mode: "all_tables", before: []string{other, "create publication p for table other"}, want: "other +insert +update +delete +truncate"},
+		"disabled, none":            {mode: "disabled", fault: `publication "p" does not exist, and publication.autocreate.mode is disabled`, hint: `create publication "p" for table "public"."out"`, want: "none"},
+		"disabled, complete":        {mode: "disabled", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
+		"no_tables, none":           {mode: "no_tables", fault: "it would publish nothing", hint: "create publication", want: "none"},
+		"no_tables, complete":       {mode: "no_tables", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
+		"mixed case":                {mode: "filtered", before: []string{`create publication "P"`}, want: "out +insert +update"},
+		"updates skipped":           {mode: "filtered", change: func(s *connectorconfig.Spec) { s.HasSkipped, s.SkippedOperations = true, "u, d,t" }, want: "out +insert"},
+		"only truncates skipped":    {mode: "filtered", change: func(s *connectorconfig.Spec) { s.HasSkipped, s.SkippedOperations = true, "t" }, want: "out +insert +update"},
+		"no replica identity":       {mode: "filtered", before: []string{"alter table out drop constraint out_pkey"}, want: "out +insert"},
+		"replica identity nothing":  {mode: "filtered", before: []string{"alter table out replica identity nothing"}, want: "out +insert"},
 		"beside": {
 			mode: "filtered", before: []string{other},
 			change: func(s *connectorconfig.Spec) {
@@ -134,6 +145,29 @@ func TestPublication(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestPublicationOfAnOwner checks that a role which may not publish all tables gets a publication that walpost extends.
+func TestPublicationOfAnOwner(t *testing.T) {
+	t.Parallel()
+	role := testkit.Unique("owner")
+	dsn := database(t, 18, "create role "+role+" login replication", "alter table out owner to "+role)
+	conn := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, conn, "grant create on database "+conn.Config().Database+" to "+role+"; set role "+role)
+	s := spec(func(s *connectorconfig.Spec) { s.PublicationAutocreate = "all_tables" })
+	for _, creates := range []bool{true, false} {
+		var first atomic.Bool
+		_, err := Run(t.Context(), conn, Options{Spec: s, Select: selectorOf(s), Slot: role, FirstStart: &first, Log: zap.NewNop()})
+		must.OK(t, err)
+		if first.Load() != creates {
+			t.Errorf("a first start: %t, want %t", first.Load(), creates)
+		}
+	}
+	narrowed, err := IsNarrowed(t.Context(), conn, s)
+	must.OK(t, err)
+	if got := inCatalog(t, dsn); got != "out +insert +update" || !narrowed {
+		t.Errorf("publication %q, narrowed: %t", got, narrowed)
 	}
 }
 

@@ -20,13 +20,9 @@ func (p *Plan) foreign() bool {
 	return s.Exists && s.SlotType == "logical" && !s.Temporary && s.Plugin != "pgoutput"
 }
 
-// lookAtDropOnStop reports who would drop the slot because of slot.drop.on.stop.
+// lookAtDropOnStop reports that Debezium would drop the slot because of slot.drop.on.stop.
 func (p *Plan) lookAtDropOnStop(opt *Options) {
-	if !opt.Spec.SlotDropOnStop {
-		return
-	}
-	if opt.Slot != opt.Spec.SlotName {
-		p.find(LevelNote, fmt.Sprintf("slot.drop.on.stop=true applies only to slot %q: walpost keeps %q, which retains WAL while no relay runs", opt.Spec.SlotName, opt.Slot), nil)
+	if !opt.Spec.SlotDropOnStop || opt.Slot != opt.Spec.SlotName {
 		return
 	}
 	p.DropsSlot = true

@@ -6,7 +6,7 @@
 // stands in the way (a Finding), what would happen, and in which order (a Step).
 // Release waits for the slot, or ends the session that holds it. Neither moves the
 // slot: the relay begins at the slot's own position, and finds in Kafka what Debezium
-// has published after that. Drop is for slot.drop.on.stop.
+// has published after that.
 //
 // The package does not relay, and knows nothing of Kafka: the caller reads the
 // offsets topic.

@@ -154,7 +154,7 @@ func (p *Plan) decide(err error) error {
 
 // lookAtSlot says whether the relay could stream from it.
 func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
-	anew := problem.Do("run %q, which recreates the slot and publishes all rows of the table", walpost.RunDebezium.And(walpost.RunSnapshot))
+	anew := problem.Do("create a new slot with %q, and publish the rows that Kafka lacks with %q", walpost.Init, walpost.RunSnapshot)
 	if !p.Slot.Exists {
 		text := fmt.Sprintf("slot %q does not exist", p.Slot.Name)
 		if spec.SlotDropOnStop {

@@ -207,25 +207,3 @@ func TestAwaitAMissingSlot(t *testing.T) {
 		t.Errorf("after a stop: got %v", err)
 	}
 }
-
-func TestDrop(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	ended := r.hold()
-	if err := Drop(t.Context(), r.config, "test", r.slot); pg.SQLState(err) != "55006" {
-		t.Errorf("a slot in use: got %v", err)
-	}
-	release := r.release()
-	release.Terminate = true
-	must.OK(t, release.Await(t.Context()))
-	<-ended
-	for range 2 { // the second time it is gone
-		if err := Drop(t.Context(), r.config, "test", r.slot); err != nil {
-			t.Error(err)
-		}
-	}
-	info, err := slot.Inspect(t.Context(), r.connect(), r.slot)
-	if err != nil || info.Exists {
-		t.Errorf("the slot is still there: %v", err)
-	}
-}

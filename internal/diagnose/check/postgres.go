@@ -53,6 +53,8 @@ type database struct {
 	systemID   string
 	stored     *checkpoint.Checkpoint
 	topics     *topics
+
+	hasPublication bool
 }
 
 func newDatabase(opt Options) (*database, error) {

@@ -2,7 +2,6 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/jackc/pgerrcode"
@@ -92,6 +91,7 @@ func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObjec
 		o.CheckOutcome = outcome(err)
 		return
 	}
+	d.hasPublication = publication != nil
 	// A publication that is created after its slot does not apply to the WAL that the slot retains.
 	firstStart := d.info != nil && !d.info.Exists
 	if d.mapping.planPublication(ctx, o, publication != nil, firstStart) || !d.facts.Tables.OK() {
@@ -124,15 +124,10 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 	case mode == "initial_only":
 		o.Ran, o.Seen = true, "snapshot.mode=initial_only uses no slot"
 		return
-	case mode == "when_needed" && (errors.Is(err, slot.ErrLost) || !info.Exists && d.stored.Known()):
-		o.Ran, o.Warnings = true, []error{fmt.Errorf("the relay recreates the slot with a snapshot (snapshot.mode=when_needed): %w", err)}
-		return
-	case !info.Exists && d.outbox.DropsSlot:
-		o.RelayCreates = true
-		return
 	case !info.Exists && !d.stored.Known() && (d.facts.OwnTables.OK() || d.facts.OwnTables.NeverCreated):
 		if err = setup.CheckKnown(ctx, d.conn, info.Name, d.tables); err == nil {
-			o.RelayCreates = mode != "" || d.outbox.BeginsWithSnapshot(d.cfg)
+			mayBeLost := d.outbox.Connector && d.facts.OwnTables.NeverCreated && d.hasPublication
+			o.RelayCreates = !mayBeLost && (mode != "" || d.outbox.BeginsWithSnapshot(d.cfg))
 			o.NeverCreated = !o.RelayCreates
 			return
 		}

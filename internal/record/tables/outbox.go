@@ -92,10 +92,13 @@ type Traits struct {
 	SnapshotSelects map[string]string
 	// Awaited reports that the tables were created after this process had started, so that they have no older rows.
 	Awaited bool
+	// FirstStart is true from when this process has created a connector's publication until the slot exists. Without
+	// walpost's tables, nothing else shows that no slot was lost. It is nil unless a relay runs a connector.
+	FirstStart *atomic.Bool
 
 	Failover    bool // standbys may synchronize a new slot
 	ConfirmNone bool // the slot never moves
-	DropsSlot   bool // slot.drop.on.stop is set, so a start may find no slot
+	DropsSlot   bool // slot.drop.on.stop is set, so stopping Debezium drops its slot
 
 	// ConnectorSlot is a connector's slot.name. It differs from Slot if the relay reads a copy.
 	ConnectorSlot string

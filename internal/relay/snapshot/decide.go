@@ -18,13 +18,12 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Debezium's modes of a snapshot, and the two that postgres.snapshot stands for.
+// Debezium's modes of a snapshot, and the two that postgres.snapshot stands for. when_needed is treated as initial.
 const (
 	modeNoData      = "no_data"
 	modeInitial     = "initial"
 	ModeInitialOnly = "initial_only"
 	modeAlways      = "always"
-	modeWhenNeeded  = "when_needed"
 	// modeAsked is postgres.snapshot=initial: the rows from before the slot are
 	// wanted, unless walpost has delivered them.
 	modeAsked = "asked"
@@ -49,12 +48,10 @@ func (r *Reader) mode() string {
 // error.
 func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (plan, error) {
 	mode := r.mode()
-	broken := slot.CheckSlot(info, r.Hosts.Config().Database)
-	if !info.Exists || mode == ModeInitialOnly {
-		broken = nil // it is not going to be used
-	}
-	if broken != nil && (mode != modeWhenNeeded || !errors.Is(broken, slot.ErrLost)) {
-		return 0, broken
+	if info.Exists && mode != ModeInitialOnly {
+		if err := slot.CheckSlot(info, r.Hosts.Config().Database); err != nil {
+			return 0, err
+		}
 	}
 	if stranger := slot.Stranger(info); stranger != nil && r.Outbox.Predecessor != nil {
 		return 0, stranger
@@ -71,7 +68,7 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 			return 0, r.inUse()
 		}
 	}
-	what, err := r.choose(ctx, conn, mode, info, left, broken != nil)
+	what, err := r.choose(ctx, conn, mode, info, left)
 	if info.Exists && info.Active && (err != nil || what != planNothing) {
 		return 0, r.inUse()
 	}
@@ -120,23 +117,22 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 }
 
 // choose is the decision table. The first matching case wins.
-func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left, lost bool) (plan, error) {
+func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left) (plan, error) {
 	name, there := r.Config.Postgres.Slot, info.Exists
 	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
 	owed := left.owesSnapshot(mode)
 	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone || owed && left.Began > 0)
-	mayBeMissing := r.Outbox.DropsSlot || mode == modeAlways || mode == modeWhenNeeded
 	switch {
 	case mode == ModeInitialOnly && before:
 		r.Log.Info("the snapshot was taken before (snapshot.mode=initial_only)", zap.Stringer("lsn", left.LSN))
 		return planNothing, nil
 	case mode == ModeInitialOnly:
 		return planSnapshot, nil
-	case lost:
-		return planReplace, nil
-	case !there && hadSlot && !mayBeMissing:
+	case !there && hadSlot:
 		// I6: what was committed since is missed, and must not be skipped.
 		return 0, missed(name, left.Checkpoint)
+	case !there && left.snapshot == checkpoint.SnapshotUnknown && r.Outbox.FirstStart != nil && !r.Outbox.FirstStart.Load():
+		return 0, r.refuseSlot(ctx, conn, left)
 	case owed:
 		// What an interrupted snapshot has sent is found in Kafka.
 		return planSnapshot, nil
@@ -170,6 +166,34 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	}
 	// A relay of ours that was killed before it had a position may have decided on no snapshot.
 	return r.ask(ctx, conn, mode, left)
+}
+
+// refuseSlot is the error for a connector's missing slot that may have been lost (I6): the publication is older than
+// this process, and walpost's tables cannot be read.
+func (r *Reader) refuseSlot(ctx context.Context, conn *pgx.Conn, left left) error {
+	name := r.Config.Postgres.Slot
+	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+name); holder != "" {
+		return r.inUse() // the instance that created the publication creates the slot after its snapshot
+	}
+	command := walpost.Init
+	if left.forbidden {
+		command = walpost.InitGrantRelay
+	}
+	return &slot.Error{
+		Kind: slot.ErrNotFound,
+		Err:  checkpoint.ErrNoStore,
+		Text: fmt.Sprintf("slot %q does not exist, but publication %q does: without its tables, walpost cannot distinguish a first start from a lost slot",
+			name, r.Config.Postgres.Publication),
+		Fix: problem.Do("%q creates walpost's tables and the slot", command).
+			Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
+	}
+}
+
+// endFirstStart notes that the slot exists, so that this process does not create it again after a loss.
+func (r *Reader) endFirstStart() {
+	if r.Outbox.FirstStart != nil {
+		r.Outbox.FirstStart.Store(false)
+	}
 }
 
 // ask finds out whether the tool that created the slot has published the rows from before it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
@@ -24,6 +25,7 @@ func TestChoose(t *testing.T) {
 	t.Parallel()
 	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t)) // its statistics show no read of the slot
 	const missing, there = false, true
+	const whenNeeded = "when_needed"
 	const gap, question = "a gap", "a question"
 	nothing := left{snapshot: checkpoint.SnapshotNone}
 	noTables := left{snapshot: checkpoint.SnapshotUnknown}
@@ -94,14 +96,15 @@ func TestChoose(t *testing.T) {
 		{modeInitial, true, missing, temporary, nil, planSnapshot},
 		{modeInitial, true, there, owed, nil, planSnapshot},
 		{modeInitial, true, missing, owed, nil, gap},
-		{modeWhenNeeded, true, there, owed, nil, planSnapshot},
-		{modeWhenNeeded, true, missing, owed, nil, planSnapshot},
+		{whenNeeded, true, there, owed, nil, planSnapshot},
+		{whenNeeded, true, missing, owed, nil, gap},
 		{modeNone, true, there, owed, nil, planNothing},
 		{modeNoData, true, there, owed, published(true, true), planNothing}, // the mode was changed after init
 		{modeNoData, true, missing, noted, nil, planSlot},
 
-		{modeWhenNeeded, true, missing, streamed, nil, planSnapshot},
-		{modeWhenNeeded, true, there, nothing, nil, question},
+		{whenNeeded, true, missing, streamed, nil, gap},
+		{modeAlways, true, missing, streamed, nil, gap},
+		{whenNeeded, true, there, nothing, nil, question},
 		{modeAlways, true, there, delivered, nil, planSnapshot},
 		{ModeInitialOnly, true, missing, nothing, nil, planSnapshot},
 		{ModeInitialOnly, true, missing, delivered, nil, planNothing},
@@ -115,7 +118,7 @@ func TestChoose(t *testing.T) {
 		if test.connector {
 			r.Outbox.SnapshotMode = modeInitial
 		}
-		what, err := r.choose(t.Context(), conn, test.mode, &slot.Info{Exists: test.slot}, test.left, false)
+		what, err := r.choose(t.Context(), conn, test.mode, &slot.Info{Exists: test.slot}, test.left)
 		var got any = what
 		switch {
 		case errors.Is(err, slot.ErrNotFound):
@@ -127,6 +130,25 @@ func TestChoose(t *testing.T) {
 		}
 		if got != test.want {
 			t.Errorf("%s, slot %v, %v: got %v, want %v", test.mode, test.slot, fmt.Sprint(test.left.snapshot, test.left.Checkpoint), got, test.want)
+		}
+	}
+}
+
+// TestI6SlotWithoutTables checks that a connector without walpost's tables gets a slot only at its first start.
+func TestI6SlotWithoutTables(t *testing.T) {
+	t.Parallel()
+	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+	for _, mode := range []string{modeNoData, modeInitial, modeAlways, "when_needed", modeAsked, modeNone} {
+		r := &Reader{Config: &config.Config{}, Log: zap.NewNop(), Outbox: &tables.Outbox{}}
+		r.Outbox.FirstStart = new(atomic.Bool)
+		r.Outbox.FirstStart.Store(true)
+		noTables := left{snapshot: checkpoint.SnapshotUnknown}
+		if what, err := r.choose(t.Context(), conn, mode, &slot.Info{}, noTables); err != nil || what == planNothing {
+			t.Errorf("%s at the first start: %v, %v", mode, what, err)
+		}
+		r.endFirstStart()
+		if what, err := r.choose(t.Context(), conn, mode, &slot.Info{}, noTables); !errors.Is(err, slot.ErrNotFound) {
+			t.Errorf("%s later: %v, %v", mode, what, err)
 		}
 	}
 }
@@ -202,11 +224,11 @@ func TestOwedSnapshotThatTheRoleCannotRead(t *testing.T) {
 	info := &slot.Info{Exists: true}
 	left, err := r.left(t.Context(), info)
 	must.OK(t, err)
-	if what, err := r.choose(t.Context(), conn, modeAsked, info, left, false); what != planSnapshot || err != nil {
+	if what, err := r.choose(t.Context(), conn, modeAsked, info, left); what != planSnapshot || err != nil {
 		t.Errorf("with an unused slot: %v, %v", what, err)
 	}
 	testkit.ExecOn(t, conn, "select pg_logical_slot_get_binary_changes('"+name+"', null, null, 'proto_version', '1', 'publication_names', 'p')")
-	if what, err := r.choose(t.Context(), conn, modeAsked, info, left, false); what != planNothing || err != nil {
+	if what, err := r.choose(t.Context(), conn, modeAsked, info, left); what != planNothing || err != nil {
 		t.Errorf("with a used slot: %v, %v", what, err)
 	}
 }

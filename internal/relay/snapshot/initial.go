@@ -26,7 +26,6 @@ const (
 	planNothing  plan = iota
 	planSlot          // make the slot
 	planSnapshot      // publish the existing rows, and create the slot unless it exists
-	planReplace       // drop the slot, which is lost, and do the same
 )
 
 // Initial runs before a relay's first session. It creates the slot if the configuration asks for that, and returns
@@ -68,6 +67,9 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if info.Exists {
+		r.endFirstStart()
+	}
 	if what, err = r.decide(ctx, conn, info); err != nil {
 		return nil, err
 	}
@@ -89,19 +91,12 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		at, err := checkpoint.Begin(ctx, conn, cfg.Postgres.Slot, info.SystemID,
 			slot.Creating(ctx, conn, slot.CreateOptions{Name: cfg.Postgres.Slot, Failover: failover, Patient: true}))
 		if err == nil {
+			r.endFirstStart()
 			r.Log.Warn("creating the slot, which did not exist; events committed earlier are not published",
 				zap.String("slot", cfg.Postgres.Slot), zap.Stringer("lsn", at),
 				zap.Stringer("hint", problem.If("you meant to take over a slot with another name", "stop walpost, drop the new slot, and run %q", walpost.Takeover)))
 		}
 		return nil, err
-	}
-	if what == planReplace {
-		r.Log.Warn("the slot is lost; recreating it and publishing all rows that Kafka lacks (snapshot.mode=when_needed)",
-			zap.String("slot", cfg.Postgres.Slot))
-		if _, err := conn.Exec(ctx, dropLostSQL, cfg.Postgres.Slot); err != nil {
-			return nil, pg.Describe(err)
-		}
-		info.Exists, what = false, planSnapshot
 	}
 	tables, unread, err := r.initialTables(ctx, conn)
 	if err != nil {
@@ -180,9 +175,6 @@ func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
 		zap.String("hint", "consumers that begin with version 1 (the default) put them in order; "+
 			`other consumers that check versions drop the older events as stale: see "The consumer" in docs/contract.md`))
 }
-
-const dropLostSQL = `
-select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and wal_status = 'lost'`
 
 // initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
 type initial struct {
@@ -267,6 +259,7 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 			return err
 		}
 	}
+	i.r.endFirstStart()
 	noted, err := i.r.note(ctx, checkpoint.SnapshotDelivered)
 	switch {
 	case err != nil:

@@ -16,7 +16,7 @@ import (
 // walpost or another tool has written.
 func (r *Reader) lookBack(mode string, what plan, left left) {
 	r.delivered = nil
-	if what != planSnapshot && what != planReplace || mode == modeAlways {
+	if what != planSnapshot || mode == modeAlways {
 		return
 	}
 	written := make(map[string]bool)

@@ -207,7 +207,7 @@ func (p *planner) withConnectorGrants(create Step) []Step {
 	}
 	grants := checkpoint.Grants(pg.QuoteIdent(role))
 	if p.script {
-		block := doBlock("walpost", fmt.Sprintf(connectorGrantsSQL, pg.QuoteLiteral(role), strings.Join(grants, ";\n")))
+		block := pg.DoBlock("walpost", fmt.Sprintf(connectorGrantsSQL, pg.QuoteLiteral(role), strings.Join(grants, ";\n")))
 		create.sql = slices.Insert(create.sql, 0, noteNewTablesSQL)
 		return []Step{create, {phase: creating, comment: "If these tables are new, the connector's user may use them.", sql: []string{block}}}
 	}

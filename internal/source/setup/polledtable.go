@@ -49,7 +49,7 @@ func (t polledTable) addColumnSQL() string {
 	lacks := "select where not exists (select from pg_attribute where attrelid = " + regclass(t.Table) + " and attname = 'tx')"
 	add := "alter table " + quoted(t.Table) + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
 		"    alter table " + quoted(t.Table) + " alter column tx set default pg_current_xact_id()"
-	return doBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), lacks, add))
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), lacks, add))
 }
 
 // missingIndexesSQL lists the indexes that the table lacks, by the rules of poll.Columns.
@@ -92,7 +92,7 @@ func (t polledTable) addIndexesSQL() string {
     loop
       execute format('create %s on %s (%I)', missing.kind, missing.outbox, missing.col);
     end loop`
-	return doBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), t.missingIndexesSQL(), create))
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), t.missingIndexesSQL(), create))
 }
 
 // migrationsPage explains how to prepare a table for the script.
@@ -218,7 +218,7 @@ func (t polledTable) hasCommentSQL() string {
 
 // addCommentSQL appends the polledComment to the user's own comment. Its lock lets writers pass.
 func (t polledTable) addCommentSQL() string {
-	return doBlock("walpost", "begin if not "+t.hasCommentSQL()+" then\n"+
+	return pg.DoBlock("walpost", "begin if not "+t.hasCommentSQL()+" then\n"+
 		"  execute format('comment on column %s.tx is %L', "+regclass(t.Table)+", concat_ws(chr(10),\n"+
 		"    "+t.readCommentSQL()+", '"+polledComment+"'));\nend if; end")
 }

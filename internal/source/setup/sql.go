@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -23,20 +22,12 @@ func beginCheckpointSQL(name string) string {
 	return checkpoint.BeginSQL(name) + " on conflict do nothing"
 }
 
-// doBlock returns a DO statement, with a dollar quote that no name in its body can end.
-func doBlock(label, body string) string {
-	for strings.Contains(body, "$"+label+"$") {
-		label += "_"
-	}
-	return fmt.Sprintf("do $%[1]s$ %[2]s $%[1]s$", label, body)
-}
-
 // unlessSQL returns a block that runs the statements unless the query finds a row.
 func unlessSQL(query string, statements ...string) string {
-	return doBlock("walpost", "begin if not exists ("+query+") then\n"+strings.Join(statements, ";\n")+";\nend if; end")
+	return pg.DoBlock("walpost", "begin if not exists ("+query+") then\n"+strings.Join(statements, ";\n")+";\nend if; end")
 }
 
 // executeEach returns a block that runs the statement in each row of the query.
 func executeEach(label, query string) string {
-	return doBlock(label, "declare command text; begin for command in\n  "+query+"\nloop execute command; end loop; end")
+	return pg.DoBlock(label, "declare command text; begin for command in\n  "+query+"\nloop execute command; end loop; end")
 }
