@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // TestI9ReplacedBehindAnotherChange: two tables had other names for a while, and the publication was altered, too, or
@@ -72,32 +70,6 @@ func TestI9AddedWhileARelayRan(t *testing.T) {
 		added := now.AddedSince(before.MarkAt(tc.good), func(PublishedTable) bool { return tc.noted })
 		if (len(added) > 0) != tc.gap {
 			t.Errorf("%s: %v", name, added)
-		}
-	}
-}
-
-// TestChangesKeepTheirStoredSubject checks the texts that become a gap's detail. A backfill reads from the
-// detail whether a dropped table may have been unpublished before.
-func TestChangesKeepTheirStoredSubject(t *testing.T) {
-	t.Parallel()
-	published := func() *Published {
-		return &Published{Publication: Publication{Name: "p", OID: 1, Insert: true}, Tables: []PublishedTable{{Table: Table{"public", "a"}, OID: 11}}}
-	}
-	for name, test := range map[string]struct {
-		change            func(*Published)
-		blamesPublication bool
-	}{
-		"renamed":        {func(p *Published) { p.Name = "q" }, true},
-		"exchanged":      {func(p *Published) { p.Name, p.OID = "q", 2 }, true},
-		"recreated":      {func(p *Published) { p.OID = 2 }, true},
-		"no inserts":     {func(p *Published) { p.Insert = false }, true},
-		"altered":        {func(p *Published) { p.Version = "2" }, true},
-		"table replaced": {func(p *Published) { p.Tables[0].OID = 12 }, false},
-	} {
-		now := published()
-		test.change(now)
-		if err := published().Changed(now); err == nil || stored.ParseGapDetail(err.Error()).BlamesPublication != test.blamesPublication {
-			t.Errorf("%s: got %v, want an error for which BlamesPublication is %v", name, err, test.blamesPublication)
 		}
 	}
 }

@@ -17,10 +17,9 @@ const (
 	separator = "; " // the first one ends a summary or a cause
 
 	// In gap.detail.
-	ofPublication = "publication " // begins the errors of package slot about the publication itself
-	movedFrom     = "what was published until then is in the Kafka cluster "
-	movedTo       = ", and this one is "
-	slotAbsent    = `" does not exist`
+	movedFrom  = "what was published until then is in the Kafka cluster "
+	movedTo    = ", and this one is "
+	slotAbsent = `" does not exist`
 
 	// In gap.problem and gap.closed_because.
 	published       = " events are published from the table" // follows the count at the beginning
@@ -107,20 +106,13 @@ func parseStep(text string) *problem.Remedy {
 }
 
 // GapDetail is a gap's detail: a sentence on its cause, optionally followed by its consequences.
-type GapDetail struct {
-	// BlamesPublication says of a publication_changed gap that the publication itself changed, not one of its tables.
-	BlamesPublication bool
-
-	text string
-}
+type GapDetail struct{ text string }
 
 // KafkaMoved returns the detail of an another_kafka gap. It identifies the pair of clusters, and is compared as a whole.
 func KafkaMoved(before, now string) string { return movedFrom + before + movedTo + now }
 
 // ParseGapDetail decodes gap.detail.
-func ParseGapDetail(text string) GapDetail {
-	return GapDetail{BlamesPublication: strings.HasPrefix(text, ofPublication), text: text}
-}
+func ParseGapDetail(text string) GapDetail { return GapDetail{text} }
 
 // String returns the detail for an operator.
 func (d GapDetail) String() string {

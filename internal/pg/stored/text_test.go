@@ -75,13 +75,8 @@ func TestGivingUpIsAnAlternative(t *testing.T) {
 
 func TestGapDetail(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]bool{
-		`publication "walpost" was dropped and made anew`:           true,
-		`table public.outbox was taken out of publication "orders"`: false,
-	} {
-		equal(t, text, ParseGapDetail(text).BlamesPublication, want)
-		equal(t, "shown", ParseGapDetail(text).String(), text)
-	}
+	const text = `table public.outbox was taken out of publication "orders"`
+	equal(t, "shown", ParseGapDetail(text).String(), text)
 	equal(t, "one part", ParseGapDetail("the slot is lost").WithCause("see above"), "see above")
 	equal(t, "three parts", ParseGapDetail("the slot is lost; a; b").WithCause("see above"), "see above; a; b")
 }

@@ -66,15 +66,14 @@ func (j *Job) swappedTables() *problem.Error {
 	return doubt
 }
 
-// droppedTables is the doubt about tables whose rows waited for a slot that is gone, or were written outside
-// the publication. A table that was dropped while it was published is complete in the stream.
+// droppedTables is the doubt about the tables of the gaps that were dropped. The catalog shows neither whether one had
+// left the publication before, nor whether further tables have had its name.
 func (j *Job) droppedTables() *problem.Error {
 	var waited, unpublished []string
 	for _, gap := range j.Gaps {
-		switch {
-		case gap.Reason != checkpoint.PublicationChanged, gap.Only: // a table has its own gap for rows that the stream lacks
+		if gap.Reason != checkpoint.PublicationChanged || gap.Only { // a table has its own gap for rows that the stream lacks
 			waited = append(waited, gap.Dropped...)
-		case stored.ParseGapDetail(gap.Detail).BlamesPublication: // more than the table has changed
+		} else {
 			unpublished = append(unpublished, gap.Dropped...)
 		}
 	}
@@ -86,7 +85,7 @@ func (j *Job) droppedTables() *problem.Error {
 	case names != "":
 		return ask("any event that was unpublished in %s when it was dropped is missing", names)
 	case len(unpublished) > 0 && j.Wanted == checkpoint.Wanted{}:
-		return ask("%s was dropped: if it had left the publication before, any event written to it in between is missing", strings.Join(unique(unpublished), ", "))
+		return ask("%s was dropped: any event is missing that was written to it outside the publication, or to a later table of that name that was dropped too", strings.Join(unique(unpublished), ", "))
 	}
 	return nil
 }

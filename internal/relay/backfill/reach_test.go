@@ -92,13 +92,13 @@ func (others) Above(_ context.Context, table string) (string, error) {
 	return "", nil
 }
 
-func TestI9TableDroppedBeforeItsOwnBackfill(t *testing.T) {
+func TestI9TableDroppedDuringItsGap(t *testing.T) {
 	t.Parallel()
 	for _, own := range []bool{true, false} {
-		gap := checkpoint.Gap{Reason: checkpoint.PublicationChanged, Detail: "table public.a is new", Only: own, Dropped: []string{"public.a"}}
+		gap := checkpoint.Gap{Reason: checkpoint.PublicationChanged, Detail: "another table has replaced public.a", Only: own, Dropped: []string{"public.a"}}
 		job := Job{Plan: Plan{Gaps: []checkpoint.Gap{gap}}}
-		if doubt := job.droppedTables(); (doubt != nil) != own {
-			t.Errorf("own gap: %t: got the doubt %v", own, doubt)
+		if job.droppedTables() == nil {
+			t.Errorf("own gap: %t: got no doubt", own)
 		}
 	}
 }
