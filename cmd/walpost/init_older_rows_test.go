@@ -40,3 +40,19 @@ func TestOlderRowsAreDecidedFirst(t *testing.T) {
 		})
 	}
 }
+
+// TestInitPassesTheSnapshotOn checks the next command, whose role may be unable to read that a snapshot is owed.
+func TestInitPassesTheSnapshotOn(t *testing.T) {
+	t.Parallel()
+	next := regexp.MustCompile(`next: walpost run .*--snapshot initial\n$`)
+	for _, source := range []string{"slot", "poll"} {
+		dsn := testkit.Postgres(t, 0).NewDB(t)
+		testkit.Exec(t, dsn, `create table outbox_events (seq bigint generated always as identity, event_id uuid primary key,
+			aggregate_type text not null, aggregate_id text not null, event_type text, payload jsonb)`,
+			`insert into outbox_events values (default, gen_random_uuid(), 'order', '1', 'Placed', '{}')`)
+		env := []string{"WALPOST_DSN=" + dsn, "WALPOST_SLOT=" + testkit.Unique("older"), "WALPOST_SOURCE=" + source}
+		if got := execute(t, env, "init", "--snapshot", "initial"); !next.MatchString(got.stdout) {
+			t.Errorf("%s: %+v", source, got)
+		}
+	}
+}

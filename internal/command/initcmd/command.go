@@ -259,10 +259,14 @@ func followUp(a *command.App, cmd *cobra.Command, cfg *config.Config) string {
 	if a.Connector != nil && NeedsTakeover(cmd.Context(), a, cfg) {
 		return takeoverAfterInit(a, cmd, cfg)
 	}
+	run := walpost.Run
 	if len(cfg.Kafka.Brokers) == 0 && cfg.Sink == config.SinkKafka {
-		return a.Textf("%s", walpost.RunBrokers)
+		run = walpost.RunBrokers
 	}
-	return a.Textf("%s", walpost.Run)
+	if cfg.Postgres.Snapshot == config.SnapshotInitial { // the relay's role may be unable to read that the snapshot is owed
+		return a.Textf("%s --snapshot initial", run)
+	}
+	return a.Textf("%s", run)
 }
 
 // fitsConnector refuses what init cannot do for a connector.

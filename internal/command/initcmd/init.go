@@ -76,6 +76,9 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	}
 	ended(nil)
 	recordStart(ctx, a, cfg, others, result)
+	if opt.OlderRows == setup.SnapshotFirst { // the next command publishes them
+		result.Older = 0
+	}
 	if opt.Switches && result.Older > 0 {
 		a.Note("the older rows need no snapshot, unless the new relay publishes to another Kafka cluster")
 		result.Older = 0
