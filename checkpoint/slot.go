@@ -140,7 +140,7 @@ type Snapshot string
 // The states of a snapshot.
 const (
 	SnapshotNone      Snapshot = "none"      // walpost has not published them
-	SnapshotUndecided Snapshot = "undecided" // init has seen such rows, and no operator has decided on them
+	SnapshotUndecided Snapshot = "undecided" // there are such rows, and no operator has decided on them
 	SnapshotBegun     Snapshot = "begun"     // a snapshot of them is owed or running
 	SnapshotDelivered Snapshot = "delivered" // they are all in Kafka
 	SnapshotUnknown   Snapshot = "unknown"   // walpost's tables are missing, or the checkpoint predates this column
@@ -155,6 +155,22 @@ func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 		return SnapshotUnknown, nil
 	}
 	return cmp.Or(state, SnapshotNone), err
+}
+
+// SnapshotAtStart is Snapshot for a relay that starts. It also reports whether nobody has checked yet for rows that
+// predate the slot.
+func (s *Store) SnapshotAtStart(ctx context.Context) (state Snapshot, unchecked bool, err error) {
+	type start struct {
+		State     Snapshot
+		Unchecked bool
+	}
+	found, err := fetch(ctx, s, "read the state of the snapshot", func(ctx context.Context, conn *pgx.Conn) (start, error) {
+		return one[start](ctx, conn, s.bind("readSnapshotAtStart", args{}))
+	})
+	if errors.Is(err, ErrNoStore) {
+		return SnapshotUnknown, false, nil
+	}
+	return found.State, found.Unchecked, err
 }
 
 func readSnapshot(ctx context.Context, conn *pgx.Conn, slot string) (Snapshot, error) {
@@ -180,6 +196,13 @@ func (s *Store) NoteSnapshotProgress(ctx context.Context, document string) error
 // NoteUndecided records that the tables had rows when the slot was created.
 func NoteUndecided(ctx context.Context, conn *pgx.Conn, slot string) error {
 	return bind("markSnapshotUndecided", args{"slot": slot}).exec(ctx, conn)
+}
+
+// NoteUndecided is the function of that name for a relay. It does nothing if the role may not write the checkpoint.
+func (s *Store) NoteUndecided(ctx context.Context) error {
+	return ignoreNoStore(s.do(ctx, "record that rows are older than the slot", func(ctx context.Context, conn *pgx.Conn) error {
+		return NoteUndecided(ctx, conn, s.slot)
+	}))
 }
 
 // Undecided reports whether those rows still await a decision.

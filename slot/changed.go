@@ -18,7 +18,7 @@ var changedHint = problem.Do("rows inserted in between may be missing from the s
 
 // Changed says what became different since p in a way that lost rows or may
 // have: PostgreSQL skips the rows of that time without a word. A new partition
-// is no change, and a table that was in the publication since it was made is none
+// is no change (see Attachments), and a table that was in the publication since it was made is none
 // either. It names one difference. Replaced gives all tables that had another name meanwhile.
 //
 // It compares catalog entries, which every relevant change rewrites, even one that was reverted.

@@ -28,6 +28,7 @@ type coverage struct {
 	before    *Published // the previous result, or nil
 	stored    *Published // the Mark of an earlier process, or nil
 	noHistory bool       // the caller needs neither Always nor Unwritten
+	patient   bool       // no stream waits for the result
 }
 
 // tableSet has published tables by OID.
@@ -195,6 +196,8 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 	var unchanged bool
 	var columns []columnRow
 	var parents []uint32
+	var attached []attachment
+	var installed extensions
 	entries, schemas, err := p.readEntries(ctx, conn, tables.oids(), func(b *pg.Batch) {
 		if c.fits != nil {
 			pg.Collect(b, &columns, columnsSQL, tables.oids())
@@ -202,9 +205,14 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 		if c.complete {
 			b.Add(parentsSQL, []any{tables.oids()}, []any{&parents}, nil)
 		}
+		c.addAttachedQuery(b, tables, &attached)
+		installed.addQuery(b)
 		addAlteredQuery(b, tables, &unchanged)
 	})
 	if err != nil {
+		return err
+	}
+	if err := installed.check(ctx, conn, slices.Concat(c.named, c.selected)); err != nil {
 		return err
 	}
 	membership := p.checkMembership(ctx, conn, tables, defs, entries, schemas)
@@ -235,10 +243,15 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 			return err
 		}
 	}
-	if !c.complete {
-		return nil
+	if c.complete {
+		if err := checkComplete(ctx, conn, published, slices.Concat(c.named, c.selected), parents); err != nil {
+			return err
+		}
 	}
-	return checkComplete(ctx, conn, published, slices.Concat(c.named, c.selected), parents)
+	if err := c.checkAttached(ctx, conn, tables, attached); err != nil {
+		return describe("check the attached partitions of the outbox", err)
+	}
+	return nil
 }
 
 // checkFits refuses a named table that does not fit the mapping. It refuses a selected one only if no table fits.

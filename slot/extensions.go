@@ -15,7 +15,7 @@ const (
 	extensionCatalogsSQL = `
 select count(*) filter (where relname = 'pg_dist_partition') > 0, count(*) filter (where relname = 'hypertable') > 0
   from pg_class c join pg_namespace n on n.oid = relnamespace
- where (nspname, relname) in (('pg_catalog', 'pg_dist_partition'), ('_timescaledb_catalog', 'hypertable'))
+ where relname in ('pg_dist_partition', 'hypertable') and (nspname, relname) in (('pg_catalog', 'pg_dist_partition'), ('_timescaledb_catalog', 'hypertable'))
    and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`
 	citusTablesSQL = `
 select nspname, relname from pg_catalog.pg_dist_partition join pg_class c on c.oid = logicalrelid::oid join pg_namespace n on n.oid = relnamespace
@@ -25,12 +25,26 @@ select schema_name, table_name from _timescaledb_catalog.hypertable
  where (schema_name, table_name) in (select * from unnest($1::text[], $2::text[])) order by 1, 2 limit 1`
 )
 
+// extensions has the installed extensions that store a table's rows in other tables.
+type extensions struct{ citus, timescale bool }
+
+func (e *extensions) addQuery(b *pg.Batch) {
+	b.Add(extensionCatalogsSQL, nil, []any{&e.citus, &e.timescale}, nil)
+}
+
 // CheckExtensions refuses an outbox table whose rows Citus or TimescaleDB stores in other tables.
 func CheckExtensions(ctx context.Context, conn *pgx.Conn, tables []Table) error {
-	var citus, timescale bool
-	if err := conn.QueryRow(ctx, extensionCatalogsSQL).Scan(&citus, &timescale); err != nil {
+	var b pg.Batch
+	var installed extensions
+	installed.addQuery(&b)
+	if err := b.Run(ctx, conn); err != nil {
 		return describe("check for Citus and TimescaleDB", err)
 	}
+	return installed.check(ctx, conn, tables)
+}
+
+// check is CheckExtensions for the installed extensions. Without any, it sends no query.
+func (e *extensions) check(ctx context.Context, conn *pgx.Conn, tables []Table) error {
 	var schemas, names []string
 	for _, t := range tables {
 		schemas, names = append(schemas, t.Schema), append(names, t.Name)
@@ -39,7 +53,7 @@ func CheckExtensions(ctx context.Context, conn *pgx.Conn, tables []Table) error 
 		installed bool
 		sql       string
 		refuse    func(Table) error
-	}{{citus, citusTablesSQL, citusTable}, {timescale, hypertablesSQL, hypertable}} {
+	}{{e.citus, citusTablesSQL, citusTable}, {e.timescale, hypertablesSQL, hypertable}} {
 		if !extension.installed {
 			continue
 		}

@@ -79,6 +79,8 @@ type PublishedTable struct {
 	// them for which no change of a column explains it.
 	Rewritten []string `json:",omitzero"`
 	Suspect   []string `json:"-"`
+	// Attached is nil unless the table is partitioned, and in the mark of an older release.
+	Attached *Attachments `json:",omitempty"`
 	// Columns is the publication's column list; nil when all are published.
 	Columns []string
 }
@@ -152,6 +154,12 @@ select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtabl
 // none.
 func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (*Published, error) {
 	return coverage{publication: name, named: tables}.check(ctx, conn)
+}
+
+// CheckPublicationSince is CheckPublication for the publication of a Mark. It also reads the partitions that were attached
+// since then, which Unchanged needs.
+func CheckPublicationSince(ctx context.Context, conn *pgx.Conn, mark string, tables []Table) (*Published, error) {
+	return coverage{publication: MarkedName(mark), named: tables, stored: marked(mark), patient: true}.check(ctx, conn)
 }
 
 const versionSQL = `select current_setting('server_version_num')::int`

@@ -79,6 +79,14 @@ select coalesce(max(publication), '') from walpost.checkpoint where slot = @slot
 -- readSnapshot returns the state of the rows that predate the slot.
 select snapshot from walpost.checkpoint where slot = @slot;
 
+-- name: readSnapshotAtStart
+-- readSnapshotAtStart returns that state, and whether nobody has checked for such rows. init and its script do that when
+-- they record where the slot begins. A slot whose checkpoint was dropped has a gap for all rows.
+select coalesce(c.snapshot, 'none') as state,
+       coalesce(c.snapshot = 'none' and c.epoch = 0 and c.lsn = '0/0' and c.next_lsn is null, true)
+         and not exists (select from walpost.gap where slot = @slot and reason = 'checkpoint_missing') as unchecked
+  from (select) one left join walpost.checkpoint c on c.slot = @slot;
+
 -- name: saveSnapshot
 -- saveSnapshot stores that state.
 update walpost.checkpoint set snapshot = @snapshot, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
@@ -93,9 +101,12 @@ with claim as (
 select count(*) from claim;
 
 -- name: markSnapshotUndecided
--- markSnapshotUndecided records that such rows exist, unless their state is known.
-update walpost.checkpoint set snapshot = 'undecided', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
- where slot = @slot and snapshot = 'none';
+-- markSnapshotUndecided records that such rows exist, unless their state is known. A slot that was created by hand has no checkpoint yet.
+insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, snapshot, database_id)
+values (@slot, '', 0, '0/0', '', 'undecided',
+        coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)))
+on conflict (slot) do update set snapshot = 'undecided', written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+ where checkpoint.snapshot = 'none';
 
 -- name: markSnapshotOwed
 -- markSnapshotOwed records that a snapshot of those rows is owed. It precedes the slot, so it may have to create the checkpoint.

@@ -15,7 +15,7 @@ import (
 // slot.Info.PassesOver). A session that decodes such a transaction takes the publication of before, and keeps it: it
 // passes over the rows of later transactions, too. So there the gap of a change grows until a session begins behind
 // all transactions that were open at the change. The relay begins that session as soon as it can, and does not
-// fill the gap before. On other servers growing is always nil.
+// fill the gap before. On other servers, only an attached partition sets growing: see attached.go.
 
 // errPassed ends a session that may pass over rows.
 var errPassed = errors.New("restarting the stream after a publication change")
@@ -24,7 +24,9 @@ var errPassed = errors.New("restarting the stream after a publication change")
 // transactions that were open at the change have ended there.
 func (p *publication) awaitPassed(server *slot.Info, gap *checkpoint.Gap) {
 	if !server.PassesOver() {
-		p.setGrowing(nil)
+		if !server.OmitsAttached() {
+			p.setGrowing(nil)
+		}
 		return
 	}
 	grows := *gap

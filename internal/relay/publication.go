@@ -82,6 +82,9 @@ func (p *publication) changed(change slot.PublicationChange) {
 		return
 	}
 	p.changesEnd.Store(uint64(change.After))
+	if before := change.Before; before != nil && !change.Again {
+		p.noteAttached(change.Now, slot.Looked{LSN: before.CurrentLSN, OldestXID: before.OldestXID}, change.After)
+	}
 	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)
 		return
@@ -181,6 +184,9 @@ func (p *publication) compareCatalog(now *slot.Published, session *resume) {
 	p.changesEnd.Store(uint64(session.found.WALEnd))
 	check := p.checkAtStart(now, session)
 	p.noteTables(check)
+	if session.continues() {
+		p.noteAttached(now, check.last, check.end)
+	}
 	if !session.continues() {
 		p.compareUnsaved(now, session.found)
 	} else if !check.isolates() {

@@ -49,6 +49,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	prior := t.prior(r.stored)
 	t.took(max(found.Slot, prior.CheckpointStart(found)))
 	t.publication.awaitPassedAgain(r.stored, found)
+	t.publication.restartAfterStored(r.stored, found)
 	if c := r.stored; c != nil && t.backfills.ComesFirst(c.Gaps) {
 		if slices.ContainsFunc(c.Gaps, continuity.OpenEnded) {
 			t.gapEnd = found.Slot

@@ -20,7 +20,8 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables 
 	return err
 }
 
-// OwnMark returns the stored mark of the slot's publication, or "". It refuses a slot as CheckOwner does.
+// OwnMark returns the stored mark of the slot's publication, or "". It refuses a slot as CheckOwner does. The script
+// of init stores no mark, so its slot gets one that has only the time of the set-up.
 func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (string, error) {
 	mark, err := checkpoint.Publication(ctx, conn, cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
@@ -29,7 +30,17 @@ func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []s
 	if err != nil {
 		return "", pg.Describe(err)
 	}
-	return mark, slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
+	if mark != "" {
+		return mark, slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
+	}
+	c, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return "", pg.Describe(err)
+	}
+	if !c.Known() || c.Began == 0 {
+		return "", nil
+	}
+	return new(slot.Published).MarkAt(&slot.Info{CurrentLSN: c.Began, OldestXID: c.PublishedBefore}), nil
 }
 
 // ForgottenSource is for a command that finds no slot. It is an error if a cursor has the slot's name and the

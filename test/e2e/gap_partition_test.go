@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -40,6 +41,7 @@ func TestI9PartitionGone(t *testing.T) {
 			}
 			if tt.back != "" {
 				o.exec(`alter table public.outbox_events attach partition public.outbox_old ` + bound)
+				r.await("the gap of the attachment", func(s admin.Status) bool { return len(s.Gaps) == 2 && s.Gaps[1].ID > 0 })
 				o.must("recover", "--wait", "1m")
 			}
 			if tt.says == "" || tt.back != "" {

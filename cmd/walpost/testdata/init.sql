@@ -143,6 +143,20 @@ commit;
 select case when exists (select from pg_publication where pubname = 'Pub-1')
   and not exists (select from pg_replication_slots where slot_name = 'orders' and database = current_database())
   then (select lsn::text from pg_create_logical_replication_slot('orders', 'pgoutput', temporary => false, twophase => false, failover => true)) end as slot_begins_at;
+-- If the outbox already has rows, "walpost status" asks whether to publish them, and cleanup keeps them until then.
+do $walpost$ declare has_rows boolean; owned boolean; begin
+perform from walpost.checkpoint c join pg_replication_slots s on s.slot_name = c.slot
+ where c.slot = 'orders' and c.epoch = 0 and c.lsn = '0/0' and c.next_lsn is null and not s.active;
+if found then
+  select sum(pg_relation_size(oid)) > 0, bool_and(pg_get_userbyid(relowner) = current_user and not row_security_active(oid)) into has_rows, owned
+    from pg_class where oid = '"public"."outbox_events"'::regclass or oid in (select relid from pg_partition_tree('"public"."outbox_events"'::regclass));
+  if has_rows and owned then has_rows := exists (select from "public"."outbox_events"); end if;
+  update walpost.checkpoint set snapshot = 'undecided' where has_rows and slot = 'orders' and snapshot = 'none';
+  select sum(pg_relation_size(oid)) > 0, bool_and(pg_get_userbyid(relowner) = current_user and not row_security_active(oid)) into has_rows, owned
+    from pg_class where oid = '"My-App"."Out.Box"'::regclass or oid in (select relid from pg_partition_tree('"My-App"."Out.Box"'::regclass));
+  if has_rows and owned then has_rows := exists (select from "My-App"."Out.Box"); end if;
+  update walpost.checkpoint set snapshot = 'undecided' where has_rows and slot = 'orders' and snapshot = 'none';
+end if; end $walpost$;
 -- Record the slot's start position, so that the first relay can detect a recreated slot.
 update walpost.checkpoint c set published_before = coalesce(published_before, next_before), next_before = coalesce(published_before, next_before),
        next_lsn = s.confirmed_flush_lsn, saved_at = now(),

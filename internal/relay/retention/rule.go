@@ -136,7 +136,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 					return r, err
 				}
 				why, hint = err.Error(), problem.Do("the relay of slot %s checks this automatically", p.Slot).
-					Or("if it persists, run %q for that slot", walpost.Status)
+					Or("if it persists, check that its role has SELECT on the table, and run %q for that slot", walpost.Status)
 			}
 		}
 		if why != "" {
@@ -238,7 +238,7 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why string, hint *problem.R
 func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition) (left bool, err error) {
 	var now *slot.Published
 	err = (&Table{Def: def}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
-		now, err = slot.CheckPublication(ctx, s.Conn, slot.MarkedName(p.Publication), []slot.Table{def.Table})
+		now, err = slot.CheckPublicationSince(ctx, s.Conn, p.Publication, []slot.Table{def.Table})
 		return err
 	})
 	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && slot.MarkedWithout(p.Publication, def.OID) {

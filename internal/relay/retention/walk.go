@@ -78,15 +78,15 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 	if err := w.yieldToReaders(ctx); err != nil {
 		return err
 	}
+	if err := w.listHeaps(ctx); err != nil { // first, so that the rule knows of every partition that is swept
+		return err
+	}
 	rule, err := w.look(ctx, &w.table)
 	if err != nil {
 		return err
 	}
 	w.rule = &rule
 	r.Blocked, r.Fix, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
-	if err := w.listHeaps(ctx); err != nil {
-		return err
-	}
 	w.state.recordObstacle(w.at, rule.blocked+rule.gap.String())
 	if err := w.keepLast(ctx); err != nil {
 		return err

@@ -41,7 +41,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 			r.leaveOlder(ctx)
 			return nil, nil
 		}
-		note, err := r.Store.Snapshot(ctx)
+		note, err := r.readNote(ctx)
 		if note == checkpoint.SnapshotUndecided {
 			r.olderHint = retention.OlderThanSlotHint
 		}

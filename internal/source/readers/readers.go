@@ -75,7 +75,8 @@ func (g *Group) Peers() []*Reader {
 // CoversOlderRows reports whether a peer has dealt with the undecided rows from before Own, which then needs no snapshot.
 func (g *Group) CoversOlderRows(peer *Reader) bool {
 	decided := peer.Snapshot != checkpoint.SnapshotUndecided && peer.Snapshot != checkpoint.SnapshotBegun
-	return decided && g.Own.Snapshot == checkpoint.SnapshotUndecided && slices.Contains(g.Own.Beside, peer.Name)
+	beside := slices.Contains(g.Own.Beside, peer.Name) || g.Own.StartLSN == 0 && peer.Exists // only init records a start
+	return decided && g.Own.Snapshot == checkpoint.SnapshotUndecided && beside
 }
 
 // Flags returns the command-line flags that select another reader in a shell that is configured for Own.

@@ -168,7 +168,11 @@ func (p *planner) cursorStep(name string, first bool) Step {
 	switch t := p.Tables[0]; {
 	case cursor == nil:
 		step.State = Created
-		step.sql = append(step.sql, poll.CreateSQL(name, t, p.MarkColumn, systemID), beginCheckpointSQL(name))
+		begin := beginCheckpointSQL(name)
+		if p.script && first && p.asksInScript() {
+			begin = p.scriptOlderRows(name, begin)
+		}
+		step.sql = append(step.sql, poll.CreateSQL(name, t, p.MarkColumn, systemID), begin)
 		step.run = func(a *applier, ctx context.Context) error {
 			a.mayHaveGaps = true // poll.CreateSQL records one for a cursor that existed before
 			return a.runSQL(ctx)

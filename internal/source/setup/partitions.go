@@ -62,27 +62,16 @@ func movementWarnings(keys []partitionKey) (warnings []*slot.Error) {
 	return warnings
 }
 
-// partitionRisksSQL returns the outbox's default partitions, and whether it is partitioned on PostgreSQL 14. A cast to
-// regclass would need USAGE on the schema.
-const partitionRisksSQL = `
+// defaultPartitionsSQL returns the outbox's default partitions. A cast to regclass would need USAGE on the schema.
+const defaultPartitionsSQL = `
 with tree as (
   select relid from unnest($1::text[]) t, parse_ident(t) part,
          pg_partition_tree((select oid from pg_class where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name))))
 select array(select distinct format('%I.%I', n.nspname, c.relname)
                from tree join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
-              order by 1),
-       current_setting('server_version_num')::int < 150000 and exists (select from tree)`
+              order by 1)`
 
-// attachWarning describes a defect of PostgreSQL 14: ATTACH PARTITION does not clear the walsender's cached decision
-// that a table is not published.
-var attachWarning = &slot.Error{
-	Kind: slot.ErrTable,
-	Text: "the outbox is partitioned, and on PostgreSQL 14 a table that receives rows and is then attached as a partition " +
-		"loses all its new events until the relay reconnects; no gap is reported",
-	HintText: "create partitions with CREATE TABLE ... PARTITION OF, or attach them before their first row: see docs/reference/limits.md#attached-partitions-on-postgresql-14",
-}
-
-// PartitionWarnings returns the ways in which logical decoding can lose or repeat the events of a partitioned outbox.
+// PartitionWarnings returns the ways in which logical decoding can repeat the events of a partitioned outbox.
 func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) ([]*slot.Error, error) {
 	var r risks
 	err := r.readPartitions(ctx, conn, outbox)
@@ -90,7 +79,7 @@ func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []slot.Table)
 }
 
 func (r *risks) readPartitions(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) error {
-	err := conn.QueryRow(ctx, partitionRisksSQL, tables.QuoteEach(outbox)).Scan(&r.defaultPartitions, &r.attachLoses)
+	err := conn.QueryRow(ctx, defaultPartitionsSQL, tables.QuoteEach(outbox)).Scan(&r.defaultPartitions)
 	return failed("check the partitions of the outbox", err)
 }
 

@@ -200,7 +200,6 @@ func TestRiskWarnings(t *testing.T) {
 		"schema walpost to shop":      of(risks{cannotDump: []string{"shop"}}),
 		"by done":                     of(risks{partitionKeys: []partitionKey{{Column: "created_at"}, {Column: "done"}, {Column: "done"}}}),
 		"partition rest":              of(risks{defaultPartitions: []string{"rest", "more"}}),
-		"PostgreSQL 14":               of(risks{attachLoses: true}),
 		"box (n) where sent is null":  {markIndexWarning(box, poll.Outbox{Table: scan.Table{Definition: &slot.Definition{}, Number: "n"}}, "sent", []string{"box"})},
 		"walpost recover":             {neighbour{Neighbour: old}.describe("s", false)},
 		"--leave-gap":                 {neighbour{Neighbour: old, exists: true}.describe("s", false)},

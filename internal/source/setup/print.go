@@ -119,11 +119,41 @@ func (d Desired) scriptSlot() (comment string, sql []string) {
 	const newestVersion = 180000
 	create := slot.CreateSQL(d.Slot, d.Failover, newestVersion)
 	sql = []string{fmt.Sprintf(createSlotSQL, d.findPublicationSQL(), pg.QuoteLiteral(d.Slot), create)}
+	if d.asksInScript() {
+		sql = append(sql, d.scriptOlderRows(d.Slot, "perform "+fmt.Sprintf(unusedSlotSQL, pg.QuoteLiteral(d.Slot))))
+	}
 	if d.Checkpoint {
 		const why = "-- Record the slot's start position, so that the first relay can detect a recreated slot.\n"
 		sql = append(sql, why+checkpoint.BeganSQL(d.Slot))
 	}
 	return comment, sql
+}
+
+// unusedSlotSQL finds a slot of which nothing is recorded yet, and which no relay is reading.
+const unusedSlotSQL = `from walpost.checkpoint c join pg_replication_slots s on s.slot_name = c.slot
+ where c.slot = %s and c.epoch = 0 and c.lsn = '0/0' and c.next_lsn is null and not s.active`
+
+// olderRowsSQL records that a table has rows. Reading it could run its owner's code, so any other role goes by its size.
+const olderRowsSQL = `
+  select sum(pg_relation_size(oid)) > 0, bool_and(pg_get_userbyid(relowner) = current_user and not row_security_active(oid)) into has_rows, owned
+    from pg_class where oid = %[1]s or oid in (select relid from pg_partition_tree(%[1]s));
+  if has_rows and owned then has_rows := exists (select from %[2]s); end if;
+  update walpost.checkpoint set snapshot = 'undecided' where has_rows and slot = %[3]s and snapshot = 'none';`
+
+// asksInScript reports whether a script leaves the older rows to an operator's decision.
+func (d Desired) asksInScript() bool {
+	return d.OlderRows == Ask && d.hasOwnTables() && (d.Source == Slot || d.Source == Window) && len(d.Tables) > 0
+}
+
+// scriptOlderRows returns the block that stands for applier.recordOlderRows in a script. It runs the statement isNew,
+// and checks the tables if that finds or writes a row.
+func (d Desired) scriptOlderRows(name, isNew string) string {
+	body := "declare has_rows boolean; owned boolean; begin\n" + isNew + ";\nif found then"
+	for _, t := range d.Tables {
+		body += fmt.Sprintf(olderRowsSQL, regclass(t), quoted(t), pg.QuoteLiteral(name))
+	}
+	const why = "-- If the outbox already has rows, \"walpost status\" asks whether to publish them, and cleanup keeps them until then.\n"
+	return why + doBlock("walpost", body+"\nend if; end")
 }
 
 // oweSnapshotSQL changes nothing once the slot exists or a relay has run.

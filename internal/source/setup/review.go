@@ -20,7 +20,6 @@ type risks struct {
 	cannotDump        []string // owners whose pg_dump fails
 	partitionKeys     []partitionKey
 	defaultPartitions []string
-	attachLoses       bool
 }
 
 // Review returns the warnings about a finished installation, and adds notes to the report's tables.
@@ -80,9 +79,6 @@ func (r *risks) warnings() (list []*slot.Error) {
 	list = append(list, movementWarnings(r.partitionKeys)...)
 	if len(r.defaultPartitions) > 0 {
 		list = append(list, defaultPartitionWarning(r.defaultPartitions))
-	}
-	if r.attachLoses {
-		list = append(list, attachWarning)
 	}
 	return list
 }

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -66,35 +65,11 @@ func TestRowMovement(t *testing.T) {
 					opt.Tables = append(opt.Tables, slot.Table{Schema: "public", Name: name})
 				}
 				_, got := review(t, conn, opt, Unchanged)
-				got = slices.DeleteFunc(got, func(w *slot.Error) bool { return w == attachWarning })
 				if len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
 					t.Errorf("%+v: %v", c, got)
 				}
 			}
 		})
-	}
-}
-
-// TestAttachWarning checks that only a partitioned outbox with a slot on PostgreSQL 14 gets the warning.
-func TestAttachWarning(t *testing.T) {
-	t.Parallel()
-	for _, major := range testkit.Majors(t) {
-		conn := testkit.Connect(t, testkit.Postgres(t, major).NewDB(t))
-		testkit.ExecOn(t, conn, `create table plain (id int); create table parted (id int) partition by hash (id)`)
-		for _, c := range []struct {
-			table  string
-			source Source
-			want   bool
-		}{
-			{table: "parted", want: major == 14},
-			{table: "parted", source: Window},
-			{table: "plain"},
-		} {
-			_, got := review(t, conn, Desired{Tables: []slot.Table{{Schema: "public", Name: c.table}}, Source: c.source}, Unchanged)
-			if slices.Contains(got, attachWarning) != c.want {
-				t.Errorf("PostgreSQL %d, %+v: %v", major, c, got)
-			}
-		}
 	}
 }
 

@@ -1,0 +1,162 @@
+package slot
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+const (
+	// readPartitionsFor is how long one check of a relay reads attached partitions. The next check reads the rest.
+	readPartitionsFor = 2 * time.Second
+	// samplePages is how many pages of a partition are read at most. They are spread evenly, because new rows reuse the
+	// pages that vacuum has freed.
+	samplePages = 1024
+)
+
+// rowsFound is what an attached partition is known to hold.
+type rowsFound uint8
+
+const (
+	postponedRows  rowsFound = iota // the partition was locked, or time ran out
+	noOlderRows                     // it has no row from before the attachment
+	olderRows                       // it has such rows
+	unreadableRows                  // it has had rows, which the role cannot read
+)
+
+// partitionRows is an attached partition with what readPartitions finds in it.
+type partitionRows struct {
+	attachment
+	root  *PublishedTable
+	isNew bool // the previous check did not know the attachment
+
+	size    partitionSize
+	found   rowsFound
+	emptied bool // a row was removed, possibly before the attachment
+}
+
+// partitionSizesSQL measures the partitions $1. Pages is -1 if the server refuses to show it.
+const partitionSizesSQL = `
+select coalesce(pages, -1), case when pages > 0 then coalesce(pg_get_partition_constraintdef(p.oid), 'true') else '' end,
+       coalesce(pg_stat_get_live_tuples(p.oid) > 0, true), coalesce(pg_stat_get_tuples_deleted(p.oid) > 0, false)
+  from unnest($1::oid[]) with ordinality p (oid, place),
+       lateral (select case when exists (select from pg_class c where c.oid = p.oid)
+                            then pg_relation_size(p.oid) / current_setting('block_size')::int else 0 end) size (pages)
+ order by p.place`
+
+// partitionSize is a row of partitionSizesSQL.
+type partitionSize struct {
+	Pages            int64
+	Bounds           string // the partition's constraint, as SQL
+	HasLive, HasDead bool   // according to the statistics
+}
+
+// readPartitions finds out which partitions have rows from before their attachment. It does not wait for a lock.
+func readPartitions(ctx context.Context, conn *pgx.Conn, list []*partitionRows, deadline time.Time) error {
+	oids := make([]uint32, len(list))
+	for i, p := range list {
+		oids[i] = p.OID
+	}
+	var b pg.Batch
+	var sizes []partitionSize
+	pg.Collect(&b, &sizes, partitionSizesSQL, oids)
+	err := briefly(ctx, conn, func() error { return b.Inquire(ctx, conn) })
+	if gaveUp(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	access := make(map[uint32]error) // checking a table's owner is expensive
+	for i, p := range list {
+		p.size = sizes[i]
+		switch {
+		case p.size.Pages == 0:
+			p.found = noOlderRows
+			continue
+		case p.size.Pages < 0, !p.Readable:
+			p.found = unreadableRows
+			p.emptied = p.size.HasDead
+			continue
+		case time.Now().After(deadline):
+			continue
+		}
+		err, checked := access[p.Root]
+		if !checked {
+			err = pg.MayRead(ctx, conn, p.root.quoted())
+			access[p.Root] = err
+		}
+		if err == nil {
+			err = briefly(ctx, conn, func() error { return p.sample(ctx, conn) })
+		}
+		switch {
+		case gaveUp(err):
+		case pg.IsNotPlain(err), pg.IsRefusal(err):
+			p.found = unreadableRows
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// sampleSQL reads some pages of a partition through the outbox table, on which the role has its privileges. The
+// partition's constraint lets the planner leave out the other partitions, and their locks.
+const sampleSQL = `
+select count(*) > 0, coalesce(bool_or(%[1]s), false), coalesce(bool_or(r.ctid = '(0,1)'), false)
+  from (select generate_series(0, $1::bigint, $2::bigint) union select $1::bigint) page (number),
+       lateral (select ctid, xmin, cmin from %[2]s outbox
+                 where ctid >= ('(' || page.number || ',0)')::tid and ctid < ('(' || page.number + 1 || ',0)')::tid
+                   and tableoid = $3::bigint::oid and (%[3]s) offset 0) r`
+
+// sample sets found and emptied from the partition's rows.
+func (p *partitionRows) sample(ctx context.Context, conn *pgx.Conn) error {
+	attached := pg.QuoteLiteral(p.XID) + "::xid"
+	older := fmt.Sprintf("r.xmin = %s and r.cmin::text::bigint < %d", attached, p.Command)
+	if !p.Created { // otherwise an older transaction can only have written to the table after the attachment
+		older += " or " + pg.RowAge("r.xmin") + " > " + pg.RowAge(attached)
+	}
+	step := (p.size.Pages + samplePages - 1) / samplePages
+	var hasRows, hasOlder, hasFirst bool
+	sql := fmt.Sprintf(sampleSQL, older, p.root.quoted(), p.size.Bounds)
+	err := conn.QueryRow(ctx, sql, pgx.QueryExecModeExec, p.size.Pages-1, step, int64(p.OID)).Scan(&hasRows, &hasOlder, &hasFirst)
+	if err != nil {
+		return err
+	}
+	p.emptied = !hasFirst
+	p.found = noOlderRows
+	missedAll := step > 1 && !hasRows && p.size.HasLive
+	if hasOlder || missedAll && !p.Created {
+		p.found = olderRows
+	}
+	return nil
+}
+
+// briefSettingsSQL keeps a read of an outbox table from delaying the stream. It leaves the planner only scans by position.
+const briefSettingsSQL = `
+set local lock_timeout = '100ms'; set local statement_timeout = '3s'; set local jit = off;
+set local enable_seqscan = off; set local enable_indexscan = off; set local enable_bitmapscan = off`
+
+// briefly calls read with briefSettingsSQL, which apply until the transaction ends.
+func briefly(ctx context.Context, conn *pgx.Conn, read func() error) error {
+	within := pg.InTransaction
+	if conn.PgConn().TxStatus() != 'I' {
+		within = pg.Savepoint
+	}
+	return within(ctx, conn, func() error {
+		if _, err := conn.Exec(ctx, briefSettingsSQL); err != nil {
+			return err
+		}
+		return read()
+	})
+}
+
+// gaveUp reports whether a statement has met a lock or its timeout.
+func gaveUp(err error) bool {
+	return pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled
+}

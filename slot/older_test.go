@@ -1,0 +1,38 @@
+package slot
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+func TestI9MayHaveOlderRows(t *testing.T) {
+	t.Parallel()
+	const write = `insert into box (day) values (0)`
+	for name, c := range map[string]struct {
+		before, after []string // the creation of the slot
+		want          bool
+	}{
+		"empty":           {},
+		"emptied":         {before: []string{write, "delete from box"}, after: []string{write}},
+		"only newer rows": {after: []string{"begin; savepoint s;" + write + "; commit", write}},
+		"only older rows": {before: []string{write}, want: true},
+		"both":            {before: []string{write}, after: []string{write}, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			conn, _, _ := partitionedBox(t, 0)
+			slot := testkit.Unique("older")
+			exec(t, conn, "set synchronous_commit = on")
+			exec(t, conn, c.before...)
+			exec(t, conn, "select pg_create_logical_replication_slot('"+slot+"', 'pgoutput', true)")
+			exec(t, conn, c.after...)
+			got, err := MayHaveOlderRows(t.Context(), conn, slot, "pub", []Table{{"public", "box"}, {"public", "missing"}})
+			must.OK(t, err)
+			if got != c.want {
+				t.Errorf("got %t", got)
+			}
+		})
+	}
+}

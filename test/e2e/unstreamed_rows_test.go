@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// TestI9OlderRowsWithoutInit sets an outbox up by the printed script, or with a slot made by hand. Only rows from before
+// the slot or cursor are a question, and its answer lasts.
+func TestI9OlderRowsWithoutInit(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for _, way := range []string{"script", "script for polling", "slot by hand", "slot by hand before init"} {
+		for _, older := range []int{0, 3} {
+			t.Run(fmt.Sprintf("%s, %d rows", way, older), func(t *testing.T) {
+				t.Parallel()
+				o := bareOutbox(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
+				o.createTopic("order")
+				o.exec(`create table outbox_events (seq bigserial, event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb,
+					occurred_at timestamptz, created_at timestamptz default now())`)
+				o.insertMany("order", 1, older, 1)
+				source := "--source=slot"
+				if way == "script for polling" {
+					source = "--source=poll"
+				}
+				tables, slot, _ := strings.Cut(o.must("init", "--print", "--failover=false", source), "\ncommit;\n")
+				createSlot := func() { o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot) }
+				switch way {
+				case "slot by hand before init":
+					o.exec(`create publication ` + o.slot + ` for table outbox_events with (publish = 'insert')`)
+					createSlot()
+					o.must("init")
+				case "slot by hand":
+					o.exec(tables + "\ncommit")
+					createSlot()
+				default:
+					o.exec(tables + "\ncommit")
+					o.exec(slot)
+				}
+				o.insertMany("order", 11, 2, 1)
+				asks := func(flags ...string) bool {
+					r := o.start(append(flags, source)...)
+					defer r.stop()
+					r.awaitReady()
+					return query[bool](o, `select bool_or(snapshot = 'undecided') from walpost.checkpoint`)
+				}
+				if got := asks(); got != (older > 0) {
+					t.Fatalf("the first relay asks: %t", got)
+				}
+				if older > 0 && (!asks() || asks("--snapshot", "none")) {
+					t.Fatal("the question must last until it is answered")
+				}
+				if asks() {
+					t.Error("a later relay asks")
+				}
+			})
+		}
+	}
+}
+
+// TestI9AttachedRows attaches a table with rows, and writes to it afterwards. The older rows wait for the operator, and
+// the newer ones arrive by themselves, also on PostgreSQL 14.
+func TestI9AttachedRows(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	onMajors(t, func(t *testing.T, major int) {
+		for _, stopped := range []bool{false, true} {
+			t.Run(fmt.Sprintf("stopped %t", stopped), func(t *testing.T) {
+				t.Parallel()
+				o, r := partitioned(t, major)
+				if stopped {
+					r.stop()
+				}
+				const write = `insert into %s (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
+					values (gen_random_uuid(), $1, 'attached', 'Made', '{"n": 0}', now(), now() - interval '10 days') returning event_id::text`
+				aggregateType := query[string](o, `select min(aggregate_type) from outbox_events`)
+				o.exec(`create table import (like outbox_events including all)`)
+				query[string](o, fmt.Sprintf(write, "import"), aggregateType)
+				o.exec(`alter table outbox_events attach partition import for values from (minvalue) to (now() - interval '220 hours')`)
+				newer := query[string](o, fmt.Sprintf(write, "outbox_events"), aggregateType)
+				if stopped {
+					r = o.start("--poll-interval", "1s")
+				}
+				arrives := func(id string) {
+					testkit.Await(t, "the event after the attachment", func() bool { return !strings.Contains(fmt.Sprint(o.missing("order")), id) })
+				}
+				arrives(newer)
+				arrives(query[string](o, fmt.Sprintf(write, "outbox_events"), aggregateType))
+				testkit.Await(t, "a gap that waits for the operator", func() bool {
+					return query[bool](o, `select exists (select from walpost.gap where closed_at is null and published_before is null and requested_at is null)`)
+				})
+				o.run("cleanup", "--retention-published", "24h")
+				if rows := query[int](o, `select count(*)::int from import`); rows != 3 {
+					t.Errorf("cleanup has left %d of 3 rows", rows)
+				}
+				o.recover(o.usualDoubt())
+				if ids := o.missing("order"); len(ids) > 0 {
+					t.Errorf("%d events are missing", len(ids))
+				}
+				r.stop()
+				r = o.start("--poll-interval", "1s")
+				r.awaitReady()
+				r.stop()
+			})
+		}
+	})
+}
