@@ -153,7 +153,7 @@ func (d Desired) scriptOlderRows(name, isNew string) string {
 		body += fmt.Sprintf(olderRowsSQL, regclass(t), quoted(t), pg.QuoteLiteral(name))
 	}
 	const why = "-- If the outbox already has rows, \"walpost status\" asks whether to publish them, and cleanup keeps them until then.\n"
-	return why + doBlock("walpost", body+"\nend if; end")
+	return why + pg.DoBlock("walpost", body+"\nend if; end")
 }
 
 // oweSnapshotSQL changes nothing once the slot exists or a relay has run.
