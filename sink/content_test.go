@@ -101,8 +101,8 @@ func TestI11EveryCopyStandsForOneRecord(t *testing.T) { virtual(t, testI11EveryC
 func testI11EveryCopyStandsForOneRecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	one, two := event("1", "a", "v", 1), event("2", "b", "v", 1)
-	ours := ran(t, c, one, two, two)
-	want(t, again(t, c, Recovery{Producers: []Producer{ours}}, one, one, one, two, two, two), "1=v", "1=v", "2=v")
+	ran(t, c, one, two, two) // another tool: after an own repeat, all events of the key are sent
+	want(t, again(t, c, Recovery{}, one, one, one, two, two, two), "1=v", "1=v", "2=v")
 }
 
 // TestRunHeadersAreNoContent: in Debezium's form each run writes headers of its own.

@@ -3,7 +3,6 @@ package sink
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
@@ -14,9 +13,8 @@ import (
 // coordinator sends the requests for producer ids and epochs. It has no state of its own.
 type coordinator struct{ client *client.Client }
 
-// stillOurs asks without changing anything: an older pair that takes the id while a
-// successor fences us off would break that off, and end the successor. The answer is
-// that there is no transaction to end.
+// stillOurs checks that the coordinator has this epoch for the transactional id. It ends a transaction that does
+// not exist, which changes nothing.
 func (c coordinator) stillOurs(ctx context.Context, id string, own producer) error {
 	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed())
 	defer cancel()
@@ -32,7 +30,7 @@ func (c coordinator) stillOurs(ctx context.Context, id string, own producer) err
 	return err
 }
 
-// epochsBack is how many older epochs wentBack tries. A start takes two, and a relay that runs one each hour.
+// epochsBack is how many older epochs wentBack tries. A start takes one, and a running relay one each hour.
 const epochsBack = 200
 
 // wentBack tells why the coordinator refuses our epoch. Another relay would have raised it, so an older epoch that
@@ -86,10 +84,8 @@ func (c coordinator) askProducer(ctx context.Context, id string, own producer) (
 // lacksProducers says whether the cluster knows no producer ids. Then it closes the connection on which it is asked
 // for one, as a broker does that stops.
 func (c coordinator) lacksProducers(ctx context.Context) bool {
-	known, err := c.client.API.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
-	return err == nil && known.Error == nil && !slices.ContainsFunc(known.ApiKeys, func(key kafka.ApiVersionsResponseApiKey) bool {
-		return key.ApiKey == int(protocol.InitProducerId)
-	})
+	apis, err := c.client.APIs(ctx)
+	return err == nil && !apis.Has(protocol.InitProducerId)
 }
 
 // everExisted reports whether the cluster ever had a transaction coordinator. In doubt it says yes.

@@ -3,7 +3,6 @@ package sink
 import (
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,21 +15,11 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestDeletedTopicIsDoubtedOnce: the first start tells the next one of a deleted topic, which leaves it out of its fence. What
+// TestDeletedTopicIsDoubtedOnce: the first start tells the next one of a deleted topic, which leaves it out of its scan. What
 // comes back is compared with its offsets, and is waited for again.
 func TestDeletedTopicIsDoubtedOnce(t *testing.T) { virtual(t, testDeletedTopicIsDoubtedOnce) }
 func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	var fenced atomic.Bool
-	c.ControlKey(int16(kmsg.AddPartitionsToTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		c.KeepControl()
-		for _, topic := range req.(*kmsg.AddPartitionsToTxnRequest).Topics {
-			if topic.Topic == "old" {
-				fenced.Store(true)
-			}
-		}
-		return nil, nil, false
-	})
 	plan := Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "old", Number: 0}: 0, {Topic: "old", Number: 1}: 3}}
 	start := func() *rig {
 		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
@@ -43,8 +32,8 @@ func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	}
 	plan.TransactionalID = "id"
 	r := start()
-	if fenced.Load() || len(r.Kafka.Lost()) > 0 || !slices.Equal(plan.InVain.Topics, []string{"old"}) {
-		t.Fatalf("fenced: %t; the next start is told of %q", fenced.Load(), plan.InVain.Topics)
+	if len(r.Kafka.Lost()) > 0 || !slices.Equal(plan.InVain.Topics, []string{"old"}) {
+		t.Fatalf("a loss is reported, or the next start is told of %q", plan.InVain.Topics)
 	}
 	must.OK(t, c.CreateTopic("old", 2, nil))
 	r.send(t, "old", 1, "k")
@@ -59,8 +48,8 @@ func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	// The checkpoint may not say so yet, and a broker may not know the topic for a moment.
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "old", Err: kerr.UnknownTopicOrPartition, Count: 2})
 	r = start()
-	if _, lost := r.Kafka.Lost()[Partition{Topic: "old", Number: 1}]; !lost || !fenced.Load() || len(plan.InVain.Topics) > 0 {
-		t.Errorf("lost: %t, fenced: %t; the next start is told of %q", lost, fenced.Load(), plan.InVain.Topics)
+	if _, lost := r.Kafka.Lost()[Partition{Topic: "old", Number: 1}]; !lost || len(plan.InVain.Topics) > 0 {
+		t.Errorf("lost: %t; the next start is told of %q", lost, plan.InVain.Topics)
 	}
 }
 

@@ -51,8 +51,8 @@
 // other requests. Not records: its decoder copies them, and trusts their lengths. Of the
 // relay's packages, only this one and those in internal/kafka use the library.
 //
-// Why not the producer of franz-go, which the tests use: the fence needs one producer id
-// for a transaction and for the plain batches after it, and the checkpoint needs each id
+// Why not the producer of franz-go, which the tests use: the fence needs plain batches
+// under the producer id of a transactional id, and the checkpoint needs each id
 // before the first batch under it. A producer of a library decides both by itself.
 //
 // The package does not decide where a record goes (that is routing), and knows

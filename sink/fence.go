@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -17,27 +15,22 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// transactionTimeout only matters for the fence's empty transaction, which is
-// over in milliseconds.
+// transactionTimeout is required with a transactional id. The sink never begins a transaction.
 const transactionTimeout = 60 * time.Second
 
 // fence takes the transactional id over from the relay that had it.
 //
-// Taking the id alone does not stop plain batches of the old epoch: the broker
-// compares epochs per partition, and learns of ours by our first write. An empty
-// transaction writes its marker to every partition; when it is complete, nothing
-// of an older epoch is accepted anywhere.
+// That gives this relay the same producer id with a higher epoch. A broker compares epochs per partition, so it
+// refuses a predecessor's batches from this relay's first batch in that partition on. A transaction would fence all
+// partitions at once, but some clients hand its markers to the application.
 type fence struct {
 	session *session
 	id      string // empty: there is none
-	of      *Recovery
-	off     string          // why there is none
-	first   *codec.Producer // of the first empty transaction; nil: there was none
-	inVain  bool            // the fence was waited for in vain
+	off     string // why there is none
+	inVain  bool   // the fence was waited for in vain
 	budget  *dedup.Budget
 	failed  time.Time // when the fence last failed; zero: it does not
 	// unanswered says that a request for an epoch failed: the cluster may have done what it asked for.
@@ -46,12 +39,12 @@ type fence struct {
 }
 
 // raise gives a producer in any case: without a fence it has no transactional id.
-func (f *fence) raise(ctx context.Context, offsets map[Partition]int64) (producer, error) {
+func (f *fence) raise(ctx context.Context) (producer, error) {
 	if f.id == "" {
 		f.off = cmp.Or(f.off, "no transactional id")
 		return f.plain(ctx)
 	}
-	session, err := f.take(ctx, offsets)
+	session, err := f.take(ctx)
 	if f.giveUp(err) {
 		return f.plain(ctx)
 	}
@@ -71,42 +64,16 @@ func (f *fence) giveUp(err error) bool {
 	return true
 }
 
-// take gives a producer with the transactional id, after which no predecessor can write
-// to the partitions. Its error is a noFenceError where the cluster does not let us.
-//
-// The cluster ends a transaction after transactionTimeout, and then refuses the producer that has begun it, as if another relay
-// had the id. A relay that was cut off for that long begins again, once, if no other has claimed the checkpoint.
-func (f *fence) take(ctx context.Context, offsets map[Partition]int64) (producer, error) {
-	session, err := f.takeOnce(ctx, offsets)
-	if IsFenced(err) && f.of.stillClaimed(ctx) {
-		f.session.log.Info("Kafka aborted the fencing transaction; retrying", zap.String("transactional_id", f.id), zap.Error(err))
-		session, err = f.takeOnce(ctx, offsets)
-	}
-	return session, err
+// take returns a producer with the transactional id and a higher epoch than any predecessor's. Its error is a
+// noFenceError if the cluster does not give one.
+func (f *fence) take(ctx context.Context) (producer, error) {
+	return f.init(ctx, producer{id: -1, epoch: -1})
 }
 
 // stillClaimed says whether the caller can still make something durable, which no relay can that has a successor.
 // One that reads the tables has no stream, so Holds says nothing of it.
 func (r *Recovery) stillClaimed(ctx context.Context) bool {
 	return r.Register != nil && (r.Rows || r.Holds == nil || r.Holds()) && r.Register(ctx, nil) == nil
-}
-
-func (f *fence) takeOnce(ctx context.Context, offsets map[Partition]int64) (producer, error) {
-	session, err := f.init(ctx, producer{id: -1, epoch: -1})
-	if err != nil || len(offsets) == 0 {
-		return session, err
-	}
-	if f.first == nil {
-		f.first = &codec.Producer{ID: session.id, Epoch: session.epoch}
-	}
-	if err := f.emptyTransaction(ctx, session, offsets); err != nil {
-		return producer{}, err
-	}
-	// Answers CONCURRENT_TRANSACTIONS until all markers are written.
-	if session, err = f.init(ctx, session); err != nil {
-		return producer{}, err
-	}
-	return session, failpoint.Fail("sink.fence-done")
 }
 
 // plain is an idempotent producer without an id of its own.
@@ -131,112 +98,12 @@ func (f *fence) init(ctx context.Context, own producer) (producer, error) {
 	return session, err
 }
 
-func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[Partition]int64) error {
-	added := false
-	batch := make(map[string][]kafka.AddPartitionToTxn)
-	n := 0
-	flush := func() error {
-		if n == 0 {
-			return nil
-		}
-		ok, err := f.add(ctx, own, batch)
-		added = added || ok
-		batch, n = make(map[string][]kafka.AddPartitionToTxn), 0
-		return err
-	}
-	for p := range offsets {
-		batch[p.Topic] = append(batch[p.Topic], kafka.AddPartitionToTxn{Partition: int(p.Number)})
-		if n++; n == client.PartitionsPerRequest {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-	}
-	if err := flush(); err != nil || !added {
-		return err
-	}
-	return f.try(ctx, func(call context.Context) error {
-		response, err := f.session.coordinator.client.API.EndTxn(call, &kafka.EndTxnRequest{
-			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
-		})
-		if err == nil {
-			err = response.Error
-		}
-		if err == nil {
-			err = failpoint.Fail("sink.fence-ended")
-		}
-		return err
-	})
-}
-
-// add adds partitions to the transaction. Those that are not there any more, or
-// that we may not write, cannot have been written by a predecessor that lives
-// either; they are left out.
-func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka.AddPartitionToTxn) (added bool, err error) {
-	var unknown dedup.Grace
-	err = f.try(ctx, func(call context.Context) error {
-		response, err := f.session.coordinator.client.API.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
-			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Topics: topics,
-		})
-		if err != nil {
-			return err
-		}
-		bad := make(map[Partition]bool)
-		var retry error
-		var refusing []string
-		for name, partitions := range response.Topics {
-			for _, p := range partitions {
-				switch {
-				case p.Error == nil, errors.Is(p.Error, kafka.Error(55)): // OPERATION_NOT_ATTEMPTED: another one was refused
-				case errors.Is(p.Error, kafka.UnknownTopicOrPartition) && unknown.Within(dedup.MetadataGrace):
-					retry = p.Error
-				case errors.Is(p.Error, kafka.UnknownTopicOrPartition), errors.Is(p.Error, kafka.TopicAuthorizationFailed):
-					bad[Partition{Topic: name, Number: int32(p.Partition)}] = true
-				case errors.Is(p.Error, kafka.InvalidTopic):
-					refusing = append(refusing, name)
-				default:
-					retry = p.Error
-				}
-			}
-		}
-		if len(refusing) > 0 {
-			slices.Sort(refusing)
-			return &refusingTopicsError{slices.Compact(refusing)}
-		}
-		if retry != nil {
-			return retry
-		}
-		if len(bad) == 0 {
-			added = len(topics) > 0
-			return failpoint.Fail("sink.fence-added")
-		}
-		topics = without(topics, bad)
-		if len(topics) == 0 {
-			return nil
-		}
-		return kafka.ConcurrentTransactions // try again, without the bad partitions
-	})
-	return added, err
-}
-
-func without(topics map[string][]kafka.AddPartitionToTxn, bad map[Partition]bool) map[string][]kafka.AddPartitionToTxn {
-	left := make(map[string][]kafka.AddPartitionToTxn)
-	for name, partitions := range topics {
-		for _, p := range partitions {
-			if !bad[Partition{Topic: name, Number: int32(p.Partition)}] {
-				left[name] = append(left[name], p)
-			}
-		}
-	}
-	return left
-}
-
 // givesUp says whether delivery goes on without the fence. A cluster that never had a
 // transaction coordinator gives none soon, and no predecessor had the id.
 func (f *fence) givesUp(ctx context.Context, err error) bool {
 	exceeded := f.budget.Charge(&f.failed)
 	switch {
-	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), errors.Is(err, kafka.InvalidTopic), exceeded:
+	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), exceeded:
 		return true
 	case errors.Is(err, kafka.GroupCoordinatorNotAvailable), errors.Is(err, kafka.NotCoordinatorForGroup):
 		return f.budget.Spent() > f.session.timing.protectNew && !f.session.coordinator.everExisted(ctx)
@@ -245,7 +112,7 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 }
 
 // try repeats a call to the coordinator until it succeeds. For a fence it gives up when
-// the transactional id or a topic is refused, or the budget is exceeded; being fenced is fatal.
+// the transactional id is refused, or the budget is exceeded; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
@@ -292,7 +159,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
 			wait = min(wait, max(f.budget.Left(), f.session.timing.RetryMin))
 		}
-		if errors.Is(err, kafka.ConcurrentTransactions) {
+		if errors.Is(err, kafka.ConcurrentTransactions) { // the cluster is aborting a transaction that an older build left open
 			wait = min(wait, max(20*time.Millisecond-time.Since(began), 0)) // the round trip counts as a pause
 		}
 		if retry.Wait(ctx, wait) != nil {
@@ -335,21 +202,6 @@ func IsFenced(err error) bool {
 	return ok && e.Verdict.Class == Fenced
 }
 
-// refusingTopicsError names the topics that cannot be part of a transaction.
-type refusingTopicsError struct{ topics []string }
-
-func (e *refusingTopicsError) Error() string {
-	const mostNamed = 5
-	names := strings.Join(e.topics[:min(len(e.topics), mostNamed)], ", ")
-	if len(e.topics) > mostNamed {
-		names += " and others"
-	}
-	return "Kafka refuses the fencing transaction for " + names + " (INVALID_TOPIC_EXCEPTION), as it does for diskless topics"
-}
-
-// Unwrap returns Kafka's error code.
-func (e *refusingTopicsError) Unwrap() error { return kafka.InvalidTopic }
-
 // noFenceError says that the cluster gives us no fence.
 type noFenceError struct {
 	err  error
@@ -370,16 +222,11 @@ func (e *noFenceError) explain() (cause string, hint *problem.Remedy) {
 		return "the cluster has no transaction coordinator", problem.Plain(e.hint)
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
 		return client.ErrorText(e.err), problem.Do("grant WRITE on the TransactionalId %s to walpost's principal", e.id)
-	case errors.Is(e.err, kafka.InvalidTopic):
-		return e.err.Error(), problem.Do("use only topics that support transactions, or let consumers ignore repeated event ids").
-			Then("No topic is fenced while one that walpost has used refuses them")
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's transactional id cannot complete: one of its partitions has no leader or too few replicas",
 			problem.Do("start the brokers that host the partition, or lower min.insync.replicas of the topic to the number of remaining replicas").
 				Or("If no replica is missing, check the broker logs for a topic that refuses the transaction marker (as with " +
 					"max.message.bytes=0), fix the topic, and restart that broker")
-	case errors.Is(e.err, kafka.UnknownTopicOrPartition):
-		return "a previously used topic was deleted, or is not yet known to all brokers", problem.Do("no action is needed: walpost retries fencing automatically")
 	case !answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
 		return client.ErrorText(e.err), client.Classify(e.err).Hint
 	}

@@ -1,55 +1,133 @@
 package sink
 
 import (
-	"strings"
+	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestTopicRefusesFence: the sink names the topic and publishes at once. It fences when the refusal ends.
-func TestTopicRefusesFence(t *testing.T) { virtual(t, testTopicRefusesFence) }
-func testTopicRefusesFence(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t", "classic", "cheap"))
-	var accepts atomic.Bool
-	var refusals atomic.Int32
-	c.ControlKey(int16(kmsg.AddPartitionsToTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
+// takeOver starts a sink with the transactional id "id" that scans partition 0 of the topic "t" from its start.
+func takeOver(t *testing.T, c *kfake.Cluster, plan Recovery) *rig {
+	t.Helper()
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+	plan.TransactionalID = "id"
+	plan.Offsets = map[Partition]int64{{Topic: "t"}: 0}
+	must.OK(t, r.Recover(r.ctx, plan))
+	return r
+}
+
+func TestStartWritesNothing(t *testing.T) { virtual(t, testStartWritesNothing) }
+func testStartWritesNothing(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	first := takeOver(t, c, Recovery{}).Status()
+	second := takeOver(t, c, Recovery{}).Status()
+	if end := c.PartitionInfo("t", 0).HighWatermark; end != 0 {
+		t.Errorf("two starts have taken %d offsets", end)
+	}
+	if second.Protection.Fence != "" || second.Producer.ID != first.Producer.ID || second.Producer.Epoch <= first.Producer.Epoch {
+		t.Errorf("producer %v follows %v; fence off: %q", second.Producer, first.Producer, second.Protection.Fence)
+	}
+}
+
+// TestFenceWaitsForAnOpenTransaction: the coordinator first aborts what an older build has left open.
+func TestFenceWaitsForAnOpenTransaction(t *testing.T) {
+	virtual(t, testFenceWaitsForAnOpenTransaction)
+}
+func testFenceWaitsForAnOpenTransaction(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	aborting := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ConcurrentTransactions, Count: 3})
+	if off := takeOver(t, c, Recovery{}).Status().Protection.Fence; off != "" || aborting.Hits() != 3 {
+		t.Errorf("after %d refusals, the fence is off: %q", aborting.Hits(), off)
+	}
+}
+
+func TestNoFenceWithoutEndTxn(t *testing.T) { virtual(t, testNoFenceWithoutEndTxn) }
+func testNoFenceWithoutEndTxn(t *testing.T) {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.EndTxn), -1)
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.MaxVersions(versions))
+	c.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if req.(*kmsg.InitProducerIDRequest).TransactionalID != nil {
+			t.Error("the sink uses its transactional id")
+		}
+		return nil, nil, false
+	})
+	r := takeOver(t, c, Recovery{})
+	r.send(t, "t", 0, "k")
+	r.drained(t)
+	if off := r.Status().Protection.Fence; off == "" || client.IsFenceFault(off) {
+		t.Errorf("fence off: %q, want a reason that is no fault", off)
+	}
+}
+
+// TestI2RepeatedKeyIsSentAgain: a relay was killed while it repeated its predecessor's late events of the key "a".
+func TestI2RepeatedKeyIsSentAgain(t *testing.T) { virtual(t, testI2RepeatedKeyIsSentAgain) }
+func testI2RepeatedKeyIsSentAgain(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	a1, a2, a3, b := event("1", "a", "v", 1), event("2", "a", "v", 2), event("3", "a", "v", 3), event("4", "b", "v", 4)
+	plan := Recovery{Producers: []Producer{ran(t, c, a1, a2, a3, b), ran(t, c, a1)}}
+
+	// The quarantine asks in three ways.
+	for _, rows := range []bool{false, true} {
+		r := takeOver(t, c, Recovery{Producers: plan.Producers, Rows: rows})
+		if r.HasDigest(Digest(a2)) || r.DeliveredDigest(Digest(a2)) || !slices.Equal(r.Delivered([]*Record{a3, b}), []bool{false, true}) {
+			t.Errorf("rows %t: only the event of the other key may count as delivered", rows)
+		}
+		must.OK(t, r.stop())
+	}
+	// The repeated event itself is confirmed, and does not come again.
+	want(t, again(t, c, plan, a2, a3, b), "2=v", "3=v")
+}
+
+// hideRecords makes the high watermark of the topic "t" stay at zero while hidden is set.
+func hideRecords(c *kfake.Cluster, hidden *atomic.Bool) {
+	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		if accepts.Load() {
+		if req.(*kmsg.ListOffsetsRequest).ReplicaID != -1 || !hidden.Load() {
 			return nil, nil, false
 		}
-		refusals.Add(1)
-		resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-		for _, topic := range req.(*kmsg.AddPartitionsToTxnRequest).Topics {
-			code := kerr.OperationNotAttempted.Code
-			if topic.Topic == "cheap" {
-				code = kerr.InvalidTopicException.Code
-			}
-			answer := kmsg.AddPartitionsToTxnResponseTopic{Topic: topic.Topic}
-			for _, p := range topic.Partitions {
-				answer.Partitions = append(answer.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: p, ErrorCode: code})
-			}
-			resp.Topics = append(resp.Topics, answer)
-		}
+		resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{}}}}
 		return resp, nil, true
 	})
-	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	offsets := map[Partition]int64{{Topic: "classic", Number: 0}: 0, {Topic: "cheap", Number: 0}: 0, {Topic: "cheap", Number: 1}: 0}
-	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: offsets, Holds: accepts.Load}))
-	if n := refusals.Load(); n != 1 {
-		t.Errorf("the start waited for %d refusals, want 1", n)
+}
+
+// TestScanWaitsForReplicas: the leader has stored a predecessor's last batch, and a follower lags.
+func TestScanWaitsForReplicas(t *testing.T) { virtual(t, testScanWaitsForReplicas) }
+func testScanWaitsForReplicas(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	last := event("1", "a", "v", 1)
+	plan := Recovery{Producers: []Producer{ran(t, c, last)}}
+	var hidden atomic.Bool
+	hidden.Store(true)
+	hideRecords(c, &hidden)
+	time.AfterFunc(fastTiming().protect.Total/2, func() { hidden.Store(false) })
+	r := takeOver(t, c, plan)
+	if off := r.Status().Protection.Tail; !r.HasDigest(Digest(last)) || off != "" {
+		t.Errorf("the scan has missed the batch, or is incomplete: %q", off)
 	}
-	r.sendAll(t, 10)
-	r.drained(t)
-	r.check(t, "t")
-	if off := r.Status().Protection.Fence; strings.Count(off, "cheap") != 1 || strings.Contains(off, "classic") {
-		t.Errorf("want only the refusing topic in %q", off)
+}
+
+// TestI10ReplicasStayBehind: the wait has an end, and the next start learns of it.
+func TestI10ReplicasStayBehind(t *testing.T) { virtual(t, testI10ReplicasStayBehind) }
+func testI10ReplicasStayBehind(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	ran(t, c, event("1", "a", "v", 1))
+	var hidden atomic.Bool
+	hidden.Store(true)
+	hideRecords(c, &hidden)
+	r := takeOver(t, c, Recovery{Register: func(context.Context, map[Partition]int64) error { return nil }})
+	if p := r.Status().Protection; p.Tail == "" || !p.NoLeader || p.Fence != "" {
+		t.Errorf("protection: %+v", p)
 	}
-	accepts.Store(true)
-	r.until(t, "the fence", func() bool { return r.Status().Protection.Fence == "" })
 }

@@ -11,9 +11,9 @@ import "github.com/walpost/walpost/internal/kafka/dedup"
 //     stream in the same order, so none got any further. This is the proof after a kill: the slot is then ahead of the
 //     checkpoint, and the records in between never come again.
 //
-// There is no proof if the scan was incomplete or found lost records, if the relay looks for events that only Kafka has,
-// or if scanned records may come again much later, as those of a snapshot, a backfill or another reader do. The stored
-// offsets then wait for ReplayOver, and a restart before it scans the whole backlog.
+// There is no proof if the scan was incomplete, found lost records or found an event twice, if the relay looks for
+// events that only Kafka has, or if scanned records may come again much later, as those of a snapshot, a backfill or
+// another reader do. The stored offsets then wait for ReplayOver, and a restart before it scans the whole backlog.
 //
 // The zero value proves nothing. The sink's mutex guards it.
 type frontier struct {
@@ -24,7 +24,7 @@ type frontier struct {
 }
 
 func newFrontier(r *Recovery, tail *dedup.Tail, compare bool) frontier {
-	if r.Rows || compare || tail.Incomplete() != "" || len(tail.Lost) > 0 {
+	if r.Rows || compare || tail.Incomplete() != "" || len(tail.Lost) > 0 || tail.Index.RepeatedKeys() > 0 {
 		return frontier{}
 	}
 	if r.hasUnknownProducers() {

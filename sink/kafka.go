@@ -131,11 +131,12 @@ type Kafka struct {
 	progress          progress
 	registrar         registrar
 	readACLs          readACLProbe
-	replay            replay // events in Kafka that PostgreSQL sends again
-	alreadyThere      []Ack  // of waiting records that turned out to be in Kafka
-	predecessorsWrote bool   // earlier relays have written to this cluster
-	scanOff           string // see Protection.Tail
-	quotaSlowed       bool   // a quota has slowed the deduplication scan, and will at the next start
+	replay            replay             // events in Kafka that PostgreSQL sends again
+	alreadyThere      []Ack              // of waiting records that turned out to be in Kafka
+	predecessorsWrote bool               // earlier relays have written to this cluster
+	scanOff           string             // see Protection.Tail
+	unavailable       map[Partition]bool // see dedup.Skipped.Unavailable; a partition leaves it with its first acknowledgement
+	quotaSlowed       bool               // a quota has slowed the deduplication scan, and will at the next start
 
 	// Quarantine and lost records.
 	quarantine quarantine

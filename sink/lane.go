@@ -133,8 +133,8 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 		}
 	}
 	k.progress.onAcked(l, end, b.newest)
-	if len(k.session.unfenced) > 0 {
-		delete(k.session.unfenced, p) // our batch has shut out older ones
+	if len(k.unavailable) > 0 {
+		delete(k.unavailable, p)
 	}
 	l.endOffset = max(end, int64(b.n))
 	if l.aside {

@@ -21,9 +21,7 @@ import (
 // the sink checks that its last batch is still in place. These losses go unnoticed, and only "walpost verify" finds them:
 //
 //   - A partition has grown past its old end again, and the topic id does not show it (unclean election, Kafka before
-//     2.8, a topic first written seconds ago), while no relay ran, or one that may not read the topic or has no fence.
-//   - Exactly one record was lost while no relay ran, and the fence's marker takes its offset, where the relay may not
-//     read the topic or is killed in its first second.
+//     2.8, a topic first written seconds ago), while no relay ran, or one that may not read the topic.
 //   - The lost records were written only by "walpost replay".
 //   - The relay is killed, or loses PostgreSQL, before it has recorded the loss or the backfill that wrote the records.
 //   - Retention deletes records at once, because the broker's clock is ahead by more than retention.ms.
@@ -41,7 +39,7 @@ type lossDetector struct {
 
 	lost     map[Partition]int64              // see Lost
 	deleted  []string                         // see Status.Deleted; it is replaced, never modified
-	atStart  map[client.Partition]dedup.Write // the predecessors' last batches, from the deduplication scan
+	atStart  map[client.Partition]dedup.Write // see dedup.Tail.Anchors
 	suspects map[Partition]suspected
 	doubts   chan struct{} // tells run of new suspects
 

@@ -323,7 +323,7 @@ func testMadeAnewWithFewerPartitions(t *testing.T) {
 	if lost, want := recover(4, map[Partition]int64{{Topic: "deleted", Number: 0}: 4, empty: 0}), (map[Partition]int64{away: gone, empty: gone}); !maps.Equal(lost, want) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
-	asked := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets, kmsg.AddPartitionsToTxn}, Topic: "t", Partitions: []int32{1}, Err: kerr.UnknownTopicOrPartition, Count: -1})
+	asked := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "t", Partitions: []int32{1}, Err: kerr.UnknownTopicOrPartition, Count: -1})
 	if lost := recover(gone, nil); len(lost) > 0 {
 		t.Errorf("lost again: %v", lost)
 	}

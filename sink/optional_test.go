@@ -3,7 +3,6 @@ package sink
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,37 +83,6 @@ func testFenceLostWhileRunning(t *testing.T) {
 	r.sendAll(t, 10)
 	r.drained(t)
 	r.check(t, "t")
-}
-
-// TestCutOffInTheFence: a relay is cut off while it fences its predecessors. The cluster ends its transaction, and
-// refuses it from then on. That does not mean that another relay has taken over, if the checkpoint is still ours.
-func TestCutOffInTheFence(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct{ ours, rows bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
-		ours := test.ours
-		runVirtual(t, fmt.Sprintf("%+v", test), func(t *testing.T) {
-			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
-			c.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) { // once
-				resp := req.ResponseKind().(*kmsg.EndTxnResponse)
-				resp.ErrorCode = kerr.ProducerFenced.Code
-				return resp, nil, true
-			})
-			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-			err := r.Recover(r.ctx, Recovery{
-				TransactionalID: "id", Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0},
-				Rows: test.rows, Holds: func() bool { return !test.rows }, // the tables are read without a stream
-				Register: func(context.Context, map[Partition]int64) error {
-					if ours {
-						return nil
-					}
-					return errors.New("another relay has claimed the checkpoint")
-				},
-			})
-			if ours && err != nil || !ours && !IsFenced(err) {
-				t.Errorf("Recover() = %v", err)
-			}
-		})
-	}
 }
 
 // refuseIDs makes the cluster refuse every transactional id.

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -45,7 +46,7 @@ type Recovery struct {
 	// records as this sink will, in the same order.
 	InFlightBytes int64
 	// MaxIDs bounds the events that are remembered of what lies after those
-	// offsets. Default 2,000,000, which take about 85 MB.
+	// offsets. Default 2,000,000, which take about 100 MB.
 	MaxIDs int
 	// Register must make a partition's offset durable before the first record is
 	// sent to it. A nil Register leaves the successor without that knowledge.
@@ -76,14 +77,14 @@ type Recovery struct {
 // Protection against duplicates of a restart, as far as it is there. An empty
 // string means that it is; otherwise it says why not.
 type Protection struct {
-	Fence string // predecessors that still live cannot write any more
+	Fence string // predecessors that still live cannot write to a partition after this relay has
 	Tail  string // what they wrote is known
 	// What the next start need not wait for as long: there is no transaction coordinator,
-	// or partitions have no leader.
+	// or partitions lack a leader or replicas.
 	NoCoordinator, NoLeader bool
 }
 
-// Recover makes sure that no predecessor can write any more, then reads what
+// Recover takes the transactional id from the predecessors, then reads what
 // they have written, and lets the sink begin. Records that are there already are
 // acked by Submit without being sent.
 //
@@ -114,23 +115,30 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if err != nil {
 		return err
 	}
-	noFence := k.client.WhyNoFence()
+	var noFence string
+	err = survey.Retry(ctx, func(call context.Context) (err error) {
+		noFence, err = k.client.WhyNoFence(call)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	if noFence != "" {
 		r.TransactionalID = ""
 	}
-	f := &fence{session: &k.session, id: r.TransactionalID, off: noFence, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
-	session, err := f.raise(ctx, led)
+	f := &fence{session: &k.session, id: r.TransactionalID, off: noFence, budget: budget.NextStep(r.InVain.Coordinator)}
+	session, err := f.raise(ctx)
 	if err != nil {
 		return err
 	}
 	own[session.id] = true // with the same transactional id it is our predecessors', too
 	var replaced replacedRecords
-	budget.NextStep(false)
+	budget.NextStep(r.InVain.Leader)
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: r.Inherited,
 		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs,
-		Own: own, Fence: f.first, OnOwnEvent: replaced.collect, Skip: r.Skip,
+		Own: own, Takeover: true, OnOwnEvent: replaced.collect, Skip: r.Skip,
 	})
 	if err != nil {
 		return err
@@ -143,6 +151,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		r.Quarantine = nil // r is kept, and this may refer to much memory
 	}
 	events := tail.Index.Len()
+	repeatedKeys := tail.Index.RepeatedKeys()
 	compare := r.Compare != nil && !tail.NewestOwn.IsZero() && r.Compare(ctx, tail.NewestOwn)
 	k.mu.Lock()
 	k.session.producers.begin(&r, session)
@@ -159,7 +168,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	ends := maps.Clone(tail.Ends) // the sink changes both maps, and the tail is read again later
 	lost := make(map[Partition]int64)
 	maps.Copy(lost, tail.Lost)
-	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.LastOwn
+	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.Anchors
 	maps.Copy(k.progress.registered, lost)
 	maps.Copy(k.progress.registered, ends)
 	maps.DeleteFunc(k.progress.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
@@ -173,7 +182,9 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.session.fenceOff, k.session.noCoordinator = f.off, f.inVain
 	k.scanOff, k.quotaSlowed = tail.Incomplete(), tail.Skipped.Throttled()
 	k.losses.deleted = tail.Skipped.DeletedTopics(tail.Ends)
-	k.session.unfenced, k.session.withoutFence, k.session.recovery = tail.Skipped.Offline(), nil, &r
+	k.unavailable = tail.Skipped.Unavailable()
+	k.session.withoutFence = nil
+	k.session.recovery = &r
 	if f.id == "" && r.TransactionalID != "" {
 		k.session.withoutFence = &r
 	}
@@ -189,9 +200,23 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		}
 	}
 	k.mu.Unlock()
-	k.log.Info("deduplication scan complete", zap.Int("partitions", len(r.Offsets)), zap.Int("known_events", events),
+	k.log.Info("deduplication scan complete", zap.Int("partitions", len(r.Offsets)), zap.Int("known_events", events), zap.Int("repeated_keys", repeatedKeys),
 		zap.Int64("producer_id", session.id), zap.Int16("producer_epoch", session.epoch), zap.Duration("took", time.Since(started)))
+	k.logScannedRanges(session, led, tail)
 	return nil
+}
+
+// logScannedRanges logs the offsets that a scan has covered. They show whether a repeated event's first copy came too late for it.
+func (k *Kafka) logScannedRanges(session producer, from map[Partition]int64, tail *dedup.Tail) {
+	entry := k.log.Check(zap.DebugLevel, "scanned offset ranges")
+	if entry == nil {
+		return
+	}
+	ranges := make(map[string][2]int64)
+	for p, end := range tail.Ends {
+		ranges[fmt.Sprintf("%s/%d", p.Topic, p.Number)] = [2]int64{from[p], end}
+	}
+	entry.Write(zap.Int64("producer_id", session.id), zap.Int16("producer_epoch", session.epoch), zap.Any("ranges", ranges))
 }
 
 // newDedupReader returns a reader that reports its failures in the sink's status.

@@ -13,7 +13,7 @@ import (
 )
 
 // registrar stores each new partition and its end offset in the checkpoint before the first record is
-// sent to it. Otherwise the next relay would neither fence nor scan it. Its methods take the sink's mutex.
+// sent to it. Otherwise the next relay would not scan it. Its methods take the sink's mutex.
 type registrar struct {
 	mu       *sync.Mutex // the sink's
 	client   *client.Client

@@ -77,9 +77,9 @@ func (p *replay) match(r *Record) bool {
 // claim reports whether Kafka has a quarantined event. It takes the copy, unless the event's row is going to be submitted too.
 func (p *replay) claim(d dedup.Digest) bool {
 	if p.fromTables {
-		return p.matcher.Index().Has(d)
+		return p.matcher.Index().Delivered(d)
 	}
-	return p.matcher.Index().Take(d)
+	return p.matcher.Index().Claim(d)
 }
 
 // claimAll is claim for each record.
@@ -180,5 +180,5 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 func (k *Kafka) HasDigest(digest [16]byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.replay.matcher.Index().HasInAnyForm(digest)
+	return k.replay.matcher.Index().DeliveredInAnyForm(digest)
 }

@@ -29,16 +29,10 @@ func (k *Kafka) watchRights(ctx context.Context) error {
 // protected is what Status says of the protection. What cannot be read is known
 // when a partition is written for the first time: there was nothing to read before. The mutex is held.
 func (k *Kafka) protected() Protection {
-	p := Protection{Fence: k.session.fenceOff, Tail: k.scanOff, NoCoordinator: k.session.noCoordinator, NoLeader: len(k.session.unfenced) > 0}
+	p := Protection{Fence: k.session.fenceOff, Tail: k.scanOff, NoCoordinator: k.session.noCoordinator, NoLeader: len(k.unavailable) > 0}
 	if p.Tail == "" {
 		for topic := range k.readACLs.unreadable {
 			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.readACLs.unreadable), topic, dedup.NoReadACL)
-			break
-		}
-	}
-	if p.Fence == "" {
-		for at := range k.session.unfenced {
-			p.Fence = fmt.Sprintf("%d partitions, such as %s/%d, had no leader: an earlier relay can write to them until this relay does", len(k.session.unfenced), at.Topic, at.Number)
 			break
 		}
 	}

@@ -3,7 +3,6 @@ package sink
 import (
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -44,13 +43,12 @@ type session struct {
 	freezesProven int           // the same for the last update that gave a producer
 
 	// The fence.
-	transactionalID string             // empty while there is no fence
-	fencing         chan struct{}      // held while the transactional id is being taken
-	fenceOff        string             // see Protection.Fence
-	noCoordinator   bool               // see Protection.NoCoordinator
-	recovery        *Recovery          // the latest
-	withoutFence    *Recovery          // the latest, if regainFence should try to get its fence
-	unfenced        map[Partition]bool // had no leader during the fence, and were not written since
+	transactionalID string        // empty while there is no fence
+	fencing         chan struct{} // held while the transactional id is being taken
+	fenceOff        string        // see Protection.Fence
+	noCoordinator   bool          // see Protection.NoCoordinator
+	recovery        *Recovery     // the latest
+	withoutFence    *Recovery     // the latest, if regainFence should try to get its fence
 }
 
 // maintainSession gets the first producer id unless Recover does, serves requestUpdate, keeps the transactional
@@ -88,7 +86,7 @@ func (k *Kafka) maintainSession(ctx context.Context) error {
 		case <-regain.C:
 			k.readACLs.reprobeDenied(ctx)
 			var missing bool
-			if missing, err = k.session.regainFence(ctx, k.topics, &k.progress); missing {
+			if missing, err = k.session.regainFence(ctx, k.topics); missing {
 				pause = min(2*pause, k.timing.regainMost)
 			} else {
 				pause = k.timing.regainFirst
@@ -159,12 +157,12 @@ func (s *session) update(ctx context.Context) error {
 			// The cluster had raised the epoch for us, and its answer was lost. Then another broker became the coordinator:
 			// that one knows the epoch, and not who asked for it.
 			s.log.Info("reacquiring the transactional id", zap.String("transactional_id", id), zap.Error(err))
-			next, err = f.init(ctx, producer{id: -1, epoch: -1})
+			next, err = f.take(ctx)
 		}
 		if IsFenced(err) && recovery != nil && s.coordinator.wentBack(ctx, id, own) && recovery.stillClaimed(ctx) {
 			s.log.Warn("the transaction coordinator has lost its newest state, as after a disk rollback; reacquiring the transactional id", zap.String("transactional_id", id))
 			// Partitions that have lost nothing refuse a lower epoch than they have seen.
-			for next, err = f.init(ctx, producer{id: -1, epoch: -1}); err == nil && next.id == own.id && next.epoch <= own.epoch; {
+			for next, err = f.take(ctx); err == nil && next.id == own.id && next.epoch <= own.epoch; {
 				next, err = f.init(ctx, next)
 			}
 		}
@@ -228,7 +226,7 @@ func (s *session) renew(ctx context.Context) (expired bool, err error) {
 	select {
 	case s.fencing <- struct{}{}:
 	default:
-		return false, nil // Recover takes the id, and a request with our older epoch would break its fence off
+		return false, nil // Recover takes the id, which outdates our epoch
 	}
 	letRecover := sync.OnceFunc(func() { <-s.fencing })
 	defer letRecover()
@@ -288,7 +286,7 @@ func (s *session) maybeOurs(ctx context.Context, id string, own producer) error 
 // regainFence tries to get the fence that Recover had to do without. Until it has it, lanes
 // write under another producer id, which nothing here touches. It reports whether it is
 // worth another try.
-func (s *session) regainFence(ctx context.Context, topics topicMap, progress *progress) (again bool, err error) {
+func (s *session) regainFence(ctx context.Context, topics topicMap) (again bool, err error) {
 	select {
 	case s.fencing <- struct{}{}:
 		defer func() { <-s.fencing }()
@@ -298,17 +296,6 @@ func (s *session) regainFence(ctx context.Context, topics topicMap, progress *pr
 	s.mu.Lock()
 	r := s.withoutFence
 	busy := r != nil && topics.hasUnsettledBatchOfOther(s.current.id)
-	var offsets map[Partition]int64
-	if r != nil {
-		offsets = maps.Clone(r.Offsets)
-	}
-	for p := range s.unfenced {
-		delete(offsets, p) // the transaction would not end
-	}
-	maps.DeleteFunc(offsets, func(p Partition, _ int64) bool {
-		_, there := progress.registered[p]
-		return !there // else it would not begin
-	})
 	s.mu.Unlock()
 	if r == nil || busy {
 		return busy, nil
@@ -324,8 +311,8 @@ func (s *session) regainFence(ctx context.Context, topics topicMap, progress *pr
 	if err := s.registerProducers(ctx); err != nil {
 		return true, nil
 	}
-	f := &fence{session: s, id: r.TransactionalID, of: r, budget: s.newBudget(0).NextStep(true)}
-	next, err := f.take(ctx, offsets)
+	f := &fence{session: s, id: r.TransactionalID, budget: s.newBudget(0).NextStep(true)}
+	next, err := f.take(ctx)
 	s.mu.Lock()
 	s.contact.sessionHold = nil // delivery does not wait for this
 	s.mu.Unlock()
@@ -342,7 +329,7 @@ func (s *session) regainFence(ctx context.Context, topics topicMap, progress *pr
 	s.mu.Lock()
 	s.transactionalID, s.withoutFence, s.fenceOff, s.noCoordinator = r.TransactionalID, nil, "", false
 	s.mu.Unlock()
-	s.log.Info("fencing restored: earlier relays can no longer write", zap.String("transactional_id", r.TransactionalID), zap.Int64("producer_id", next.id))
+	s.log.Info("fencing restored", zap.String("transactional_id", r.TransactionalID), zap.Int64("producer_id", next.id))
 	return false, nil
 }
 

@@ -29,7 +29,7 @@ func (d *lossDetector) onAcked(l *lane, offset int64) {
 }
 
 // expectedBatch returns a batch that the partition must still have. Until this relay has written there, that is
-// a predecessor's batch or the marker of the fence. The mutex is held.
+// the partition's anchor from the deduplication scan. The mutex is held.
 func (d *lossDetector) expectedBatch(p Partition) written {
 	if l := d.topics.lane(p); l != nil && l.looked.known {
 		return l.looked

@@ -16,6 +16,7 @@ import (
 
 // bench is one run.
 type bench struct {
+	scans    scans
 	opt      options
 	dir      string
 	began    time.Time

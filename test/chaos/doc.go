@@ -11,6 +11,10 @@
 // committed. The truth comes from a slot of the judge's own, so it has commit
 // order and LSNs that the relay had no hand in.
 //
+// A predecessor can write to a partition until its successor has. The judge allows and counts the repeats that follow
+// from that, by each record's producer epoch and the scanned offsets in the relays' logs (late.go). It still demands
+// that the key's newest event is its last record.
+//
 // A restore or a promotion begins an era: positions of two eras cannot be compared,
 // and events can be gone from the database that Kafka has. The judge reads its slot
 // to the end before it happens, and takes what the tables have afterwards for the

@@ -38,7 +38,7 @@ func relayKills(ctx context.Context, b *bench, r *rand.Rand) error {
 	return nil
 }
 
-// relayKillLate is what the fence's empty transaction is for.
+// relayKillLate lets a killed relay's requests arrive before or after its successor's scan and first batch.
 func relayKillLate(ctx context.Context, b *bench, r *rand.Rand) error {
 	for _, line := range b.lines() {
 		line.StallOpen(proxy.ToServer)

@@ -32,6 +32,7 @@ type instance struct {
 	dsnFile  string
 	mayAsk   func() bool // for an operator, by giving up
 	logFile  string
+	scans    *scans
 	complain func(format string, args ...any)
 	left     func(ctx context.Context, name string) // notes what a process left behind
 
@@ -66,11 +67,11 @@ func newInstance(name, target string, b *bench) (*instance, error) {
 		},
 		dsnFile: filepath.Join(b.dir, name+".dsn"),
 		name:    name, binary: b.servers.binary, logFile: filepath.Join(b.dir, name+".log"),
-		complain: b.complain, left: b.left, codes: map[int]int{},
+		scans: &b.scans, complain: b.complain, left: b.left, codes: map[int]int{},
 		args: append(append([]string{"run"}, b.servers.flags()...),
 			"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", b.secrets.kafkaFile,
 			"--poll-interval", "2s", "--drain-timeout", "10s", fmt.Sprint("--streaming=", b.opt.streams()),
-			"--admin-listen", fmt.Sprintf("127.0.0.1:%d", admin.Number), "--log-format", "json",
+			"--admin-listen", fmt.Sprintf("127.0.0.1:%d", admin.Number), "--log-format", "json", "--log-level", "debug",
 		),
 	}, nil
 }
@@ -108,8 +109,11 @@ func (i *instance) launch() error {
 	return nil
 }
 
-// watchLine complains of what no relay may say.
+// watchLine collects the deduplication scans, and complains of what no relay may say.
 func (i *instance) watchLine(line string) {
+	if err := i.scans.watch(line); err != nil {
+		i.complain("%s said %s: %v", i.name, line, err)
+	}
 	for _, bad := range []string{"panic:", "DATA RACE", "unexplained sequence error", "gap in the stream"} {
 		if strings.Contains(line, bad) {
 			i.complain("%s said: %s", i.name, line)

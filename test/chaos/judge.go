@@ -34,19 +34,22 @@ type judge struct {
 
 	stored, discarded int // events that were in quarantine, and that were given up there
 
-	ghosts   int                    // events that only Kafka has: the database lost them
-	shown    int                    // events that are missing, and covered by a gap that was shown
-	firsts   map[keyInPartition]int // newest version among first copies
-	repeats  map[keyInPartition]int // newest version among the others
-	home     map[int]int32          // partition of a key
-	last     map[int]int            // the last event of a key, where the topic is compacted
-	younger  int                    // repeats in topics that are younger than the restored database
-	strange  int                    // records of foreign producers
-	behind   map[int]int            // of a key: the version that was missing, and came late
-	followed int                    // events that came again after one
-	arrived  int
-	checked  int // samples that are done with
-	early    int // events before that of which the samples were checked
+	ghosts    int                     // events that only Kafka has: the database lost them
+	shown     int                     // events that are missing, and covered by a gap that was shown
+	firsts    map[keyInPartition]int  // newest version among first copies
+	repeats   map[keyInPartition]int  // newest version among the others
+	home      map[int]int32           // partition of a key
+	last      map[int]int             // the last event of a key
+	younger   int                     // repeats in topics that are younger than the restored database
+	strange   int                     // records of foreign producers
+	behind    map[int]int             // of a key: the version that was missing, and came late
+	followed  int                     // events that came again after one
+	repeated  map[int][]repeat        // by key
+	endsOld   map[keyInPartition]bool // the last record is an allowed repeat, and not of the newest version
+	afterLate int                     // repeats that are a predecessor's late copies, or follow from them
+	arrived   int
+	checked   int // samples that are done with
+	early     int // events before that of which the samples were checked
 
 	copies     []copyOf // further copies of an event
 	misordered []copyOf
@@ -56,7 +59,7 @@ type judge struct {
 	unbacked   []string // confirmed before Kafka had them
 	lost       []int
 	excused    []int    // missing at this look, and covered by a gap
-	stale      []int    // newest events of their keys that are not the last value of a compacted topic
+	stale      []int    // newest events of their keys that are not their last record
 	backwards  int      // repeats out of order among themselves
 	misplaced  []string // in Kafka although quarantine has them, or otherwise than it says
 
@@ -69,6 +72,7 @@ func newJudge(b *bench) *judge {
 	return &judge{
 		bench: b, truth: newTruth(), from: map[string]map[int]int64{},
 		firsts: map[keyInPartition]int{}, repeats: map[keyInPartition]int{}, home: map[int]int32{}, last: map[int]int{}, behind: map[int]int{}, grows: map[string]bool{}, givenUp: map[string]bool{},
+		repeated: map[int][]repeat{}, endsOld: map[keyInPartition]bool{},
 	}
 }
 
@@ -129,12 +133,15 @@ func (j *judge) missing() {
 	newest := map[int]int{}
 	for i := range j.truth.events {
 		e := &j.truth.events[i]
+		spot := keyInPartition{e.key, e.partition}
 		switch {
 		case e.undone, e.kept:
 		case j.truth.keys[e.key].kind == compacted:
 			newest[e.key] = i
 		case e.partition < 0 && !e.shown:
 			j.lost = append(j.lost, i)
+		case j.endsOld[spot] && e.version == j.firsts[spot]:
+			j.stale = append(j.stale, i)
 		}
 	}
 	for key, i := range newest {
@@ -161,9 +168,7 @@ func (j *judge) record(aggregateType string, r *topic.Record) {
 	j.arrived++
 	e := &j.truth.events[at]
 	key := j.truth.keys[e.key]
-	if key.kind == compacted {
-		j.last[e.key] = at // a key stays in its partition
-	}
+	j.last[e.key] = at // a compacted key stays in its partition
 	if e.undone {
 		j.ghosts++
 		return
@@ -180,6 +185,16 @@ func (j *judge) record(aggregateType string, r *topic.Record) {
 		return // what came before may be gone, and has to come again then
 	}
 	spot := keyInPartition{e.key, int32(r.Partition)}
+	if e.version >= j.firsts[spot] {
+		delete(j.endsOld, spot)
+	}
+	if e.partition >= 0 && j.followsLateCopy(e, r) {
+		j.afterLate++
+		if e.version < j.firsts[spot] {
+			j.endsOld[spot] = true
+		}
+		return
+	}
 	if e.partition >= 0 && j.behind[e.key] > 0 && e.version > j.behind[e.key] && !e.again {
 		// An earlier event of the key was missing, and came late: the later ones follow
 		// it once more, so that the last value stays the last.
@@ -203,6 +218,7 @@ func (j *judge) record(aggregateType string, r *topic.Record) {
 		return
 	}
 	e.partition, e.offset = int32(r.Partition), r.Offset
+	e.writer = r.Producer
 	if e.late {
 		j.behind[e.key] = e.version
 	}
@@ -214,6 +230,15 @@ func (j *judge) record(aggregateType string, r *topic.Record) {
 		j.moved = append(j.moved, here)
 	}
 	j.home[e.key] = int32(r.Partition)
+}
+
+// followsLateCopy notes that r repeats e, and reports whether a predecessor's late copy explains that.
+func (j *judge) followsLateCopy(e *event, r *topic.Record) bool {
+	first := topic.Record{Topic: r.Topic, Partition: int(e.partition), Offset: e.offset, Producer: e.writer}
+	this := repeat{placeOf(&first), placeOf(r)}
+	earlier := j.repeated[e.key]
+	j.repeated[e.key] = append(earlier, this)
+	return j.bench.scans.explains(this, earlier)
 }
 
 // leap begins an era: versions that the database lost are handed out again.
@@ -245,6 +270,7 @@ func (j *judge) filled(gaps []gap) {
 func (j *judge) forget() {
 	clear(j.firsts)
 	clear(j.repeats)
+	clear(j.endsOld)
 	for i := range j.truth.events {
 		if e := &j.truth.events[i]; !e.undone && e.partition >= 0 {
 			spot := keyInPartition{e.key, e.partition}
@@ -280,8 +306,8 @@ func (j *judge) confirmations() {
 }
 
 func (j *judge) String() string {
-	return fmt.Sprintf("%d events, %d records: %d lost, %d last values too old, %d duplicated, %d out of order (%d among repeats), %d in a second partition, %d altered, %d never committed, %d confirmed too early, %d against the word of quarantine",
-		len(j.truth.events), j.arrived, len(j.lost), len(j.stale), len(j.copies), len(j.misordered), j.backwards, len(j.moved), len(j.wrong), len(j.strangers), len(j.unbacked), len(j.misplaced))
+	return fmt.Sprintf("%d events, %d records, %d repeats from late requests: %d lost, %d last values too old, %d duplicated, %d out of order (%d among repeats), %d in a second partition, %d altered, %d never committed, %d confirmed too early, %d against the word of quarantine",
+		len(j.truth.events), j.arrived, j.afterLate, len(j.lost), len(j.stale), len(j.copies), len(j.misordered), j.backwards, len(j.moved), len(j.wrong), len(j.strangers), len(j.unbacked), len(j.misplaced))
 }
 
 // maxShown of each kind of failure.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +82,42 @@ func TestJudge(t *testing.T) {
 				t.Errorf("found %q, want %q", found, test.want)
 			}
 		})
+	}
+}
+
+// TestLateCopies: the relay with epoch 0 has written the offsets 0 to 2. Its successors repeat events.
+func TestLateCopies(t *testing.T) {
+	t.Parallel()
+	type written struct {
+		version byte
+		epoch   int16
+	}
+	for name, test := range map[string]struct {
+		scanned                    [][2]int64 // by the epochs from 1 on
+		repeats                    []written
+		allowed, duplicated, stale int
+	}{
+		"after the scan":                {[][2]int64{{0, 1}}, []written{{2, 1}, {3, 1}}, 2, 0, 0},
+		"within the scan":               {[][2]int64{{0, 2}}, []written{{2, 1}, {3, 1}}, 1, 1, 0},
+		"by the same relay":             {nil, []written{{3, 0}}, 0, 1, 0},
+		"an old event is last":          {[][2]int64{{0, 1}}, []written{{2, 1}}, 1, 0, 1},
+		"a third relay saw a repeat":    {[][2]int64{{0, 1}, {0, 4}}, []written{{2, 1}, {2, 2}, {3, 2}}, 3, 0, 0},
+		"a third relay did not see one": {[][2]int64{{0, 1}, {4, 5}}, []written{{2, 1}, {3, 1}, {3, 2}}, 2, 1, 0},
+	} {
+		j := judged(t)
+		for i, scanned := range test.scanned {
+			line := fmt.Sprintf(`{"msg":"scanned offset ranges","producer_epoch":%d,"ranges":{"chaos.order/0":[%d,%d]}}`, i+1, scanned[0], scanned[1])
+			must.OK(t, j.bench.scans.watch(line))
+		}
+		for offset, w := range append([]written{{1, 0}, {2, 0}, {3, 0}}, test.repeats...) {
+			r := record(w.version, 0, int64(offset))
+			r.Producer.Epoch = w.epoch
+			j.record("order", r)
+		}
+		j.missing()
+		if j.afterLate != test.allowed || len(j.copies) != test.duplicated || len(j.stale) != test.stale {
+			t.Errorf("%s: %s", name, j)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // event is one that was committed, and where its first copy is in Kafka.
@@ -24,6 +25,7 @@ type event struct {
 	value     uint64 // hash of the payload
 	partition int32  // -1: not seen
 	offset    int64
+	writer    topic.Producer
 	undone    bool // the database does not have it any more
 	shown     bool // missing in Kafka, and walpost said so
 	late      bool // missing until recover published it after newer ones

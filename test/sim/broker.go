@@ -19,7 +19,6 @@ const (
 	keyAPIVersions     = 18
 	keyCreateTopics    = 19
 	keyInitProducerID  = 22
-	keyAddPartitions   = 24
 	keyEndTxn          = 26
 	keyDescribeConfigs = 32
 )
@@ -27,7 +26,7 @@ const (
 // versions that the brokers offer: what the client library has, and Metadata with topic ids.
 var versions = map[int16]int16{
 	keyProduce: 8, keyFetch: 11, keyListOffsets: 5, keyMetadata: 10, keyFindCoordinator: 2,
-	keyAPIVersions: 2, keyCreateTopics: 5, keyInitProducerID: 4, keyAddPartitions: 3, keyEndTxn: 3,
+	keyAPIVersions: 2, keyCreateTopics: 5, keyInitProducerID: 4, keyEndTxn: 3,
 	keyDescribeConfigs: 3,
 }
 
@@ -189,19 +188,11 @@ func (c *cluster) handle(b *broker, req kmsg.Request, resp kmsg.Response, who *i
 		resp := resp.(*kmsg.InitProducerIDResponse)
 		if resp.ErrorCode = code; code == 0 {
 			c.initProducer(req, resp)
+			c.noteTakeover(req, resp)
 		} else {
 			resp.ProducerID = -1
 		}
 		c.log(c.name(b), "init producer for %s: code=%d pid=%d epoch=%d", who.name, resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch)
-	case *kmsg.AddPartitionsToTxnRequest:
-		resp := resp.(*kmsg.AddPartitionsToTxnResponse)
-		if c.addPartitions(req, resp); code != 0 {
-			for i := range resp.Topics {
-				for j := range resp.Topics[i].Partitions {
-					resp.Topics[i].Partitions[j].ErrorCode = code
-				}
-			}
-		}
 	case *kmsg.EndTxnRequest:
 		resp := resp.(*kmsg.EndTxnResponse)
 		if resp.ErrorCode = code; code == 0 {

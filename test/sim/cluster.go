@@ -17,24 +17,26 @@ type cluster struct {
 	world *world
 	mu    sync.Mutex
 
-	id        string
-	topics    map[string][]*partition
-	topicIDs  map[string][16]byte
-	made      int // topics so far
-	brokers   []*broker
-	producers producers
-	rules     []*rule
-	order     int
-	refusing  int  // faults that keep large events out
-	duplicate bool // a wrong sequence number is refused as a duplicate, and not as out of order
-	maxBatch  int  // of every topic; 0: no limit
-	denied    struct{ transactionalID, fetch bool }
-	create    int // partitions of a topic that is made on demand
-	copies    map[string][]*copyOf
-	delayed   atomic.Int32 // requests that a rule delays at the moment
-	deletedAt map[string]time.Time
-	overtaken map[string]bool // topics that got a record just after they were deleted
-	untold    map[string]bool // events that are there, and were refused afterwards
+	id         string
+	topics     map[string][]*partition
+	topicIDs   map[string][16]byte
+	made       int // topics so far
+	brokers    []*broker
+	producers  producers
+	takeovers  []takeover
+	streamless [][]byte // see watchedConn
+	rules      []*rule
+	order      int
+	refusing   int  // faults that keep large events out
+	duplicate  bool // a wrong sequence number is refused as a duplicate, and not as out of order
+	maxBatch   int  // of every topic; 0: no limit
+	denied     struct{ transactionalID, fetch bool }
+	create     int // partitions of a topic that is made on demand
+	copies     map[string][]*copyOf
+	delayed    atomic.Int32 // requests that a rule delays at the moment
+	deletedAt  map[string]time.Time
+	overtaken  map[string]bool // topics that got a record just after they were deleted
+	untold     map[string]bool // events that are there, and were refused afterwards
 }
 
 type broker struct {
@@ -174,7 +176,7 @@ func (c *cluster) dial(ctx context.Context, who *instance, addr string) (net.Con
 			client.hold(true)
 		}
 		c.spawn(func() { c.serve(b, server, client, who) })
-		return client, nil
+		return watchedConn{client, who}, nil
 	}
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 }
@@ -209,8 +211,10 @@ func (c *cluster) closeAll() {
 
 // stored notes that a batch is in the log; committed says what consumers see.
 func (c *cluster) stored(p *partition, b *batch, by string) {
+	term := c.termOf(b)
 	for _, e := range b.copies {
 		e.order, e.by = c.order, by
+		e.writtenIn = term
 		c.order++
 		c.copies[e.id] = append(c.copies[e.id], e)
 		c.overtaken[e.topic] = c.overtaken[e.topic] || time.Since(c.deletedAt[e.topic]) < uncheckedFor

@@ -47,11 +47,10 @@
 // partition.go, coordinator.go): brokers that speak the wire protocol, so the
 // client library and its connection pool are real. A partition keeps producer
 // epochs and the last five batches of each, as was measured at a real broker, and only the last batch when its leader restarts.
-// Taking a transactional id over does not fence the old relay yet. The markers of
-// the empty transaction do, and they come after its answer; what is above the high
-// watermark may be lost with the leader. The fake broker of franz-go was not used:
-// it fences at once and knows no markers under way and no replication, so that
-// the relay's own fence would never be put to the test.
+// Taking a transactional id over does not fence the old relay yet: the new one's first batch in a
+// partition does. What is above the high watermark may be lost with the leader. The fake broker of
+// franz-go was not used: it fences at once and knows no replication, so that the relay's own fence
+// would never be put to the test.
 //
 // # What is checked
 //
@@ -65,7 +64,9 @@
 // bytes in every copy (I8); first copies of a key in commit order, also when the
 // topic grew (I2); and no second copies, unless the plan takes one of the
 // protections away (the store, its tables, the right to the transactional id, the
-// right to read).
+// right to read). A predecessor's late copies are allowed and counted, and so are the repeats that
+// follow from them (late.go). A key's newest event is its last record; without a fence, only a
+// request that a relay sent before it noticed the loss of its stream may follow it.
 //
 // After incidents: each committed event is in Kafka, in quarantine, discarded, or in a gap
 // that is open or given up, before an operator touches a gap and afterwards (I9); the relay that

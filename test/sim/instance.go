@@ -90,6 +90,7 @@ type instance struct {
 	kafka    link
 	sent     pglogrepl.LSN // to any of its sessions; guarded by the server
 	shutdown func()
+	stream   atomic.Pointer[relay.Stream] // the newest, or nil
 
 	stopping <-chan struct{} // closed by stop
 

@@ -58,7 +58,7 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 		w.failEvent("uncommitted", id, "%s is in Kafka and was never committed", id)
 	case have.key != e.Aggregate || have.topic != e.Topic || have.value != e.payload() && !replaced:
 		w.failEvent("I8", id, "%s is in Kafka as %s %s %q, and was committed as %s %s %q", id, have.topic, have.key, have.value, e.Topic, e.Aggregate, e.payload())
-	case f.undone || have.order < f.decidedAt:
+	case f.undone || have.order < f.decidedAt || have.late:
 	case f.discarded:
 		w.failEvent("decision", id, "%s was published after an operator had discarded it", id)
 	case f.replaced && !replaced:
@@ -71,6 +71,7 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 func (w *world) judgeOrder(events []keyEvent) {
 	var before *copyOf
 	var exemptUntil time.Time
+	firstRepeat := w.cluster.firstRepeat(events)
 	// The guarantees allow repeats after any restore. The relay avoids most of those of a single one.
 	once := w.plan.protected() && w.postgres.restores < 2 && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
 	for _, e := range events {
@@ -83,7 +84,7 @@ func (w *world) judgeOrder(events []keyEvent) {
 		exempt := !e.at.After(exemptUntil)
 		w.judged.count(exempt, once)
 		if len(list) > 1 && once && !exempt && !w.cluster.untold[e.ID] {
-			w.failEvent("duplicate", e.ID, "%s is in Kafka %d times: %s", e.ID, len(list), where(list))
+			w.judgeRepeats(list, firstRepeat)
 		}
 		if before == nil || before.order < list[0].order {
 			before = list[0]
@@ -97,9 +98,6 @@ func (w *world) judgeOrder(events []keyEvent) {
 // for it: consumers of a compacted topic see nothing else in the end.
 func (w *world) judgeLast(events []keyEvent) {
 	w.judged.keys++
-	if w.plan.NoFence {
-		return // a predecessor may write at any time
-	}
 	var newest string
 	var last *copyOf
 	for _, e := range events {
@@ -114,7 +112,7 @@ func (w *world) judgeLast(events []keyEvent) {
 		}
 	}
 	w.judged.lastChecked++
-	if last != nil && last.id != newest {
+	if last != nil && last.id != newest && !w.mayBeLast(last) {
 		w.failEvent("last", last.id, "%s is the last of %s in %s, and %s is newer", last.id, last.key, last.topic, newest)
 	}
 }
@@ -122,7 +120,7 @@ func (w *world) judgeLast(events []keyEvent) {
 func where(list []*copyOf) string {
 	var b strings.Builder
 	for _, c := range list {
-		fmt.Fprintf(&b, "[%s/%d %d by %s]", c.topic, c.partition, c.offset, c.by)
+		fmt.Fprintf(&b, "[%s/%d %d by %s, late=%t]", c.topic, c.partition, c.offset, c.by, c.late)
 	}
 	return b.String()
 }

@@ -42,7 +42,7 @@ func (c *cluster) replace(mirror bool) (lost []string) {
 	var batches []*batch
 	for _, topic := range slices.Sorted(maps.Keys(old)) {
 		for _, p := range old[topic] {
-			batches = append(batches, slices.DeleteFunc(slices.Clone(p.log), func(b *batch) bool { return b.control || b.base >= p.hw })...)
+			batches = append(batches, slices.DeleteFunc(slices.Clone(p.log), func(b *batch) bool { return b.base >= p.hw })...)
 		}
 		lost = append(lost, c.deleteTopic(topic)...)
 		c.grow(topic, len(old[topic]))

@@ -63,6 +63,7 @@ func (i *instance) options() relay.Options {
 		opt.Source = relay.Source{Open: i.openCursor, NewMonitor: func(relay.Watcher) relay.Monitor { return &poll.Monitor{} }}
 		opt.UseCursor()
 	}
+	opt.Source.Open = i.notingStream(opt.Source.Open)
 	return opt
 }
 

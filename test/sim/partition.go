@@ -22,23 +22,20 @@ const (
 	codeSequence       = 45
 	codeDuplicate      = 46
 	codeEpoch          = 47
-	codeConcurrent     = 51
 	codeTxnDenied      = 53
-	codeNotAttempted   = 55
 	codeProducerFenced = 90
 )
 
-// batch is what was appended by one request, or a transaction's marker.
+// batch is what was appended by one request.
 type batch struct {
-	base    int64
-	n       int32
-	pid     int64
-	epoch   int16
-	seq     int32
-	control bool
-	raw     []byte
-	copies  []*copyOf // of events, in order
-	at      int64     // milliseconds
+	base   int64
+	n      int32
+	pid    int64
+	epoch  int16
+	seq    int32
+	raw    []byte
+	copies []*copyOf // of events, in order
+	at     int64     // milliseconds
 }
 
 func (b *batch) maxTime() int64 { return int64(binary.BigEndian.Uint64(b.raw[35:])) }
@@ -52,6 +49,7 @@ type copyOf struct {
 	millis         int64 // its timestamp
 	order          int   // of appending, over the whole cluster
 	by             string
+	writtenIn
 }
 
 // writer is what a partition knows of a producer.
@@ -95,7 +93,7 @@ func (p *partition) admit(b *batch) (repeat *batch, code int16) {
 		return nil, 0
 	case b.epoch < w.epoch:
 		return nil, codeEpoch
-	case b.epoch > w.epoch || len(w.recent) == 0:
+	case b.epoch > w.epoch:
 		if b.seq != 0 {
 			return nil, codeSequence
 		}
@@ -129,9 +127,6 @@ func (p *partition) note(b *batch) {
 		w = &writer{epoch: b.epoch}
 		p.writers[b.pid] = w
 	}
-	if b.control {
-		return
-	}
 	if w.recent = append(w.recent, b); len(w.recent) > 5 {
 		w.recent = w.recent[1:]
 	}
@@ -151,6 +146,15 @@ func (p *partition) replicate() {
 		p.hw = p.end
 	}
 	p.notify()
+}
+
+func (p *partition) has(b *batch) bool {
+	for i := len(p.log) - 1; i >= 0; i-- {
+		if p.log[i] == b {
+			return true
+		}
+	}
+	return false
 }
 
 // truncate drops what was never replicated, as a new leader without it does.
@@ -176,7 +180,7 @@ func (p *partition) compact() {
 		}
 	}
 	p.log = slices.DeleteFunc(p.log, func(b *batch) bool {
-		return !b.control && b.base+int64(b.n) <= p.hw && !slices.ContainsFunc(b.copies, func(c *copyOf) bool { return newest[c.key] == c })
+		return b.base+int64(b.n) <= p.hw && !slices.ContainsFunc(b.copies, func(c *copyOf) bool { return newest[c.key] == c })
 	})
 }
 

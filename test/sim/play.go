@@ -134,7 +134,7 @@ func (w *world) play(s step) {
 	case "code":
 		during(&rule{keys: []int16{keyProduce}, broker: -1, number: -1, code: int16(s.N), stored: s.Flag})
 	case "coordinator":
-		during(&rule{keys: []int16{keyFindCoordinator, keyInitProducerID, keyAddPartitions, keyEndTxn}, broker: -1, number: -1, code: int16(s.N)})
+		during(&rule{keys: []int16{keyFindCoordinator, keyInitProducerID, keyEndTxn}, broker: -1, number: -1, code: int16(s.N)})
 	case "list":
 		during(&rule{keys: []int16{keyListOffsets, keyFetch}, broker: -1, number: -1, code: int16(s.N)})
 	case "refuse":
@@ -181,7 +181,7 @@ func (w *world) keys(s step) []int16 {
 	case 0:
 		return nil
 	case 1:
-		return []int16{keyInitProducerID, keyAddPartitions, keyEndTxn, keyListOffsets, keyFetch}
+		return []int16{keyInitProducerID, keyEndTxn, keyListOffsets, keyFetch}
 	default:
 		return []int16{keyProduce}
 	}

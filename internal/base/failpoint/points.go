@@ -28,9 +28,6 @@ func Points() []Point {
 		{"checkpoint.before-claim", Running, true}, // whose the checkpoint is
 		{"checkpoint.after-claim", Running, true},  // ours, and no goroutine knows it yet
 		{"sink.fence-begun", Recovering, true},     // the transactional id is ours
-		{"sink.fence-added", Recovering, true},     // the transaction has its partitions
-		{"sink.fence-ended", Recovering, true},     // its markers are being written
-		{"sink.fence-done", Recovering, true},      // older epochs are shut out
 		{"dedup.in-tail", Recovering, true},        // between two records of a tail
 		{"relay.recovered", Running, false},        // the tails are known, nothing is read
 		{"relay.already-there", Recovering, false}, // an event was acked without being sent

@@ -1,16 +1,24 @@
 package client
 
-import "strings"
+import (
+	"context"
+	"strings"
+
+	"github.com/segmentio/kafka-go/protocol"
+)
 
 // The reasons for which walpost uses no fence on purpose, and sends no transactional request.
 const (
 	fenceDisabled = "kafka.fence is false"
-	// The fence writes plain batches under a transaction's producer id. That crashes some releases of Redpanda,
-	// and the others still accept the batches of an earlier relay.
+	// The fence writes plain batches under a transactional id's producer id, which ordinary clients never do.
+	// Redpanda's handling of such batches differs from Kafka's.
 	fenceOnRedpanda = "walpost uses no fence on Redpanda"
+	// The relay sends EndTxn to check that it still has the transactional id.
+	fenceUnsupported = "the broker does not support transactions"
 )
 
-// WhyNoFence returns why walpost uses no fence with this setting and cluster, or "" if it uses one.
+// WhyNoFence returns why walpost uses no fence with this setting and cluster, or "" if only the
+// broker's APIs can rule it out.
 func WhyNoFence(disabled bool, clusterID string) string {
 	switch {
 	case disabled:
@@ -23,14 +31,29 @@ func WhyNoFence(disabled bool, clusterID string) string {
 
 // IsFenceFault reports whether a reason for a missing fence needs an operator. Those of WhyNoFence do not.
 func IsFenceFault(why string) bool {
-	return why != "" && why != fenceDisabled && why != fenceOnRedpanda
+	return why != "" && why != fenceDisabled && why != fenceOnRedpanda && why != fenceUnsupported
 }
 
-// WhyNoFence applies the function of that name to the cluster that last responded to Metadata.
-func (c *Client) WhyNoFence() string {
+// WhyNoFence returns why walpost uses no fence with the cluster that last responded to Metadata, or "" if it uses one.
+func (c *Client) WhyNoFence(ctx context.Context) (string, error) {
 	var id string
 	if reported := c.conns.reported.Load(); reported != nil {
 		id = *reported
 	}
-	return WhyNoFence(c.opt.NoFence, id)
+	if why := WhyNoFence(c.opt.NoFence, id); why != "" {
+		return why, nil
+	}
+	apis, err := c.APIs(ctx)
+	if err != nil {
+		return "", err
+	}
+	return apis.whyNoFence(), nil
+}
+
+// whyNoFence returns why a broker with these APIs gives no fence, or "".
+func (a APIs) whyNoFence() string {
+	if !a.Has(protocol.EndTxn) {
+		return fenceUnsupported
+	}
+	return ""
 }

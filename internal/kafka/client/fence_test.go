@@ -19,7 +19,9 @@ func testRedpandaIsRecognized(t *testing.T) {
 		c := newClient(t, fakekafka.NewCluster(t, kfake.NumBrokers(1), kfake.ClusterID(id)))
 		_, err := c.Metadata(t.Context(), []string{})
 		must.OK(t, err)
-		if got := c.WhyNoFence(); got != want {
+		got, err := c.WhyNoFence(t.Context())
+		must.OK(t, err)
+		if got != want {
 			t.Errorf("cluster %s: got %q, want %q", id, got, want)
 		}
 	}

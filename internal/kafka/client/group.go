@@ -63,7 +63,10 @@ func (c *Client) GroupMembers(ctx context.Context, group string, giveUp func() b
 func (c *Client) wakeTransactionCoordinator(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Allowed())
 	defer cancel()
-	if _, err := c.Metadata(ctx, []string{}); err != nil || c.WhyNoFence() != "" {
+	if _, err := c.Metadata(ctx, []string{}); err != nil {
+		return
+	}
+	if why, err := c.WhyNoFence(ctx); err != nil || why != "" {
 		return
 	}
 	_, _ = c.API.EndTxn(ctx, &kafka.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1, Committed: true})

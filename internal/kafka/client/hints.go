@@ -122,11 +122,10 @@ func (v Verdict) WithReplicas(r Replicas) Verdict {
 }
 
 // HiddenRecords is the verdict for records that a leader has stored above the high watermark. The watermark
-// moves when a replica returns or with the next write, such as the fence at startup. Lowering
-// min.insync.replicas alone does not move it.
+// moves when a replica returns or with the next write. Lowering min.insync.replicas alone does not move it.
 func HiddenRecords(r Replicas) Verdict {
 	return ClassifyCode(kafka.NotEnoughReplicas).
-		aboutFollowers(tooFewReplicas + " and then restart walpost, because the records become visible only after another write").WithReplicas(r)
+		aboutFollowers(tooFewReplicas + " and then restart walpost, which publishes these events again: they become visible only after another write").WithReplicas(r)
 }
 
 // LeaderHint returns how to restore the leader of a partition with these replicas. brokers are those that are up.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,10 +39,11 @@ func inspectCluster(ctx context.Context, connected []*inspected, wanted kafkafac
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(answer.(*apiversions.Response).ApiKeys, func(key apiversions.ApiKeyResponse) bool { return key.ApiKey == int16(protocol.InitProducerId) }) {
+	apis := APIs(answer.(*apiversions.Response).ApiKeys)
+	if !apis.Has(protocol.InitProducerId) {
 		return ErrNoProducers
 	}
-	cluster.NoFence = first.noFence
+	cluster.NoFence = cmp.Or(first.noFence, apis.whyNoFence())
 	names := wanted.Topics
 	if cluster.Matched = len(names) == 0 && wanted.Matches != nil; cluster.Matched {
 		if names, err = first.matching(ctx, wanted.Matches); err != nil {

@@ -65,23 +65,27 @@ func (c *Client) ListBounds(ctx context.Context, partitions []Partition) (first,
 	if err != nil {
 		return nil, nil, err
 	}
-	first, last = c.BoundsAt(ctx, leaders)
+	first, last, _ = c.BoundsAt(ctx, leaders, false)
 	return first, last, nil
 }
 
-// BoundsAt is ListBounds for known leaders. It may modify them.
-func (c *Client) BoundsAt(ctx context.Context, leaders Leaders) (first, last map[Partition]Offset) {
+// BoundsAt is ListBounds for known leaders. It may modify them. With withLogEnds it also returns each LogEnd, which
+// it queries before Latest: if that is as high, consumers can see all that the leader had stored.
+func (c *Client) BoundsAt(ctx context.Context, leaders Leaders, withLogEnds bool) (first, last, logEnds map[Partition]Offset) {
 	first = c.queryLeaders(ctx, leaders, Earliest)
 	maps.DeleteFunc(leaders.ByBroker, func(_ int32, led []Partition) bool { // do not wait twice for a leader that hangs
 		return !slices.ContainsFunc(led, func(p Partition) bool { return first[p].Err == nil })
 	})
+	if withLogEnds {
+		logEnds = c.queryLeaders(ctx, leaders, LogEnd)
+	}
 	last = c.queryLeaders(ctx, leaders, Latest)
 	for p, o := range first {
 		if o.Err != nil {
 			last[p] = o
 		}
 	}
-	return first, last
+	return first, last, logEnds
 }
 
 // Bounds is the range of a partition's offsets. Last is exclusive.

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
@@ -20,7 +19,7 @@ const metadataWithIDs = 10
 // TopicIDs returns the ids of those topics that exist, in the form that Kafka's tools print. Before Kafka 2.8
 // there are none. A recreated topic has a new id, which reveals the loss even if it has grown past its old offsets.
 func (c *Client) TopicIDs(ctx context.Context, names []string) (map[string]string, error) {
-	if supported, err := c.supportsTopicIDs(ctx); !supported {
+	if apis, err := c.APIs(ctx); err != nil || !apis.hasVersion(protocol.Metadata, metadataWithIDs) {
 		return nil, err
 	}
 	ids := make(map[string]string, len(names))
@@ -34,16 +33,6 @@ func (c *Client) TopicIDs(ctx context.Context, names []string) (map[string]strin
 		}
 	}
 	return ids, nil
-}
-
-func (c *Client) supportsTopicIDs(ctx context.Context) (bool, error) {
-	if c.conns.warmResults().topicIDs {
-		return true, nil
-	}
-	versions, err := c.API.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
-	return err == nil && slices.ContainsFunc(versions.ApiKeys, func(v kafka.ApiVersionsResponseApiKey) bool {
-		return v.ApiKey == int(protocol.Metadata) && v.MinVersion <= metadataWithIDs && metadataWithIDs <= v.MaxVersion
-	}), err
 }
 
 // topicIDsRequest is a Metadata request of version metadataWithIDs.

@@ -19,7 +19,7 @@ const warmLifetime = 3 * time.Second
 type warmResults struct {
 	expires      time.Time
 	coordinators map[coordinated]leader
-	topicIDs     bool // the brokers support them
+	apis         APIs
 }
 
 // warmResults returns the zero value if there are no recent results.
@@ -57,13 +57,15 @@ func (c *Client) WarmUp(ctx context.Context, group, transactionalID string) {
 			_, _ = uncached{c.conns}.RoundTrip(ctx, nil, addressed{&metadata.Request{TopicNames: []string{}}, broker})
 		})
 	}
-	if WhyNoFence(c.opt.NoFence, cluster.ClusterID) == "" {
+	if apis, err := c.APIs(ctx); err == nil {
+		results.apis = apis
+	}
+	if WhyNoFence(c.opt.NoFence, cluster.ClusterID) == "" && results.apis.whyNoFence() == "" {
 		of = coordinated{kafka.CoordinatorKeyTypeTransaction, transactionalID}
 		if broker, _ := c.conns.findCoordinator(ctx, of); broker != anyBroker {
 			results.coordinators[of] = broker
 		}
 	}
-	results.topicIDs, _ = c.supportsTopicIDs(ctx)
 	results.expires = time.Now().Add(warmLifetime)
 	c.conns.warm.Store(&results)
 }

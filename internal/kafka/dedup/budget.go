@@ -10,9 +10,9 @@ import (
 //
 //	missing                                  wait        protection that is off
 //	a transaction coordinator                5 s         the fence (30 s if the cluster had one, or does not say)
-//	a written partition's leader             30 s        fence and scan, for that partition
-//	its replicas, below min.insync.replicas  30 s        the fence, and the scan for that partition
-//	a written topic, which was deleted       10 to 20 s  fence and scan, for that topic (1 to 2 s at later startups)
+//	a written partition's leader             30 s        the scan, for that partition
+//	the replicas of its newest records       30 s        the scan, for those records
+//	a written topic, which was deleted       5 s         the scan, for that topic (1 to 2 s at later startups)
 //	read throughput, under a quota           30 s        the scan
 //	the READ ACL on a topic                  -           the scan, for that topic
 //	a partition rejects the producer id      -           the fence, until a startup after producer.id.expiration.ms

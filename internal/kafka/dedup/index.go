@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"hash/maphash"
 	"math"
 	"slices"
 	"time"
@@ -21,12 +22,16 @@ type Index struct {
 	// aliases has the digests of copies by their digests without schemaIDs. A copy is counted under the former alone.
 	aliases   map[Digest]Digest
 	schemaIDs codec.SchemaIDs
+	// repeated are the keys of which this installation has written an event twice; see repeats.go.
+	repeated map[keyHash]struct{}
+	seed     maphash.Seed
 }
 
-// newestCopy says when and where an event was written last.
+// newestCopy says when and where an event was written last, and under which key.
 type newestCopy struct {
 	written stamp
 	run     runID
+	key     keyHash
 }
 
 // stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
@@ -40,6 +45,7 @@ func NewIndex() *Index {
 	return &Index{
 		newest: make(map[Digest]newestCopy), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
 		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
+		repeated: make(map[keyHash]struct{}), seed: maphash.MakeSeed(),
 	}
 }
 
@@ -48,17 +54,18 @@ func (x *Index) stampOf(t time.Time) stamp {
 }
 
 // Add adds a copy that this installation wrote, at an unknown place.
-func (x *Index) Add(d Digest) { x.add(d, ownStamp, 0) }
+func (x *Index) Add(d Digest) { x.add(d, newestCopy{written: ownStamp}) }
 
-func (x *Index) add(d Digest, written stamp, in runID) {
+func (x *Index) add(d Digest, c newestCopy) {
 	x.copies++
 	newest, known := x.newest[d]
 	if known {
 		x.extra[d]++
 	}
-	newest.written = max(newest.written, written)
-	if !x.runs.precedes(in, newest.run) {
-		newest.run = in
+	newest.written = max(newest.written, c.written)
+	newest.key = c.key
+	if !x.runs.precedes(c.run, newest.run) {
+		newest.run = c.run
 	}
 	x.newest[d] = newest
 }
@@ -96,9 +103,6 @@ func (x *Index) Has(d Digest) bool {
 	_, known := x.newest[d]
 	return known
 }
-
-// HasInAnyForm is Has for a digest that may be one without schema ids.
-func (x *Index) HasInAnyForm(d Digest) bool { return x != nil && (x.Has(d) || x.Has(x.aliases[d])) }
 
 // Take removes one copy of the event, and reports whether there was one.
 func (x *Index) Take(d Digest) bool {

@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/segmentio/kafka-go"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
@@ -38,25 +39,38 @@ func lostPartitions(expected map[Partition]int64, bounds map[Partition]client.Bo
 	return lost
 }
 
-// expectMarkers returns the offsets that the partitions must reach now that the fence has written a marker to each.
-// If a partition has lost exactly one record, the marker has taken its offset, and the partition ends where it should.
-func (r *Reader) expectMarkers(ctx context.Context, fence codec.Producer, offsets map[Partition]int64, bounds map[Partition]client.Bounds) map[Partition]int64 {
-	ctx, cancel := context.WithTimeout(ctx, MetadataGrace)
+// readAnchors gives each partition without an anchor the record before its offset in the checkpoint. That is the
+// rule after a clean stop. It leaves out the records that it cannot read at once, because delivery waits.
+func (s *Survey) readAnchors(ctx context.Context, t *Tail, offsets map[Partition]int64, bounds map[Partition]client.Bounds) {
+	ctx, cancel := context.WithTimeout(ctx, s.reader.Limits.Step)
 	defer cancel()
-	offsets = maps.Clone(offsets)
+	wanted := make(map[Partition]client.Bounds)
 	for p, b := range bounds {
-		if b.Last != offsets[p] || b.Last == b.First {
-			continue
+		if _, known := t.Anchors[p]; !known && b.First < offsets[p] && offsets[p] <= b.Last {
+			wanted[p] = client.Bounds{First: offsets[p] - 1, Last: offsets[p], Leader: b.Leader}
 		}
-		// The error is ignored, because a record that cannot be read is not known to be lost.
-		_, _ = r.Fetch(ctx, &client.Cursor{Partition: p, Leader: b.Leader, MaxBytes: 1}, b.Last-1, func(rec *codec.Record) error {
-			if rec.Offset == b.Last-1 && rec.Marker != codec.NoMarker && rec.Producer.ID == fence.ID && rec.Producer.Epoch >= fence.Epoch {
-				offsets[p]++
+	}
+	prefetched := s.reader.Prefetch(ctx, wanted)
+	var group errgroup.Group
+	group.SetLimit(codec.ParallelReads)
+	for p, b := range wanted {
+		group.Go(func() error {
+			cursor := &client.Cursor{Partition: p, Leader: b.Leader, MaxBytes: 1, Prefetched: prefetched[p]}
+			_, err := s.reader.Peek(ctx, cursor, b.First, func(r *codec.Record) error {
+				if r.Offset == b.First {
+					t.mu.Lock()
+					defer t.mu.Unlock()
+					t.Anchors[p] = Write{Offset: r.Offset, ProducerID: r.Producer.ID}
+				}
+				return nil
+			})
+			if errors.Is(err, kafka.TopicAuthorizationFailed) {
+				s.skip(p, err)
 			}
 			return nil
 		})
 	}
-	return offsets
+	_ = group.Wait() // no function returns an error
 }
 
 // quickSurvey is for checks in the background. It soon skips an unavailable partition, so that the others are still checked.

@@ -90,7 +90,7 @@ func (m *Matcher) takeCopy(c *Candidate) (in runID, found bool) {
 	}
 	d := m.index.DigestOf(m.hasher, c.Content)
 	in = m.index.newest[d].run
-	return in, !m.index.predates(d, c.Time, c.Committed) && m.index.Take(d)
+	return in, !m.index.predates(d, c.Time, c.Committed) && m.index.Claim(d)
 }
 
 // orderKey hashes what records are ordered by. A collision costs a duplicate at most.

@@ -71,6 +71,7 @@ func TestI11Matcher(t *testing.T) {
 }
 
 // TestI2CopyBeforeAnOlderEvent resends the events whose copies an interrupted predecessor has left before an older event.
+// After a repeat, all events of the key are sent.
 func TestI2CopyBeforeAnOlderEvent(t *testing.T) {
 	type session struct {
 		partition int32
@@ -83,18 +84,19 @@ func TestI2CopyBeforeAnOlderEvent(t *testing.T) {
 		sent    string
 	}{
 		"a late backfill":             {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}}, "a3 a4"},
-		"it has repeated some events": {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a4"},
-		"it has repeated all events":  {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2 a3 a4"}}, ""},
+		"it has repeated some events": {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a1 a2 a3 a4"},
+		"it has repeated all events":  {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2 a3 a4"}}, "a1 a2 a3 a4"},
 		"the stream has gone on":      {[]session{{0, 1, 1, "a1 a3 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a4"}}, "a3 a4"},
 		"without a transactional id":  {[]session{{0, 7, 0, "a1 a3 a4 b1"}, {0, 5, 0, "a2"}}, "a3 a4"},
-		"the topic has grown":         {[]session{{1, 1, 2, "a2 a3"}, {0, 1, 1, "a1 a3 a4 b1"}}, "a4"},
+		"the topic has grown":         {[]session{{1, 1, 2, "a2"}, {0, 1, 1, "a1 a3 a4 b1"}}, "a3 a4"},
 		"a backfill in time":          {[]session{{0, 1, 1, "a1 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a4"},
 		"the table has another order": {[]session{{0, 1, 1, "a2 a1"}, {0, 2, 0, "b1"}, {0, 1, 1, "a4 a3"}}, ""},
 	} {
 		tail := newTail(TailOptions{MaxEvents: 99})
 		for _, s := range test.scanned {
 			for name := range strings.FieldsSeq(s.wrote) {
-				tail.addEvent(at("t", s.partition), entry{Write: Write{ProducerID: s.producer}, epoch: s.epoch, digest: digest(name)}, true)
+				e := entry{Write: Write{ProducerID: s.producer}, epoch: s.epoch, digest: digest(name), key: keyHash(name[0])}
+				tail.addEvent(at("t", s.partition), e, true)
 			}
 		}
 		m := NewMatcher(tail.Index, 9, false)
@@ -135,7 +137,7 @@ func TestI11OlderCopyAfterLongUptime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(60 * 24 * time.Hour)
 		index, written := NewIndex(), time.Now().Add(-time.Minute)
-		index.add(Digest{1}, index.stampOf(written), 0)
+		index.add(Digest{1}, newestCopy{written: index.stampOf(written)})
 		if !index.predates(Digest{1}, time.Time{}, written.Add(time.Millisecond)) {
 			t.Error("a record from before the commit counts as the row's copy")
 		}

@@ -19,6 +19,8 @@ var (
 	ErrRemoved = errors.New("records were removed")
 
 	errOffline = errors.New("the partition has no leader: start its broker")
+
+	errUnreplicated = fmt.Errorf("the partition's newest records are not yet visible to consumers: %w", kafka.NotEnoughReplicas)
 )
 
 // NoReadACL explains that the principal may not read some topics.
@@ -55,16 +57,15 @@ func (s Skipped) Throttled() bool {
 	return false
 }
 
-// Offline returns the partitions without a leader. They are not fenced: if a partition loses its leader
-// during the fence's transaction, the cluster ends the transaction without it.
-func (s Skipped) Offline() map[Partition]bool {
-	offline := make(map[Partition]bool)
+// Unavailable returns the partitions for whose leader or replicas the survey has waited in vain.
+func (s Skipped) Unavailable() map[Partition]bool {
+	unavailable := make(map[Partition]bool)
 	for p, cause := range s {
-		if errors.Is(cause, errOffline) {
-			offline[p] = true
+		if errors.Is(cause, errOffline) || errors.Is(cause, errUnreplicated) {
+			unavailable[p] = true
 		}
 	}
-	return offline
+	return unavailable
 }
 
 // DeletedTopics returns the sorted topics whose skipped partitions are all unknown, except for those with a

@@ -24,6 +24,7 @@ type Survey struct {
 	reader     *Reader
 	budget     *Budget // nil gives each operation and partition a full budget of its own
 	background bool
+	takeover   bool           // see TailOptions.Takeover
 	leaders    client.Leaders // found by AwaitLeaders, for the ScanTail that follows
 	leadersAt  time.Time      // zero if there are none
 
@@ -108,6 +109,7 @@ func (r *retries) allow(err error) bool {
 var errEndsEarly = fmt.Errorf("either the partition has lost records or %w", kafka.OffsetNotAvailable)
 
 // bounds returns the partitions' current bounds. It retries during MetadataGrace if one ends below its offset in expected.
+// At a takeover it also waits, within the budget, until the records that the leaders have stored are visible.
 func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[Partition]client.Bounds, error) {
 	found := make(map[Partition]client.Bounds)
 	if len(expected) == 0 {
@@ -115,14 +117,16 @@ func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[
 	}
 	partitions := slices.Collect(maps.Keys(expected))
 	failed, short := make(map[Partition]error), make(map[Partition]Grace)
+	stored := make(logEnds)
 	retries := s.newRetries()
 	err := s.Retry(ctx, func(call context.Context) (again error) {
 		clear(found)
 		clear(failed)
-		first, last, err := s.listBounds(call, partitions)
+		first, last, ends, err := s.listBounds(call, partitions)
 		if err != nil {
 			return err
 		}
+		stored.update(ends)
 		for p, end := range last {
 			if end.Err != nil {
 				failed[p] = end.Err
@@ -132,6 +136,12 @@ func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[
 				continue
 			}
 			found[p] = client.Bounds{First: first[p].At, Last: end.At, Leader: end.Leader}
+			if end.At < stored[p] {
+				failed[p] = errUnreplicated
+				if retries.allow(errUnreplicated) {
+					again = fmt.Errorf("%s/%d: %w", p.Topic, p.Number, errUnreplicated)
+				}
+			}
 			if end.At >= expected[p] {
 				delete(short, p)
 				continue
@@ -150,21 +160,37 @@ func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[
 	return found, err
 }
 
+// logEnds has the lowest log end offset that each partition's leader has reported. A later one can be higher because
+// other producers keep writing, or lower because a new leader lacks the unreplicated records.
+type logEnds map[Partition]int64
+
+// update adds the results of one query. It ignores errors, because not every broker reveals this offset.
+func (e logEnds) update(reported map[Partition]client.Offset) {
+	for p, o := range reported {
+		if before, known := e[p]; o.Err == nil && (!known || o.At < before) {
+			e[p] = o.At
+		}
+	}
+}
+
 // listBounds saves the lookup of the leaders once, if AwaitLeaders has just found all of them. A broker that has
 // lost a partition since responds with an error, and the retry looks them up.
-func (s *Survey) listBounds(ctx context.Context, partitions []Partition) (first, last map[Partition]client.Offset, err error) {
+func (s *Survey) listBounds(ctx context.Context, partitions []Partition) (first, last, ends map[Partition]client.Offset, err error) {
+	leaders := s.leaders
 	if time.Since(s.leadersAt) > time.Second {
-		return s.reader.ListBounds(ctx, partitions)
+		leaders, err = s.reader.Leaders(ctx, partitions)
+		if err != nil {
+			return nil, nil, nil, err
+		}
 	}
 	s.leadersAt = time.Time{}
-	first, last = s.reader.BoundsAt(ctx, s.leaders)
-	return first, last, nil
+	first, last, ends = s.reader.BoundsAt(ctx, leaders, s.takeover)
+	return first, last, ends, nil
 }
 
 // AwaitLeaders waits until the partitions have leaders, as after an election, and returns the offsets of those
-// that can be fenced and scanned. It skips a partition that stays without a leader, because a transaction that
-// includes it would never end. deleted are the topics that the previous relay found deleted. They are skipped
-// if they are still unknown after newTopicGrace. The survey must have a budget.
+// that can be scanned. It skips a partition that stays without a leader. deleted are the topics that the previous
+// relay found deleted. They are skipped if they are still unknown after newTopicGrace. The survey must have a budget.
 func (s *Survey) AwaitLeaders(ctx context.Context, offsets map[Partition]int64, deleted []string, newTopicGrace time.Duration) (usable map[Partition]int64, err error) {
 	if len(offsets) == 0 {
 		return nil, nil

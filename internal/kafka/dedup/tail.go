@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
-// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 85 MB, and up to three times
+// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 100 MB, and up to three times
 // as much with SchemaIDs.
 const DefaultMaxEvents = 2_000_000
 
@@ -29,7 +29,9 @@ type TailOptions struct {
 	Trusted   map[int64]bool     // the producers whose events count; if empty, all do
 	Inherited map[Partition]bool // partitions that another tool wrote before, in which all producers count
 	Own       map[int64]bool     // the producers that certainly belong to this installation
-	Fence     *codec.Producer    // the producer of this startup's fence, or nil
+	// Takeover marks the scan of a starting relay. It waits for the records that are not yet replicated, because
+	// they may be a predecessor's, and finds an anchor for each partition.
+	Takeover bool
 	// IgnoreTraces matches the records of other producers than Own without their trace headers.
 	IgnoreTraces bool
 	// SchemaIDs lets an event whose id is a UUID match a copy that differs only in these ids.
@@ -62,15 +64,16 @@ type Tail struct {
 	Ends map[Partition]int64
 	// Lost are the partitions that lack records which they had, each with its first offset or Gone.
 	Lost map[Partition]int64
-	// LastOwn is each partition's newest event or marker from an Own producer.
-	LastOwn map[Partition]Write
+	// Anchors are records that the partitions must keep; see HasWrite. Each is the newest from an Own producer, or
+	// else the one before the checkpoint's offset.
+	Anchors map[Partition]Write
 	// NewestOwn is the latest timestamp of the events that count and are from an Own producer, or zero.
 	NewestOwn time.Time
 	Skipped   Skipped
 
 	opt    TailOptions
 	ranges map[Partition]client.Bounds // the offsets that were to be read
-	mu     sync.Mutex                  // guards Index, LastOwn, NewestOwn and full during the scan
+	mu     sync.Mutex                  // guards Index, Anchors, NewestOwn and full during the scan
 	full   bool                        // there were more than MaxEvents
 	shared map[string]bool             // if not nil, rereadPartition adds the topics with records of other producers than Own
 }
@@ -79,7 +82,7 @@ func newTail(opt TailOptions) *Tail {
 	index := NewIndex()
 	index.schemaIDs = opt.SchemaIDs
 	return &Tail{
-		Index: index, Ends: make(map[Partition]int64), LastOwn: make(map[Partition]Write),
+		Index: index, Ends: make(map[Partition]int64), Anchors: make(map[Partition]Write),
 		opt: opt, ranges: make(map[Partition]client.Bounds),
 	}
 }
@@ -92,15 +95,13 @@ func (t *Tail) Incomplete() string {
 	return t.Skipped.Summary()
 }
 
-// ScanTail reads the partitions from these offsets to the ends that they have now. Predecessors cannot write
-// after those ends, because they are fenced.
+// ScanTail reads the partitions from these offsets to the ends that they have now. A predecessor can still
+// write after those ends, until this relay has written to the partition.
 func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt TailOptions) (*Tail, error) {
+	s.takeover = opt.Takeover
 	bounds, err := s.bounds(ctx, offsets)
 	if err != nil {
 		return nil, err
-	}
-	if opt.Fence != nil {
-		offsets = s.reader.expectMarkers(ctx, *opt.Fence, offsets, bounds)
 	}
 	t := newTail(opt)
 	t.Lost, t.Skipped = lostPartitions(offsets, bounds, s.Skipped), s.Skipped
@@ -111,13 +112,16 @@ func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt 
 		}
 	}
 	prefetched := s.reader.Prefetch(ctx, t.ranges)
-	group, ctx := errgroup.WithContext(ctx)
+	group, scanning := errgroup.WithContext(ctx)
 	group.SetLimit(codec.ParallelReads)
 	for p := range t.ranges {
-		group.Go(func() error { return s.scanPartition(ctx, t, p, prefetched[p]) })
+		group.Go(func() error { return s.scanPartition(scanning, t, p, prefetched[p]) })
 	}
 	if err := group.Wait(); err != nil {
 		return nil, err
+	}
+	if opt.Takeover {
+		s.readAnchors(ctx, t, offsets, bounds)
 	}
 	t.opt.OnOwnEvent = nil // the tail may be kept, and must not retain what the callback has collected
 	if !s.throttledSince.IsZero() {
@@ -153,6 +157,7 @@ type entry struct {
 	epoch         int16
 	digest        Digest
 	alias         Digest // without schema ids, or zero
+	key           keyHash
 	time          time.Time
 	transactional bool
 	marker        codec.Marker
@@ -180,6 +185,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 				t.opt.OnOwnEvent(p, r)
 			}
 			e.digest, e.alias = t.opt.digests(hasher, ContentOf(p.Topic, r), t.opt.Own[r.Producer.ID])
+			e.key = t.Index.hashKey(p.Topic, r.Key)
 			e.time = r.Time
 		}
 		entries = append(entries, e)
@@ -212,7 +218,7 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 	for _, e := range entries {
 		own := t.opt.Own[e.ProducerID]
 		if own {
-			t.LastOwn[p] = e.Write
+			t.Anchors[p] = e.Write
 		}
 		if !t.opt.trusts(p, e.ProducerID) {
 			continue
@@ -242,6 +248,9 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
 		return
 	}
+	if own {
+		t.Index.noteIfRepeat(e.digest, e.alias, e.key)
+	}
 	if t.Index.Len() == t.opt.MaxEvents {
 		t.full = true
 		return
@@ -252,7 +261,7 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
 	in := t.Index.runs.add(run{partition: p, producer: codec.Producer{ID: e.ProducerID, Epoch: e.epoch}})
-	t.Index.add(e.digest, written, in)
+	t.Index.add(e.digest, newestCopy{written: written, run: in, key: e.key})
 	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest
 	}

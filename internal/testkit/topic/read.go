@@ -23,6 +23,13 @@ type Record struct {
 	Key, Value []byte
 	Headers    []Header
 	Time       time.Time
+	Producer   Producer
+}
+
+// Producer identifies who wrote a record. Both fields are -1 without idempotence.
+type Producer struct {
+	ID    int64
+	Epoch int16
 }
 
 // Header returns the value of the first header of that name.
@@ -132,7 +139,7 @@ func Count(ctx context.Context, brokers []string, name string) (int64, error) {
 	return n, nil
 }
 
-// Has says whether a topic has n records or more. Count alone cannot tell: the marker of each fence takes an offset, too.
+// Has says whether a topic has n records or more. Count alone cannot tell: a transaction marker takes an offset, too.
 func Has(ctx context.Context, brokers []string, name string, n int) bool {
 	if offsets, err := Count(ctx, brokers, name); err != nil || offsets < int64(n) {
 		return false
@@ -251,8 +258,24 @@ func fetch(ctx context.Context, client *kafka.Client, name string, partition int
 			continue // a batch is sent whole
 		}
 		record.Topic, record.Partition = name, partition
+		record.Producer = producerAt(response.Records, record.Offset)
 		records = append(records, record)
 	}
+}
+
+// producerAt returns the producer of the fetched batch that has an offset.
+func producerAt(fetched kafka.RecordReader, offset int64) Producer {
+	var batches []protocol.RecordReader
+	if stream, ok := fetched.(*protocol.RecordStream); ok {
+		batches = stream.Records
+	}
+	producer := Producer{ID: -1, Epoch: -1}
+	for _, reader := range batches {
+		if batch, ok := reader.(*protocol.RecordBatch); ok && batch.BaseOffset <= offset {
+			producer = Producer{ID: batch.ProducerID, Epoch: batch.ProducerEpoch}
+		}
+	}
+	return producer
 }
 
 // copyRecord takes a record out of the pages that kafka-go lends.

@@ -33,7 +33,7 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 	for partition := range 3 {
 		for i := range 5 {
 			r := topic.Record{
-				Topic: "t", Partition: partition, Offset: int64(i), Time: at,
+				Topic: "t", Partition: partition, Offset: int64(i), Time: at, Producer: topic.Producer{ID: -1, Epoch: -1},
 				Key: fmt.Appendf(nil, "k%d", i), Value: fmt.Appendf(nil, "v%d", i),
 				Headers: []topic.Header{{Key: "id", Value: []byte{byte(i)}}},
 			}
