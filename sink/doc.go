@@ -31,7 +31,8 @@
 // Before anything is sent, recover.go fences earlier relays (fence.go) and scans for what they have
 // delivered (package dedup), which replay.go then skips. session.go owns the producer id. registrar.go,
 // progress.go and producers.go store what the next relay needs for the same steps. In a backlog, frontier.go
-// decides when the stored offsets may pass the scanned records.
+// decides when the stored offsets may pass the scanned records. Without a fence, suspend.go stops the requests of a
+// relay that may have a successor.
 //
 // With a Quarantine, records that Kafka refuses go there, followed by the later records of their key
 // (quarantine.go, quarantine_writer.go, release.go). So do the records of a topic or partition that stays

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -96,6 +97,8 @@ type Kafka struct {
 	refresh   chan struct{} // a token asks for fresh metadata
 	readBacks chan struct{} // a token announces a lane's new readBack
 	encoding  chan struct{} // limits the senders that encode at once, and so their buffers
+
+	sendUntil atomic.Pointer[time.Time] // see SendUntil; nil without a deadline
 
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending

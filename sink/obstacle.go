@@ -21,6 +21,7 @@ const (
 	endsUnchecked // the topic may have lost records; ended by prechecker.finish
 
 	// Of the broker. The lane stays in its list. What ends the obstacle wakes the senders.
+	suspended // see SendUntil
 	sessionMissing
 	epochWanted
 	addressUnsure
@@ -35,6 +36,7 @@ var obstacleTexts = [...]string{
 	leaderMissing:    "it has no leader",
 	unregistered:     "it is not in the checkpoint yet",
 	endsUnchecked:    "walpost has not yet checked whether the topic still has its records",
+	suspended:        "there is no fence, and the relay does not know whether it has a successor",
 	sessionMissing:   "the cluster has not assigned a producer id yet",
 	epochWanted:      "the cluster has not assigned a new producer epoch yet",
 	addressUnsure:    "a connection was closed, and the cluster has not confirmed the broker's address yet",
@@ -77,6 +79,8 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 // brokerObstacle is the half of obstacle that is the same for all healthy, or all troubled, lanes of a broker. The mutex is held.
 func (k *Kafka) brokerObstacle(b *broker, troubled bool) obstacle {
 	switch {
+	case k.isSuspended():
+		return suspended
 	case !k.session.current.known:
 		return sessionMissing
 	case k.session.wantsEpoch:

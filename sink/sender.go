@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -249,7 +250,8 @@ func (s *sender) sendFirst(r *request, enc *encoder) {
 // send writes an encoded request. An error is kept in r, because earlier requests may still be answered.
 func (s *sender) send(r *request, enc *encoder) {
 	r.sent = time.Now()
-	if r.err = failpoint.Fail("sink.before-send"); r.err == nil {
+	r.err = cmp.Or(failpoint.Fail("sink.before-send"), s.kafka.checkSuspended())
+	if r.err == nil {
 		r.err = s.conn.Send(enc.Bytes())
 	}
 	s.kafka.putEncoder(enc)

@@ -118,6 +118,9 @@ func (l *loop) report(action Action) {
 	case o.Result == NoTable, o.Result == TableUnfit:
 		l.endpoint.showWait(diagnosis.ForStart, o.Reason, o.Err)
 		l.warn("waiting for an outbox table", o.Err.Error())
+	case o.Result == Replaced:
+		l.endpoint.showStart()
+		l.log.Warn("restarting as a standby", zap.Error(o.Err))
 	case o.Result == ReleaseFailed:
 		l.endpoint.showStart()
 		l.log.Error("cannot release retained WAL", zap.Error(o.Err), zap.Duration("retry_in", action.GuardPause),

@@ -17,6 +17,7 @@ const (
 	NeedsOperator Result = "needs operator" // exit code 4
 	SlotLost      Result = "slot lost"      // the slot is missing or invalidated
 	OutOfRoom     Result = "out of room"    // the guard has ended the instance
+	Replaced      Result = "replaced"       // the instance had no fence, and has left its events to another one
 
 	Unreachable Result = "unreachable" // a connector's start met a transient error
 	NoTable     Result = "no table"    // a connector's start found no outbox table
@@ -105,7 +106,7 @@ func Next(o Outcome, h History, p Policy) Action {
 // choose returns the action of a process that has received no signal.
 func choose(o Outcome, h History, p Policy) Action {
 	switch r := o.Result; {
-	case r == Recovered, r == Released, r == Resolved:
+	case r == Recovered, r == Released, r == Resolved, r == Replaced:
 		return Action{Verb: Run}
 	case r == ReleaseFailed:
 		return Action{Verb: Run, GuardPause: retry.Doubled(time.Minute, 16*time.Minute, h.FailedReleases-1)}

@@ -42,6 +42,7 @@ func TestNext(t *testing.T) {
 		{Released, []rule{{0, Action{Verb: Run}}}, Action{Verb: Exit}},
 		{ReleaseFailed, []rule{{0, Action{Verb: Run, GuardPause: time.Minute}}}, Action{Verb: Exit}},
 		{Resolved, []rule{{0, Action{Verb: Run}}}, Action{Verb: Exit}},
+		{Replaced, []rule{{0, Action{Verb: Run}}}, Action{Verb: Exit}},
 	} {
 		for bits := range 16 {
 			p := Policy{StayAlive: bits&stayAlive > 0, Recover: bits&recovers > 0, Release: bits&releases > 0, AwaitTable: bits&awaitsTable > 0}

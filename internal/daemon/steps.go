@@ -68,6 +68,8 @@ func (p *Process) runInstance(intake, hard context.Context, guardPause time.Dura
 	switch err := p.serveInstance(intake, hard, instance); {
 	case relay.IsFenced(err):
 		return classify(&problem.Error{Code: cli.Fenced, Err: err})
+	case errors.Is(err, relay.ErrReplaced):
+		return Outcome{Result: Replaced, Err: err, Reason: health.TakenOver}
 	case errors.Is(context.Cause(hard), errOutOfRoom):
 		return Outcome{Result: OutOfRoom, Err: errOutOfRoom, Reason: health.WALNearLimit}
 	case relay.NeedsDecision(err):

@@ -219,6 +219,9 @@ func (l *left) Lost() map[sink.Partition]int64 {
 func (l *left) Close(context.Context) {}
 func (l *left) Settling(on bool)      { l.settling.Store(on) }
 
+func (*left) SendUntil(time.Time)    {}
+func (*left) AwaitsPermission() bool { return false }
+
 func (*left) HeldBack() error                                                    { return nil }
 func (*left) NoteUnpublished(context.Context, []byte) error                      { return nil }
 func (*left) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) { return nil, nil }

@@ -48,6 +48,9 @@ func (k kind) isRefusal() bool {
 	return k.action == giveUp || k.action == hold || k.action == awaitAnnouncement
 }
 
+// isStall reports whether the relay stays the active one, and waits for an operator.
+func (k kind) isStall() bool { return k.action == hold || k.action == holdLong }
+
 // classify says what the end of a session means. What the connection does is
 // passing; what a person has to change is held, because a restart would not
 // mend it; a slot that is not what it was ends the process.
@@ -62,7 +65,7 @@ func classify(err error) kind {
 	switch {
 	case err == nil, errors.Is(err, errMaybeRestored):
 		return kind{reconnect, health.Starting, health.StreamEnded, false}
-	case IsFenced(err): // before all that looks at the cause: it has an answer of Kafka in it
+	case IsFenced(err), errors.Is(err, ErrReplaced): // before all that looks at the cause: it has an answer of Kafka in it
 		return kind{yield, health.Stopped, health.TakenOver, false}
 	case errors.As(err, &elsewhere) && elsewhere.final:
 		return kind{giveUp, health.Stopped, health.Clone, false}

@@ -70,6 +70,8 @@ type Kafka interface {
 
 	Blocking(on bool)
 	Settling(on bool)
+	SendUntil(time.Time)
+	AwaitsPermission() bool
 
 	Ends() map[sink.Partition]int64
 	LookAtEnds(context.Context)

@@ -14,7 +14,13 @@ import (
 )
 
 // snapshot starts the term and submits the selected rows, as if one transaction had inserted them.
-func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot, selected backfill.Selection, scan backfill.Scan) (backfill.Result, error) {
+func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot, selected backfill.Selection, scan backfill.Scan) (_ backfill.Result, err error) {
+	p.term.resumeSending()
+	defer func() {
+		if err != nil { // the snapshot's lock may be lost with its connection
+			p.term.suspendSending()
+		}
+	}()
 	s := snapshotRun{pump: p, rows: rows, selected: selected, result: backfill.Result{Topics: make(map[string]bool)}}
 	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()

@@ -59,8 +59,8 @@ func New(opt Options) (*Relay, error) {
 func (r *Relay) NoteGap(gap checkpoint.Gap) { r.gaps.Note(gap) }
 
 // Run relays until intake ends, then drains; hard ends it at once. It returns nil when everything
-// is delivered and confirmed. ErrDrainIncomplete says that the next start publishes the rest. Any other
-// error is one that retrying does not fix.
+// is delivered and confirmed. ErrDrainIncomplete says that the next start publishes the rest, and ErrReplaced
+// that another instance does. Any other error is one that retrying does not fix.
 func (r *Relay) Run(intake, hard context.Context) error {
 	delivery, stop := context.WithCancelCause(hard)
 	defer stop(errStopped)
@@ -115,7 +115,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 		fields = append(fields, zap.Stringer("confirmed_lsn", confirmed))
 	}
 	r.log.Info("relay stopped", fields...)
-	if !IsFenced(err) { // else another relay has them
+	if !IsFenced(err) && !errors.Is(err, ErrReplaced) { // else another relay has them
 		r.census.LogLeft(r.log)
 	}
 	return err

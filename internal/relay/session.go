@@ -57,6 +57,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 			r.log.Warn("cannot read gap records", zap.Error(err))
 		}
 	}
+	defer t.sendWhileOpen(stream)()
 	r.attach(t, stream, begin)
 	r.streamed = true
 	defer r.status.disconnected()

@@ -95,6 +95,9 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 		if fatal != nil {
 			return fatal
 		}
+		if classify(err).isStall() {
+			r.current().deliverSuspended(intake, wait)
+		}
 		if watch := r.opt.Source.WatchHolder; watch != nil && r.waitsForStreamingRelay(err) {
 			watch(intake)
 		} else if wait > 0 && r.pause(intake, wait) != nil {
@@ -216,6 +219,9 @@ func (r *Relay) reclaim(intake, delivery context.Context, cause error) error {
 // delivered first: it was committed once, even if the server does not have it any more.
 func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.StartOverError) error {
 	t := r.current()
+	if cause.Moved && r.checkpointer.disabled() && t.hasSuspendedEvents() {
+		return ErrReplaced // without a checkpoint, only the slot shows a successor
+	}
 	if err := t.settleAll(intake, delivery); err != nil {
 		return err
 	}
@@ -240,6 +246,9 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		cause = cmp.Or(r.findClone(ctx), cause)
 	}
 	kind := classify(cause)
+	if kind.action == waitForSlot && t.hasSuspendedEvents() {
+		return 0, ErrReplaced
+	}
 	if kind.reason != health.Clone {
 		r.copies.judge = CloneJudge{} // the next failover gets the whole patience again
 	}

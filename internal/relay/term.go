@@ -136,7 +136,7 @@ func (t *term) hasJustBegun(limit time.Duration) bool {
 }
 
 // spent reports whether the term cannot have another session: its start failed, or another instance has
-// had the slot. With events in flight it is too late for a new term; Kafka refuses them, and the relay exits.
+// had the slot. With events in flight it is too late for a new term; they are settled, or the instance ends.
 func (t *term) spent() bool {
 	// The sink counts heartbeats too, which the tracker does not know.
 	return t.attempted && !t.started.Load() || t.yielded && !t.pending() && t.sink.Status().InFlightRecords == 0
@@ -204,8 +204,12 @@ func (t *term) settle(intake, delivery context.Context) error {
 
 // awaitSettled waits until nothing is in flight. No session may be running.
 func (t *term) awaitSettled(ctx context.Context) error {
+	tick := time.NewTicker(claimInterval)
+	defer tick.Stop()
 	for t.pending() {
 		select {
+		case <-tick.C:
+			t.sendIfUnclaimed(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-t.confirmer.progress: // without a session, nothing else receives from it

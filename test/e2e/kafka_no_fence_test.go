@@ -100,6 +100,54 @@ func TestFenceTurnedOffAndOn(t *testing.T) {
 	checkNumbers(t, o.read("order"), written)
 }
 
+// TestI2UnfencedRelayLosesItsStream: Kafka is unreachable with events in flight, and then the stream ends. A lone relay
+// continues with its producer. One that has a successor sends nothing, and becomes a standby.
+func TestI2UnfencedRelayLosesItsStream(t *testing.T) {
+	tier.Long(t, tier.Kafka)
+	t.Parallel()
+	cluster := privateKafka(t, kafkaserver.Options{Proxied: true})
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.DirectAddr())
+	o.createTopic("order")
+	proxied, toPostgres := o.viaProxy()
+	proxied.brokers = cluster.Addr()
+	toKafka := cluster.Proxy(0)
+	first := proxied.start(fenceOffFlag)
+	o.insertMany("order", 1, 20, 20)
+	first.awaitPublished(20)
+	loseBoth := func(n0 int) {
+		toKafka.Refuse()
+		toKafka.Cut()
+		o.insertMany("order", n0, 20, 20)
+		first.await("events in flight", func(s admin.Status) bool { return s.InFlight.Events == 20 })
+		toPostgres.Refuse()
+		toPostgres.Cut()
+		first.await("the loss of the stream", func(s admin.Status) bool { return !s.Slot.Streaming })
+	}
+	regainBoth := func() {
+		must.OK(t, toKafka.Accept())
+		must.OK(t, toPostgres.Accept())
+	}
+
+	loseBoth(21)
+	regainBoth()
+	first.awaitPublished(40)
+	o.awaitConfirmed()
+	if scans := strings.Count(first.logText(), "deduplication scan complete"); scans != 1 {
+		t.Errorf("the lone relay has begun %d terms", scans)
+	}
+
+	second := o.start(fenceOffFlag)
+	o.awaitWaiting(second)
+	loseBoth(41)
+	o.insertMany("order", 61, 20, 20)
+	second.awaitPublished(40)
+	regainBoth()
+	first.await("the retreat", func(s admin.Status) bool { return s.State == "waiting_for_slot" && s.InFlight.Events == 0 })
+	first.stop()
+	second.stop()
+	o.noRepeats("order", 80)
+}
+
 // TestKafkaOnlyWithoutFence: a restored checkpoint lacks the producer of a relay that started after the backup.
 // kafka-only names verify, which finds that relay's events.
 func TestKafkaOnlyWithoutFence(t *testing.T) {

@@ -38,6 +38,12 @@ func withLargeTable(p *plan) *plan {
 	return p
 }
 
+// withoutFence denies a script's relays the transactional id.
+func withoutFence(p *plan) *plan {
+	p.NoFence = true
+	return p
+}
+
 // TestScripted plays coincidences that the drawn plans of tier 1 do not reach.
 func TestScripted(t *testing.T) {
 	t.Parallel()
@@ -92,6 +98,10 @@ func TestScripted(t *testing.T) {
 		"slot advanced just after an upgrade": withLargeTable(script([]step{
 			{At: 4 * s, For: 3 * s, Kind: "upgrade", N: 1},
 			{At: 8*s + 300*ms, For: 3 * s, Kind: "slot-advance", N: 1},
+		})),
+		"a restore while events are in flight without a fence": withoutFence(script([]step{
+			{At: 9 * s, For: 6 * s, Kind: "code", N: codeNotEnough},
+			{At: 11 * s, For: 50 * ms, Kind: "restore", N: diskSnapshot},
 		})),
 		"killed after the claim, then a restart of the server": script([]step{
 			{At: 10 * s, Kind: "stop"},

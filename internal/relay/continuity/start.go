@@ -48,6 +48,11 @@ type Claim struct {
 	Uncontested bool
 }
 
+// IsSupersededIn reports whether a checkpoint shows a later claim. A restored one has a lower epoch instead. Both may be nil.
+func (c *Claim) IsSupersededIn(stored *checkpoint.Checkpoint) bool {
+	return c != nil && stored != nil && (stored.Epoch > c.Epoch || stored.Epoch == c.Epoch && stored.Owner != c.Instance)
+}
+
 // Transaction identifies a transaction in every replay of the same WAL.
 type Transaction struct {
 	Commit pglogrepl.LSN

@@ -111,6 +111,10 @@ func (w *Worker) Run(intake, hard context.Context) (err error) {
 		if left := e.share.leaving.Swap(false); left && (e.err == nil || errors.Is(e.err, relay.ErrDrainIncomplete) || relay.IsFenced(e.err)) {
 			return
 		}
+		if errors.Is(e.err, relay.ErrReplaced) { // the share gets a new relay if it is still wanted
+			w.opt.Log.Warn("left a polling share to another instance", zap.String("share", e.share.name), zap.Error(e.err))
+			return
+		}
 		err = cmp.Or(err, e.err)
 		stopAll(ErrStopped)
 	}
