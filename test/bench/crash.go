@@ -183,8 +183,7 @@ func (p *pair) cpu() (map[string]float64, error) {
 	return seconds, nil
 }
 
-// await waits until n events have arrived on both sides. One that begins as
-// these do has no transaction markers.
+// await waits until n events have arrived on both sides.
 func (c *crashRig) await(ctx context.Context, p *pair, n int) error {
 	for side, w := range p.relays {
 		if _, err := c.offsets.await(ctx, "crash."+p.names[side], int64(n), w.child, 10*time.Millisecond); err != nil {

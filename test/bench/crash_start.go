@@ -69,8 +69,7 @@ func (c *crashRig) restart(ctx context.Context, kind string, n int) (values, err
 		return s, err
 	}
 	defer next.close()
-	// The fence leaves a marker in each partition.
-	if _, err := c.offsets.await(ctx, topicName, crashRows+crashPartitions, next.child, 10*time.Millisecond); err != nil {
+	if _, err := c.offsets.await(ctx, topicName, crashRows, next.child, 10*time.Millisecond); err != nil {
 		return s, err
 	}
 	if err := next.stop(ctx); err != nil {

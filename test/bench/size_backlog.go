@@ -244,7 +244,7 @@ func (o *largeOutbox) interruptRelay(ctx context.Context) error {
 	return err
 }
 
-// awaitOffsets waits until the topic has that many offsets, which include the few markers of fences.
+// awaitOffsets waits until the topic has that many offsets.
 func (o *largeOutbox) awaitOffsets(want int) step {
 	return func(ctx context.Context) error {
 		return testkit.AwaitFor(ctx, sizePatience, 25*time.Millisecond, fmt.Sprint(want, " records"), func() (bool, error) {

@@ -145,7 +145,7 @@ func (o *largeOutbox) expectRecords(more int) step {
 	return func(ctx context.Context) error {
 		o.records += more
 		return o.await(ctx, fmt.Sprint(o.records, " records"), func() (bool, error) {
-			records, err := topic.Read(ctx, o.cluster.Addr(), o.name) // offsets would also count the markers of each fence
+			records, err := topic.Read(ctx, o.cluster.Addr(), o.name)
 			if len(records) > o.records {
 				return false, fmt.Errorf("the topic has %d records, want %d", len(records), o.records)
 			}

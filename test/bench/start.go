@@ -116,7 +116,7 @@ func (r *rig) timeStart(ctx context.Context, kind, name string, start launcher, 
 }
 
 // consume reads exactly n records and returns the last one's append time. End offsets cannot
-// replace it, because they also count the markers that a restarted relay's fence writes.
+// replace it, because they also count the transaction markers that the baseline writes at each start.
 func consume(ctx context.Context, consumer *kgo.Client, n int) (last time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

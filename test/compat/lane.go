@@ -71,7 +71,7 @@ func (l *lane) contents(ctx context.Context) (names []string, records int, err e
 	return names, records, nil
 }
 
-// count returns the number of records without reading them. It includes the markers of walpost's fence.
+// count returns the number of records without reading them.
 func (l *lane) count(ctx context.Context) (int, error) {
 	_, count, err := l.contents(ctx)
 	return count, err

@@ -291,6 +291,22 @@ func checkSuffixes(t *testing.T, records []topic.Record) (back int) {
 	return back
 }
 
+// wantNewestLast checks that each key's last record is its event with the highest number.
+func wantNewestLast(t *testing.T, records []topic.Record) {
+	t.Helper()
+	newest, last := make(map[string]int), make(map[string]int)
+	for _, r := range records {
+		key := string(r.Key)
+		last[key] = number(t, r)
+		newest[key] = max(newest[key], last[key])
+	}
+	for key, n := range last {
+		if n != newest[key] {
+			t.Errorf("key %s ends with event %d, and has event %d", key, n, newest[key])
+		}
+	}
+}
+
 // noRepeats checks everything of insertMany and that nothing came twice.
 func (o *outbox) noRepeats(aggregateType string, count int) {
 	o.t.Helper()

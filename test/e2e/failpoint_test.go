@@ -76,12 +76,18 @@ func (f *trial) judge() {
 
 func (f *trial) finish(r *relay) {
 	f.t.Helper()
+	f.noRepeats("order", f.deliverRest(r))
+}
+
+// deliverRest ends the load, stops r once it has confirmed everything, and returns the number of events.
+func (f *trial) deliverRest(r *relay) int {
+	f.t.Helper()
 	r.await("the stream", func(s admin.Status) bool { return s.Slot.Streaming })
 	f.load.awaitMore(100) // it flows again, and is not only made up for
 	written := f.load.stop()
 	f.awaitConfirmed()
 	r.stop()
-	f.noRepeats("order", written)
+	return written
 }
 
 // at says whether the process has come to the point.
@@ -204,7 +210,7 @@ func TestFailpointStall(t *testing.T) {
 	}{
 		{"sink.before-send", 3, false, true},   // received, and must not be confirmed
 		{"sink.before-settle", 3, false, true}, // Kafka has it, and the relay does not know
-		{"sink.fence-added", 1, true, true},    // a transaction stays open
+		{"sink.fence-begun", 1, true, true},    // it has the transactional id, and has fenced no partition
 		{"checkpoint.before-save", 3, false, true},
 		{"slot.before-status", 3, false, true},
 		{"sink.after-settle", 3, false, false},
@@ -236,8 +242,8 @@ func TestFailpointStall(t *testing.T) {
 
 // TestFailpointZombie: the process is frozen at the point where it is about to
 // write, and another one takes the slot. When that one has just looked at what is
-// there, the first wakes up. What it was about to write must be refused, also
-// where its successor has not written yet; it ends, or stands back.
+// there, the first wakes up. Its successor has not written yet, so what it was
+// about to write may repeat. It ends, or stands back, and no key ends with an old event.
 func TestFailpointZombie(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
@@ -251,8 +257,6 @@ func TestFailpointZombie(t *testing.T) {
 		{"sink.after-register", 1, false},
 		{"checkpoint.before-save", 2, false},
 		{"sink.fence-begun", 1, true},
-		{"sink.fence-added", 1, true},
-		{"sink.fence-done", 1, true},
 		{"relay.recovered", 1, true},
 	} {
 		t.Run(test.point, func(t *testing.T) {
@@ -282,7 +286,13 @@ func TestFailpointZombie(t *testing.T) {
 				t.Errorf("the frozen instance ended with code %d, want 5", code)
 			}
 			must.OK(t, os.Remove(recovered))
-			f.finish(second)
+			written := f.deliverRest(second)
+			records := f.read("order")
+			checkNumbers(t, records, written)
+			wantNewestLast(t, records)
+			if back := checkSuffixes(t, records); back > 1 {
+				t.Errorf("a partition goes back %d times, want only the successor's repeat", back)
+			}
 		})
 	}
 }

@@ -373,7 +373,7 @@ func TestMissingTopicIsNoOutage(t *testing.T) {
 	r.stop()
 }
 
-// TestI9LastRecordLost: a partition has lost exactly one record while no relay ran. The marker of the next relay's fence takes its offset.
+// TestI9LastRecordLost: a partition has lost exactly one record while no relay ran.
 func TestI9LastRecordLost(t *testing.T) {
 	tier.Long(t, tier.Kafka)
 	t.Parallel()

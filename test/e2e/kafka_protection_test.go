@@ -81,9 +81,9 @@ func TestOldPartitionOffline(t *testing.T) {
 	o.insertMany("order", 501, 500, 31)
 	r = o.start()
 	r.await("events of the other topic", func(s admin.Status) bool { return s.Published.Events == 500 })
-	s := r.await("what is off", func(s admin.Status) bool { return s.Protection.Fence != nil })
-	if !strings.Contains(*s.Protection.Fence, old+"/0") {
-		t.Errorf("fence off: %q, want something of %s/0", *s.Protection.Fence, old)
+	r.awaitSaid("deduplication scan skipped a partition")
+	if s, _ := r.status(); s.Protection.Fence != nil {
+		t.Errorf("fence off: %s", *s.Protection.Fence)
 	}
 	r.awaitReady()
 	must.OK(t, cluster.StartAgain(t.Context(), leader))
@@ -96,7 +96,7 @@ func TestOldPartitionOffline(t *testing.T) {
 }
 
 // TestReplicaGone: a partition that was written has lost one of its two replicas, and wants
-// both. The next relay does without the fence, and gets it back when its advice is followed.
+// both. The next relay has its fence, and writes there once the topic wants only one.
 func TestReplicaGone(t *testing.T) {
 	tier.Long(t, tier.Partitions)
 	t.Parallel()
@@ -117,9 +117,8 @@ func TestReplicaGone(t *testing.T) {
 	o.insertMany("order", 501, 500, 31)
 	r = o.start()
 	r.await("events of the other topic", func(s admin.Status) bool { return s.Published.Events == 500 })
-	s := r.await("what is off", func(s admin.Status) bool { return s.Protection.Fence != nil })
-	if off := *s.Protection.Fence; !strings.Contains(off, "lower min.insync.replicas") {
-		t.Errorf("fence off: %q, want something of min.insync.replicas", off)
+	if s, _ := r.status(); s.Protection.Fence != nil {
+		t.Errorf("fence off: %s", *s.Protection.Fence)
 	}
 	alterTopic(t, o.brokers, old, "min.insync.replicas", "1")
 	o.insertMany("old", 11, 10, 3)

@@ -374,7 +374,7 @@ func TestFullQuarantineStopsARefill(t *testing.T) {
 	o.says(1, "the quarantine is full", "quarantine", "retry", "--all", "--wait", "1s", "--admin-listen", r.Admin())
 	r.kill()
 	o.start()
-	testkit.Await(t, "20 events", func() bool { return len(o.read("late")) >= 20 }) // awaitCount counts the markers of two fences, too
+	testkit.Await(t, "20 events", func() bool { return len(o.read("late")) >= 20 })
 	checkNumbers(t, o.read("late"), 20)
 }
 
