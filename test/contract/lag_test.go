@@ -14,10 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// TestCaughtUpRecipe checks that the commands of docs/recipes.md distinguish a relay's marker from an unread event.
+// TestCaughtUpRecipe checks that the command of docs/recipes.md shows a lag for an unread event, and none for a relay's restart.
 func TestCaughtUpRecipe(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
@@ -26,25 +25,16 @@ func TestCaughtUpRecipe(t *testing.T) {
 	a.depositEverywhere(relay, 1)
 	must.OK(t, relay.stop())
 	relay = a.walpost("run", "--admin-listen", "127.0.0.1:0")
-	must.OK(t, relay.await("it writes its markers", func() bool {
-		offsets, err := topic.Count(t.Context(), a.brokers, a.topic)
-		return err == nil && offsets > accounts
-	}))
 	a.catchUp()
 
-	commands := a.recipe("Checking that a consumer has caught up")
-	description := a.runKafkaTool(commands[0])
-	lagging := regexp.MustCompile(`\.account +(\d+) +(\d+) +\d+ +1 `).FindStringSubmatch(description)
-	if lagging == nil {
-		t.Fatalf("no partition has a lag of 1:\n%s", description)
-	}
-	read := strings.NewReplacer("PARTITION", lagging[1], "CURRENT-OFFSET", lagging[2]).Replace(commands[1])
-	if output := a.runKafkaTool(read); !strings.Contains(output, " 0 messages") {
-		t.Errorf("with only a marker left:\n%s", output)
+	describe := a.recipe("Checking that a consumer has caught up")[0]
+	lagging := regexp.MustCompile(`\.account +\d+ +\d+ +\d+ +[1-9]`)
+	if description := a.runKafkaTool(describe); lagging.MatchString(description) {
+		t.Errorf("without an unread event:\n%s", description)
 	}
 	a.depositEverywhere(relay, 1)
-	if output := a.runKafkaTool(read); !strings.Contains(output, oneDeposit) {
-		t.Errorf("with an unread event:\n%s", output)
+	if description := a.runKafkaTool(describe); !lagging.MatchString(description) {
+		t.Errorf("with unread events:\n%s", description)
 	}
 }
 
