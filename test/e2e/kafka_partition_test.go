@@ -131,9 +131,13 @@ func TestFollowerGoneForGood(t *testing.T) {
 	r.stop()
 	r = o.start()
 	o.retryAll()
-	o.awaitCount("pair", 40)
+	o.awaitCount("pair", 50)
 	r.stop()
-	o.inOrder("pair", 40)
+	records := o.read("pair")
+	wantNewestLast(t, records)
+	if repeats := checkNumbers(t, records, 40); repeats != 10 {
+		t.Errorf("%d repeats, want the 10 events that no reader could see", repeats)
+	}
 }
 
 // TestStoredWithTooFewReplicasOnKafka: a partition has stored events, and then lacks a replica for long. Kafka neither
