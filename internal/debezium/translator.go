@@ -184,8 +184,8 @@ func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, n
 	if err != nil {
 		return false, err
 	}
-	tenant := slices.ContainsFunc(t.Selected(), func(other slot.Table) bool { return other.Name == table.Name }) // its rows wait in quarantine
-	if _, err := t.router.Compile(rel, describe(rel, columns)); err != nil && !tenant {
+	_, err = t.router.Compile(rel, describe(rel, columns))
+	if err != nil && !t.isDamagedOutbox(table, rel) {
 		t.opt.Log.Warn("the connector selects a new table that is not an outbox; skipping its rows", zap.Stringer("table", table), zap.Error(err),
 			zap.String("hint", "remove the table from table.include.list, or give the router a predicate; Debezium would stop here"))
 		return false, nil
@@ -193,6 +193,15 @@ func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, n
 	t.add(table, columns)
 	t.opt.Log.Info("the connector selects a new table", zap.Stringer("table", table))
 	return true, nil
+}
+
+// isDamagedOutbox reports whether a table that the router cannot use is an outbox, whose rows belong in the quarantine.
+func (t *Translator) isDamagedOutbox(table slot.Table, rel *decoder.Relation) bool {
+	names := make([]string, len(rel.Columns))
+	for i, c := range rel.Columns {
+		names[i] = c.Name
+	}
+	return t.selection.IsDamagedOutbox(table, names, t.opt.Spec, t.Selected())
 }
 
 // likely are the columns that a dropped table had: those of the first outbox table with which its rows make events.

@@ -226,6 +226,27 @@ func TestAdoptDroppedTable(t *testing.T) {
 	}
 }
 
+// TestAdoptDamagedOutbox checks which new tables without the router's columns are adopted, so that their rows are quarantined.
+func TestAdoptDamagedOutbox(t *testing.T) {
+	t.Parallel()
+	tr, dsn, err := startTranslator(t, func(o *Options) { o.Spec.TableInclude = []string{`public\.(out|new_.*)`} })
+	must.OK(t, err)
+	for name, test := range map[string]struct {
+		columns string
+		adopted bool
+	}{
+		"new_without_key": {"id uuid, aggregatetype text, type text, payload json", true},
+		"new_wrong_type":  {"id uuid, aggregatetype int, aggregateid text, payload json", true},
+		"new_business":    {"id uuid, name text, payload json", false},
+	} {
+		testkit.Exec(t, dsn, "create table "+name+" ("+test.columns+")")
+		adopted, err := tr.Adopt(t.Context(), row(t, dsn, name, "order").Relation, "public", name)
+		if adopted != test.adopted || err != nil {
+			t.Errorf("%s: got %v, %v", name, adopted, err)
+		}
+	}
+}
+
 // beside is a connector whose predicate leaves out what is not public.out.
 func beside(o *Options) {
 	const class = "org.apache.kafka.connect.transforms.predicates.TopicNameMatches"

@@ -213,12 +213,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		case s.Fate(c.Table) == router.Spoiled:
 			return found, &slot.Error{Kind: slot.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, HintText: transform.Unspoil}
 		default:
-			if len(s.columns) > 0 {
-				c.columns = slices.DeleteFunc(c.columns, func(name string) bool { return matches(s.columns, c.Schema+"."+c.Name+"."+name) != s.onlyColumns })
-			}
-			for i := range c.columns {
-				c.columns[i] = spec.Router.FieldName(c.columns[i])
-			}
+			c.columns = s.fieldNames(c, spec)
 			lacks := missing(c, spec)
 			switch {
 			case lacks == "" && outside(c.Table) && !extend:
@@ -271,6 +266,24 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		}
 	}
 	return found, nil
+}
+
+// fieldNames returns the names under which the router sees the columns of a table.
+func (s *Selection) fieldNames(c candidate, spec *connectorconfig.Spec) []string {
+	var fields []string
+	for _, name := range c.columns {
+		if len(s.columns) == 0 || matches(s.columns, c.Schema+"."+c.Name+"."+name) == s.onlyColumns {
+			fields = append(fields, spec.Router.FieldName(name))
+		}
+	}
+	return fields
+}
+
+// IsDamagedOutbox is isDamagedOutbox for a table that the router cannot use, given the names of its columns.
+func (s *Selection) IsDamagedOutbox(table slot.Table, columns []string, spec *connectorconfig.Spec, working []slot.Table) bool {
+	c := candidate{Table: table, columns: columns}
+	c.columns = s.fieldNames(c, spec)
+	return isDamagedOutbox(c, missing(c, spec), working)
 }
 
 // isDamagedOutbox distinguishes an outbox that lacks columns from a business table that the lists capture by mistake.
