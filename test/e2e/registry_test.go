@@ -259,3 +259,21 @@ func registryOutages(t *testing.T, address string) {
 	o.wantCount("order", 2)
 	r.stop()
 }
+
+// TestUnmergeablePayloadIsReplaced follows the hint of an expanded payload whose elements have no common schema.
+func TestUnmergeablePayloadIsReplaced(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := newRegistryOutbox(t, "", "value.converter", "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable", "false")
+	r := o.relay()
+	o.emit("order", `{"lines": [{"price": {}}, {"price": {"off": 10}}, {"price": {"off": 2.5}}]}`)
+	o.awaitQuarantined("refused", 1)
+	file := filepath.Join(t.TempDir(), "payload.json")
+	must.OK(t, os.WriteFile(file, []byte(`{"lines": [{"price": {}}, {"price": {"off": 10.0}}, {"price": {"off": 2.5}}]}`), 0o600))
+	o.command(0, "quarantine", "replace", "1", "--payload", file, "--reason", "corrected")
+	const want = `{"lines":[{"price":{"off":null}},{"price":{"off":10.0}},{"price":{"off":2.5}}]}`
+	if got := string(o.wantCount("order", 1)[0].Value); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	r.stop()
+}

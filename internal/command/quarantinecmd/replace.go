@@ -301,8 +301,13 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 		}
 	}
 	one := checkpoint.Replacement{Quarantined: *q, SameValue: !q.Row && f.payload == nil}
+	converts := f.converts
 	if q.Row {
-		err := f.remake(ctx, &one)
+		err := f.remake(ctx, &one, converts)
+		if f.mayConvertInstead(err) {
+			converts = true
+			err = f.remake(ctx, &one, converts)
+		}
 		if reject, ok := errors.AsType[*event.Reject](err); ok && reject.SchemaRefused && f.converts && f.run.flags.Plan {
 			err = nil // a plan registers nothing
 		}
@@ -319,7 +324,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 	if f.key != nil {
 		one.Key, one.Partition = []byte(*f.key), sink.ByKey
 	}
-	if f.payload != nil && (!q.Row || !f.converts) {
+	if f.payload != nil && (!q.Row || !converts) {
 		one.Value = f.payload
 	}
 	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
@@ -330,8 +335,15 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 	return one, nil
 }
 
+// mayConvertInstead reports whether a connector has rejected a row that it may accept with the new payload in its column.
+// With a schema registry checkFormat has decided that, and with a key the flags alone make the event.
+func (f *replacing) mayConvertInstead(err error) bool {
+	_, rejected := errors.AsType[*event.Reject](err)
+	return rejected && f.run.Connector != nil && f.payload != nil && f.key == nil && f.schemaID == codec.SchemaID{}
+}
+
 // remake makes the event of a row, which needs neither the topic nor the key that are given.
-func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) error {
+func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement, convert bool) error {
 	if f.remaking == nil {
 		r := f.run
 		if f.topic == nil { // the template makes the topic
@@ -344,13 +356,14 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 			return errors.Join(errNoTranslation, err)
 		}
 		f.remaking = &rows.Remaking{
-			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload, Convert: f.converts,
+			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
 			Parts: func(ctx context.Context, at checkpoint.Position) ([]byte, error) {
 				return checkpoint.ReadParts(ctx, r.Conn, r.slot, at)
 			},
 			Connect: func(context.Context) (*pgx.Conn, func(), error) { return r.Conn, func() {}, nil },
 		}
 	}
+	f.remaking.Convert = convert
 	made, needed, err := f.remaking.Record(ctx, &one.Quarantined)
 	switch {
 	case err != nil:
