@@ -79,7 +79,7 @@ func TestExplain(t *testing.T) {
 			"\n18 further settings mean the same (--all lists them).\n"},
 		"differences": {
 			more: []string{`"errors.max.retries": 5`},
-			code: 3, want: "Runs, with 1 difference.\n\ndiffers  errors.max.retries = 5 (connector.json:14)\n",
+			code: 3, want: "Runs, with 1 difference.\n\ndiffers  errors.max.retries = ******** (connector.json:14)\n",
 		},
 		"one difference of two settings": {
 			more: []string{`"signal.enabled.channels": "kafka"`, `"errors.log.enable": true`, `"signal.data.collection": "public.signals"`},
@@ -107,12 +107,12 @@ func TestExplain(t *testing.T) {
 		},
 		"misspelt": {
 			more: []string{`"comment": "x"`, `"slot.nmae": "x"`},
-			code: 0, want: "Runs as it is.\n\nnote     slot.nmae = x (connector.json:15)\n         Neither Debezium nor Kafka Connect has this key, so it has no effect.\n         Did you mean \"slot.name\"?\n",
+			code: 0, want: "Runs as it is.\n\nnote     slot.nmae = ******** (connector.json:15)\n         Neither Debezium nor Kafka Connect has this key, so it has no effect.\n         Did you mean \"slot.name\"?\n",
 		},
 		"another version": {
 			more: []string{`"transforms.outbox.table.field.additional.missing": "ignore"`},
 			args: []string{"--debezium-version", "3.1"},
-			code: 0, want: "Runs as it is.\n\nnote     transforms.outbox.table.field.additional.missing = ignore (connector.json:14)\n         Debezium 3.1 does not recognize this option",
+			code: 0, want: "Runs as it is.\n\nnote     transforms.outbox.table.field.additional.missing = ******** (connector.json:14)\n         Debezium 3.1 does not recognize this option",
 		},
 		"debug text": {
 			more: []string{`"transforms.outbox.table.expand.json.payload": true`},
