@@ -162,6 +162,9 @@ func prepare(cfg *pgconn.Config, application string, shared bool) {
 			set(cfg.RuntimeParams, name, value)
 		}
 	}
+	if !shared && !strings.Contains(cfg.RuntimeParams["options"], ownSession) { // a connection's Config already has it
+		cfg.RuntimeParams["options"] = strings.TrimSpace("-c " + ownSession + "=on " + cfg.RuntimeParams["options"])
+	}
 	cfg.RuntimeParams["application_name"] = application
 }
 

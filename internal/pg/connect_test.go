@@ -95,12 +95,17 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 		"PgBouncer": {
 			code: "08P01", message: "unsupported startup parameter: replication",
 			text: "a connection pooler answers instead of the server: unsupported startup parameter: replication",
-			hint: "use the direct endpoint of the server in --dsn: poolers do not forward replication connections",
+			hint: "use the direct endpoint of the server in --dsn: replication and session settings do not work through a pooler",
+		},
+		"RDS Proxy": {
+			code: "0A000", message: "Feature not supported: RDS Proxy currently doesn't support command-line options.",
+			text: "a connection pooler answers instead of the server: Feature not supported: RDS Proxy currently doesn't support command-line options.",
+			hint: "use the direct endpoint of the server in --dsn: replication and session settings do not work through a pooler",
 		},
 		"PgBouncer is full": {
 			code: "08P01", message: "no more connections allowed (max_client_conn)",
 			text: "a connection pooler answers instead of the server: no more connections allowed (max_client_conn)",
-			hint: "use the direct endpoint of the server in --dsn: poolers do not forward replication connections",
+			hint: "use the direct endpoint of the server in --dsn: replication and session settings do not work through a pooler",
 		},
 		"PgBouncer is full, and may be there": {
 			code: "08P01", message: "no more connections allowed (max_client_conn)", pooled: true,

@@ -21,8 +21,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
-// UseDirectEndpoint is the remedy for a pooler in front of a replication connection.
-var UseDirectEndpoint = problem.Do("use the direct endpoint of the server in --dsn: poolers do not forward replication connections")
+// UseDirectEndpoint is the remedy for a pooler in front of a connection that needs its own session.
+var UseDirectEndpoint = problem.Do("use the direct endpoint of the server in --dsn: replication and session settings do not work through a pooler")
 
 // Describe turns the error of a connection attempt, or of a connection that
 // broke, into one that says what to do. An *Error is returned as it is.
@@ -61,7 +61,9 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 	switch pe, ok := errors.AsType[*pgconn.PgError](err); {
 	case misled:
 		what = "a connection pooler answers instead of the server"
-		if ok {
+		if isSharedSession(err) {
+			what += `: the startup parameter "options" did not reach PostgreSQL`
+		} else if ok {
 			what += ": " + pe.Message
 		}
 		e.Fix = UseDirectEndpoint

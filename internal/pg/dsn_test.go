@@ -109,7 +109,7 @@ func TestReplicationConfigPinsTheTextForm(t *testing.T) {
 	must.OK(t, err)
 	repl := ReplicationConfig(cfg, "walpost/orders/stream")
 	want := map[string]string{
-		"replication": "database", "application_name": "walpost/orders/stream", "statement_timeout": "0", "client_min_messages": "warning",
+		"options": "-c walpost.own_session=on", "replication": "database", "application_name": "walpost/orders/stream", "statement_timeout": "0", "client_min_messages": "warning",
 		"client_encoding": "UTF8", "DateStyle": "ISO, MDY", "IntervalStyle": "postgres", "TimeZone": "UTC",
 		"extra_float_digits": "1", "bytea_output": "hex", "jit": "off", "lock_timeout": "1s",
 		"standard_conforming_strings": "on", "array_nulls": "on", "transform_null_equals": "off", "quote_all_identifiers": "off", "xmloption": "content",

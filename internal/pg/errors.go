@@ -139,6 +139,7 @@ func isNetwork(err error) bool {
 var refusals = []string{
 	"unsupported startup parameter",             // PgBouncer; for replication up to 1.22
 	"extended query protocol not supported",     // PgBouncer, on a replication connection
+	"support command-line options",              // RDS Proxy, for the startup parameter options
 	"replication connections are not supported", // poolers of providers
 	"replication connections are not allowed",
 	"replication is not supported via a pooled",
@@ -150,9 +151,14 @@ func refusedByPooler(err error) bool { return says(err, refusals...) }
 // what it answers. That is a fault only where no pooler may be.
 func throughPooler(err error) bool {
 	if SQLState(err) == pgerrcode.UndefinedObject {
-		return false // the server itself, naming a parameter such as pgbouncer
+		return isSharedSession(err) // otherwise the server itself, naming a parameter such as pgbouncer
 	}
 	return refusedByPooler(err) || says(err, "no more connections allowed (max_client_conn)", "pgbouncer", "pooler")
+}
+
+// isSharedSession reports whether requireOwnSession has failed.
+func isSharedSession(err error) bool {
+	return SQLState(err) == pgerrcode.UndefinedObject && says(err, ownSession)
 }
 
 // says looks for one of some signs in the server's error.

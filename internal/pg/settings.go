@@ -23,6 +23,13 @@ const committed = "set default_transaction_isolation = 'read committed'"
 const patient = `select set_config(name, '0', false) from unnest(array['idle_session_timeout', 'transaction_timeout']) name
  where current_setting(name, true) is not null`
 
+// ownSession is a setting that a connection without the Pooled mark sends in the startup parameter options. A pooler's
+// server connections were opened without it, so it exists only in a session that no other client shares.
+const ownSession = "walpost.own_session"
+
+// requireOwnSession fails in a shared session, which rolls back the settings that the same query has changed.
+const requireOwnSession = "select pg_catalog.current_setting('" + ownSession + "')"
+
 // begin applies the session's settings with the first query of a connection. The startup parameters are not enough:
 // a proxy may drop them, as Neon's does. They are read when the connection opens, so callers can still change cfg.
 func begin(cfg *pgconn.Config, shared, expires bool) {
@@ -68,7 +75,7 @@ func sessionSettings(parameters map[string]string) []string {
 			others = append(others, fmt.Sprintf(setIfPossible, QuoteLiteral(name), value))
 		}
 	}
-	return slices.Concat(own, others, []string{writable, committed, patient})
+	return slices.Concat(own, others, []string{writable, committed, patient, requireOwnSession})
 }
 
 // pooledSettings restores the parameters without which no statement or result can be parsed, if the server reports that they

@@ -97,3 +97,34 @@ func TestSettingsSurviveAProxy(t *testing.T) {
 		expect("idle pooled", shared.PgConn(), map[string]string{"DateStyle": "ISO, MDY", "TimeZone": "Europe/Berlin", "bytea_output": "escape", "statement_timeout": "1min"})
 	}
 }
+
+// TestSharedSessionKeepsItsSettings connects through a pooler that drops startup parameters instead of refusing them.
+func TestSharedSessionKeepsItsSettings(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	dsn := testkit.PgBouncer(t, testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t), "default_pool_size = 1", "ignore_startup_parameters = options")
+	cfg, err := ParseDSN(Pooled(dsn))
+	must.OK(t, err)
+	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+		return pgproto3.NewFrontend(r, &droppingProxy{Writer: w})
+	}
+	application, err := Connect(ctx, cfg, "application")
+	must.OK(t, err)
+	defer func() { _ = application.Close(ctx) }()
+	settings := func() (all string) {
+		must.OK(t, application.QueryRow(ctx, "select string_agg(name || '=' || setting, ' ' order by name) from pg_settings").Scan(&all))
+		return all
+	}
+	before := settings()
+
+	_, ordinary := Connect(ctx, Direct(cfg), "test")
+	_, derived := Connect(ctx, Direct(application.Config()), "test")
+	for _, err := range []error{ordinary, derived} {
+		if err == nil || Describe(err).Fix != UseDirectEndpoint || IsPassing(err) {
+			t.Errorf("got %v, want a permanent error that names the direct endpoint", err)
+		}
+	}
+	if settings() != before {
+		t.Error("the application's session has other settings than before")
+	}
+}

@@ -21,8 +21,8 @@ import (
 )
 
 // PgBouncer puts one in transaction mode, with its own default settings, before a database. All clients
-// share three sessions.
-func PgBouncer(t *testing.T, dsn string) string {
+// share three sessions. Each of settings is a further line of its configuration.
+func PgBouncer(t *testing.T, dsn string, settings ...string) string {
 	t.Helper()
 	user, err := proc.Unprivileged() // it does not run as root
 	if err != nil {
@@ -55,7 +55,8 @@ auth_type = any
 pool_mode = transaction
 default_pool_size = 3
 max_client_conn = 100
-`, cfg.Database, cfg.Host, cfg.Port, cfg.User, port)
+%s
+`, cfg.Database, cfg.Host, cfg.Port, cfg.User, port, strings.Join(settings, "\n"))
 	must.OK(t, os.WriteFile(ini, []byte(text), 0o644))
 	must.OK(t, os.Chmod(dir, 0o755))
 	ctx, stop := context.WithCancel(context.Background())

@@ -49,7 +49,7 @@ func newArena(opt Options) (*arena, error) {
 func (a *arena) table(name string) string { return pg.QuoteQualified(a.name, name) }
 
 func (a *arena) make(ctx context.Context) error {
-	conn, err := pg.Connect(ctx, a.opt.Conn, application)
+	conn, err := pg.Connect(ctx, pg.Direct(a.opt.Conn), application) // it keeps an advisory lock
 	if err != nil {
 		return err
 	}
