@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // A snapshot has a lock on its tables for as long as it is read, and that lasts while Kafka is away. A migration waits for
@@ -25,7 +26,7 @@ select queued.pid from locks ours join locks queued using (database, relation) j
 // watchWriters makes the snapshot give way, until it is closed.
 func (s *Snapshot) watchWriters(ctx context.Context) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	done, reader := make(chan struct{}), s.conn.PgConn().PID()
+	done, reader := make(chan struct{}), pg.BackendPID(s.conn)
 	s.endWatch = func() {
 		cancel()
 		<-done

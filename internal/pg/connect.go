@@ -51,7 +51,7 @@ const OwnPath = "reset search_path"
 // An error is an *Error.
 func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx.Conn, error) {
 	shared := IsPooled(cfg)
-	checks := []string{SchemaOwners + powerful}
+	checks := []string{sessionSQL, SchemaOwners + powerful}
 	if cfg.ValidateConnect != nil { // see session.check
 		checks = append(checks, identitySQL)
 	}
@@ -72,11 +72,9 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	if err != nil {
 		return nil, describeConnect(err, &cfg.Config, shared)
 	}
-	if shared {
-		if err := detectSyntax(ctx, conn.PgConn()); err != nil {
-			_ = conn.Close(context.WithoutCancel(ctx))
-			return nil, Describe(err)
-		}
+	if err := inspectSession(ctx, conn.PgConn()); err != nil {
+		_ = conn.Close(context.WithoutCancel(ctx))
+		return nil, Describe(err)
 	}
 	if err := noStrangers(ctx, conn.PgConn(), SchemaOwners+powerful); err != nil {
 		_ = conn.Close(context.WithoutCancel(ctx))

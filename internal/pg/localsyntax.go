@@ -30,15 +30,6 @@ var defaultSyntaxSQL, localSyntaxSQL = func() (check, set string) {
 // localSyntaxKey marks the connections on which defaultSyntaxSQL is false.
 const localSyntaxKey = "walpost.local_syntax"
 
-// detectSyntax sets that mark.
-func detectSyntax(ctx context.Context, conn *pgconn.PgConn) error {
-	row, err := ask(ctx, conn, defaultSyntaxSQL, 1)
-	if row != nil && string(row[0]) == "f" {
-		conn.CustomData()[localSyntaxKey] = true
-	}
-	return err
-}
-
 var (
 	queryStart = regexp.MustCompile(`(?i)^(\s|--.*)*(select|with)\b`)
 	writeStart = regexp.MustCompile(`(?i)\b(insert\s+into|delete\s+from|update\s+(\S+\s+){1,3}set)\b`)

@@ -114,7 +114,7 @@ func ask(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) ([][
 		return nil, err
 	}
 	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < columns {
-		return nil, errors.New("identify the server: unexpected response")
+		return nil, WrongAnswer()
 	}
 	return results[0].Rows[0], nil
 }

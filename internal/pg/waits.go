@@ -76,7 +76,7 @@ func watch(ctx context.Context, conn *pgx.Conn, sql string) context.Context {
 	if ctx.Value(tellKey{}) == nil || !mayCommit(sql, conn.PgConn().TxStatus()) {
 		return ctx
 	}
-	pid := conn.PgConn().PID()
+	pid := BackendPID(conn)
 	stop := WhileWaiting(ctx, func(ctx context.Context) *Error { return waitsFor(ctx, &conn.Config().Config, pid) })
 	return context.WithValue(ctx, watchKey{}, stop)
 }
@@ -113,8 +113,8 @@ func unwatch(ctx context.Context) {
 const syncRepSQL = `select current_setting('synchronous_standby_names') from pg_stat_activity where pid::text = $1 and wait_event = 'SyncRep'`
 
 // waitsFor is nil where the session does not wait for a standby, or where that is not known.
-func waitsFor(ctx context.Context, cfg *pgconn.Config, pid uint32) *Error {
-	rows := askAside(ctx, cfg, 1, syncRepSQL, strconv.AppendUint(nil, uint64(pid), 10))
+func waitsFor(ctx context.Context, cfg *pgconn.Config, pid int) *Error {
+	rows := askAside(ctx, cfg, 1, syncRepSQL, []byte(strconv.Itoa(pid)))
 	if len(rows) == 0 {
 		return nil
 	}
