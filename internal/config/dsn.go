@@ -32,7 +32,7 @@ func (l *loader) checkDSN() {
 		return
 	}
 	if l.cfg.Postgres.DSN == "" {
-		if l.needs(NeedPostgres) && l.env["PGHOST"] == "" && l.env["PGSERVICE"] == "" {
+		if l.needs(NeedPostgres) && l.env["PGHOST"] == "" && l.env["PGHOSTADDR"] == "" && l.env["PGSERVICE"] == "" {
 			l.failAt(name, "no PostgreSQL server is configured", "set --dsn-file, WALPOST_DSN or --dsn; or libpq's PGHOST or PGSERVICE")
 		}
 		l.checkDriverFiles()

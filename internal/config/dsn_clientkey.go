@@ -47,6 +47,9 @@ func ParseDSNWithoutKey(dsn string) (*pgx.ConnConfig, error) {
 	if !ok {
 		return pg.ParseDSN(dsn)
 	}
+	if err := c.applyHostAddr(); err != nil {
+		return nil, err
+	}
 	c.set("sslcert", "")
 	c.set("sslkey", "")
 	rootFile := c.takeRootFile()
@@ -54,6 +57,7 @@ func ParseDSNWithoutKey(dsn string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
+	delete(conn.RuntimeParams, "hostaddr") // pgx would send it to the server as a setting
 	if err := setRoots(conn, rootFile); err != nil {
 		return nil, err
 	}
