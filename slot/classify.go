@@ -122,7 +122,13 @@ func IsPassing(err error) bool {
 
 // inUse names the session that streams from the slot.
 func (s *Stream) inUse(ctx context.Context, pe *pgconn.PgError) error {
-	if info, err := s.look(ctx); err == nil && info.Active {
+	info, _ := s.look(ctx) // the refusal is reported either way
+	return refusedInUse(info, pe)
+}
+
+// refusedInUse returns a standby's error for the server's refusal of an active slot. info is nil if it is unknown.
+func refusedInUse(info *Info, pe *pgconn.PgError) error {
+	if info != nil && info.Active {
 		return heldBy(info)
 	}
 	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}

@@ -102,6 +102,11 @@ func TestOpenWhileInUse(t *testing.T) {
 		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) || !IsPassing(err) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
+		// A connector's standby previews the slot before it opens a stream.
+		_, err = FirstUnconfirmed(t.Context(), connect(t, srv.DSN("app")), "orders", waiting.Publication)
+		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) {
+			t.Errorf("the preview: got  %s\nwant %s", got, want)
+		}
 		if n := p.Accepted(); n != 1 {
 			t.Errorf("%d connections to look at a slot that is in use, want 1", n)
 		}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -18,17 +20,18 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 	doing := "preview what slot " + quote(name) + " will send"
 	// upto_nchanges is looked at after a commit, so that the server decodes the
 	// first transaction to its end, and spools it. limit keeps all but Begin there.
-	rows, err := conn.Query(ctx, `select data from pg_logical_slot_peek_binary_changes($1, null, 1, 'proto_version', '1', 'publication_names', $2) limit 1`,
+	rows, _ := conn.Query(ctx, `select data from pg_logical_slot_peek_binary_changes($1, null, 1, 'proto_version', '1', 'publication_names', $2) limit 1`,
 		name, pg.QuoteIdent(publication))
-	if err != nil {
-		return time.Time{}, describeOnSlot(name, doing, err)
-	}
 	data, err := pgx.CollectExactlyOneRow(rows, pgx.RowTo[[]byte])
 	if errors.Is(err, pgx.ErrNoRows) {
 		return time.Time{}, nil
 	}
+	if pe, ok := errors.AsType[*pgconn.PgError](err); ok && pe.Code == pgerrcode.ObjectInUse {
+		info, _ := Inspect(ctx, conn, name) // the refusal is reported either way
+		return time.Time{}, refusedInUse(info, pe)
+	}
 	if err != nil {
-		return time.Time{}, describeOnSlot(name, doing, err)
+		return time.Time{}, describe(doing, err)
 	}
 	// Begin: 'B', the commit LSN, the commit time in microseconds since 2000, the
 	// xid (protocol-logicalrep-message-formats).
