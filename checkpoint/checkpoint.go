@@ -204,6 +204,15 @@ func (s *Store) Load(ctx context.Context) (*Checkpoint, error) {
 // Claim takes the checkpoint over and returns it. From then on, no earlier relay can save it. of supplies Ahead,
 // and the history and Kafka cluster if the checkpoint has none. owner names this relay for operators.
 func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkpoint, error) {
+	return s.ClaimAfter(ctx, AnyEpoch, of, owner)
+}
+
+// AnyEpoch makes ClaimAfter unconditional.
+const AnyEpoch int64 = -1
+
+// ClaimAfter is Claim for a caller that has read the checkpoint with this epoch, or zero if there was none. If the
+// checkpoint has another epoch, it changes nothing and returns ErrTakenOver.
+func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owner string) (*Checkpoint, error) {
 	type result struct {
 		Epoch  int64
 		Unused bool
@@ -219,16 +228,18 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkp
 		claim := func(cleaned bool) (result, error) {
 			return one[result](ctx, conn, s.bind("claim", args{
 				"system_id": of.SystemID, "timeline": of.Timeline, "kafka_cluster": of.KafkaCluster, "owner": owner, "ahead": of.Ahead, "cleaned": cleaned,
+				"after": epoch,
 			}))
 		}
 		claimed, err := claim(false)
 		if errors.Is(err, pgx.ErrNoRows) {
-			if err = s.bind("forgetForeignPositions", args{"system_id": of.SystemID}).execIfUsable(ctx, conn); err == nil {
-				err = s.bind("forgetDumpedAdvance", nil).execIfUsable(ctx, conn)
-			}
+			err = s.prepareClaim(ctx, conn, epoch, of.SystemID)
 			if err == nil {
 				claimed, err = claim(true)
 			}
+		}
+		if errors.Is(err, pgx.ErrNoRows) { // the row has changed between the statements
+			return nil, ErrTakenOver
 		}
 		if err != nil {
 			return nil, err
@@ -246,6 +257,24 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (*Checkp
 		}
 		return Read(ctx, conn, s.slot) // a new snapshot shows what was saved while the claim waited
 	})
+}
+
+// prepareClaim clears what a checkpoint from another cluster or a dump must lose before it is claimed. It returns
+// ErrTakenOver instead if the claim would fail because of its epoch.
+func (s *Store) prepareClaim(ctx context.Context, conn *pgx.Conn, epoch int64, systemID string) error {
+	if epoch != AnyEpoch {
+		last, err := one[claimRow](ctx, conn, s.bind("readClaim", nil))
+		if err != nil {
+			return err
+		}
+		if last.Epoch != epoch {
+			return fmt.Errorf("%w: %s has claimed it", ErrTakenOver, last.Owner)
+		}
+	}
+	if err := s.bind("forgetForeignPositions", args{"system_id": systemID}).execIfUsable(ctx, conn); err != nil {
+		return err
+	}
+	return s.bind("forgetDumpedAdvance", nil).execIfUsable(ctx, conn)
 }
 
 // Save stores c durably. Partitions that c lacks keep their offsets, and neither the position nor an offset goes

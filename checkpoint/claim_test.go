@@ -67,6 +67,23 @@ func TestClaimEndsTheSavesOfThePredecessor(t *testing.T) {
 	}
 }
 
+// TestLateClaim checks that a claim with an outdated epoch does not stop the checkpoint's owner.
+func TestLateClaim(t *testing.T) {
+	t.Parallel()
+	_, active, late := twoStores(t)
+	ctx := t.Context()
+	for read := range int64(2) { // at first there is no checkpoint
+		_, err := active.ClaimAfter(ctx, read, at(0, 0, 0), "active")
+		must.OK(t, err)
+		if _, err := late.ClaimAfter(ctx, read, at(0, 0, 0), "late"); !errors.Is(err, checkpoint.ErrTakenOver) {
+			t.Errorf("a second claim after epoch %d: got %v, want ErrTakenOver", read, err)
+		}
+		must.OK(t, active.Save(ctx, at(0x100, 0, 10), false))
+	}
+	_, err := late.ClaimAfter(ctx, 2, checkpoint.Checkpoint{SystemID: "8000"}, "on another cluster")
+	must.OK(t, err)
+}
+
 // TestSaveAgainstClaim: whatever a predecessor could save, its successor has
 // read; nothing slips in between. Both orders of every pair are possible, and
 // each has to come.

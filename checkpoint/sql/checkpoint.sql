@@ -33,7 +33,8 @@ select topic, partition as number, log_offset, coalesce((to_jsonb(o) ->> 'older_
 -- name: claim
 -- claim creates the checkpoint or raises its epoch. It waits for a save in progress, and every later save of another
 -- relay finds the wrong epoch. Unless @cleaned is set, it returns no row if forgetForeignPositions or
--- forgetDumpedAdvance has to run first, which saves an ordinary start their round trips.
+-- forgetDumpedAdvance has to run first, which saves an ordinary start their round trips. Unless @after is negative, it
+-- also returns no row if the checkpoint has another epoch.
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, owner, epoch, ahead, ahead_epoch)
 values (@slot, @system_id, @timeline, '0/0', @kafka_cluster, @owner, 1, @ahead, 1)
 on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoch + 1,
@@ -42,9 +43,10 @@ on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoc
        kafka_cluster = coalesce(nullif(checkpoint.kafka_cluster, ''), excluded.kafka_cluster),
        ahead = excluded.ahead, ahead_epoch = checkpoint.epoch + 1,
        written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end
- where @cleaned::boolean or not exists (
+ where (@after::bigint < 0 or checkpoint.epoch = @after::bigint)
+   and (@cleaned::boolean or not exists (
          select from walpost.checkpoint c where slot = @slot
-            and (@system_id <> '' and system_identifier not in ('', @system_id) or written_by::xid <> c.xmin or to_jsonb(c) ->> 'advanced' is not null))
+            and (@system_id <> '' and system_identifier not in ('', @system_id) or written_by::xid <> c.xmin or to_jsonb(c) ->> 'advanced' is not null)))
 returning epoch, lsn = '0/0' and to_jsonb(checkpoint) ->> 'published_before' is null as unused, {{pg.Server()}} as server;
 
 -- name: save

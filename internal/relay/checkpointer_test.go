@@ -85,7 +85,7 @@ func (l *left) bound(ctx context.Context) {
 	}
 }
 
-func (l *left) Claim(ctx context.Context, of checkpoint.Checkpoint, _ string) (*checkpoint.Checkpoint, error) {
+func (l *left) ClaimAfter(ctx context.Context, _ int64, of checkpoint.Checkpoint, _ string) (*checkpoint.Checkpoint, error) {
 	l.note("claim %s in %s", of.SystemID, of.KafkaCluster)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"math"
 	"testing"
 	"testing/synctest"
@@ -151,14 +152,38 @@ func TestI9YieldWithoutACheckpoint(t *testing.T) {
 // sharedStore is a checkpoint that changes its owner and epoch with each claim.
 type sharedStore struct{ refilling }
 
-func (s sharedStore) Claim(_ context.Context, _ checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
+func (s sharedStore) ClaimAfter(_ context.Context, epoch int64, _ checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if epoch != checkpoint.AnyEpoch && epoch != s.loaded.Epoch {
+		return nil, checkpoint.ErrTakenOver
+	}
 	claimed := *s.loaded
 	claimed.Owner = owner
 	claimed.Epoch++
 	s.loaded = &claimed
 	return s.loaded, nil
+}
+
+// TestLateClaimLeavesTheCheckpoint lets another instance claim the checkpoint after this relay has read it.
+func TestLateClaimLeavesTheCheckpoint(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read := leftAt(100)
+		l := &left{loaded: read}
+		b := withLeft(t, l)
+		store := sharedStore{refilling{l}}
+		b.useStore(store)
+		active, err := store.ClaimAfter(t.Context(), read.Epoch, checkpoint.Checkpoint{}, "another")
+		must.OK(t, err)
+		for range 2 { // the relay must not lose patience and start without the claim
+			_, _, err = b.relay.current().claimAtStart(t.Context(), slot.History{}, "k", read)
+			if !errors.Is(err, errClaimedBetween) || l.loaded != active {
+				t.Fatalf("got %v and the checkpoint %+v, want the other instance's claim to stay", err, l.loaded)
+			}
+			time.Sleep(checkpointPatience)
+		}
+	})
 }
 
 // TestI9SlotMovesBeforeABackfill moves the slot after a relay has left it for a backfill. That proves an operator's
@@ -178,7 +203,7 @@ func TestI9SlotMovesBeforeABackfill(t *testing.T) {
 				b.useRows(func() backfill.Rows {
 					defer close(moved)
 					if byInstance {
-						_, err := store.Claim(t.Context(), checkpoint.Checkpoint{}, "another")
+						_, err := store.ClaimAfter(t.Context(), checkpoint.AnyEpoch, checkpoint.Checkpoint{}, "another")
 						must.OK(t, err)
 					}
 					at := b.keepalive(b.confirmed() + 16)

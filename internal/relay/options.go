@@ -30,7 +30,7 @@ type Store interface {
 	audit.KafkaOnlyStore
 
 	Load(context.Context) (*checkpoint.Checkpoint, error)
-	Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error)
+	ClaimAfter(ctx context.Context, epoch int64, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error)
 	Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) error
 	Usable(context.Context) error
 	Hidden(context.Context) (checkpoint.Hidden, error)

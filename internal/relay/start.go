@@ -175,21 +175,25 @@ var errCheckpointMoved = fmt.Errorf("the previous relay's checkpoint changed whi
 // this process was frozen. It may have published events from beyond the WAL's end that this session knows.
 var errClaimedBetween = fmt.Errorf("another relay may have used the slot since this relay connected: %w", net.ErrClosed)
 
-// claimAtStart returns the checkpoint as claimed. If it has been unwritable for too long, the term starts
-// with the one read before, which is older but right, and later makes the claim.
+// claimAtStart returns the checkpoint as claimed. It claims only the epoch that it has read, because this relay may
+// have lost the slot since, and would stop the one that has it. If the checkpoint has been unwritable for too long,
+// the term starts with the one read before, which is older but right, and later makes the claim.
 func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (stored *checkpoint.Checkpoint, later func(context.Context) error, err error) {
 	c := t.checkpointer
 	if c.disabled() {
 		t.startUnrecorded(h.LSN)
 		return before, nil, nil
 	}
-	switch stored, err = t.claimCheckpoint(ctx, h, cluster, before); {
+	stored, err = t.claimCheckpoint(ctx, epochOf(before), h, cluster, before)
+	switch {
+	case errors.Is(err, checkpoint.ErrTakenOver):
+		return nil, nil, errClaimedBetween
 	case err != nil && !c.goOnWithout(err):
 		return nil, nil, err
 	case err != nil:
 		c.confirmLimit.Store(uint64(max(h.LSN, lsnOf(before), confirmNone)))
 		return before, func(ctx context.Context) error {
-			_, err := t.claimCheckpoint(ctx, h, cluster, before)
+			_, err := t.claimCheckpoint(ctx, checkpoint.AnyEpoch, h, cluster, before)
 			return err
 		}, nil
 	case stored == nil:
@@ -198,7 +202,7 @@ func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string,
 		c.confirmLimit.Store(uint64(max(h.LSN, stored.LSN) + t.opt.Source.Reserve))
 	}
 	switch {
-	case stored.Epoch > epochOf(before)+1:
+	case stored.Epoch > epochOf(before)+1: // between the claim and its read
 		return nil, nil, errClaimedBetween
 	case stored.SystemID == h.SystemID && stored.LSN > h.LSN && stored.LSN > lsnOf(before):
 		return nil, nil, errCheckpointMoved
@@ -208,14 +212,14 @@ func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string,
 
 // claimCheckpoint takes the checkpoint, and reads it again: the predecessor went on until it lost the slot.
 // From here on, a predecessor that is frozen can register no partition, and so writes to no new one.
-func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (*checkpoint.Checkpoint, error) {
+func (t *term) claimCheckpoint(ctx context.Context, after int64, h slot.History, cluster string, before *checkpoint.Checkpoint) (*checkpoint.Checkpoint, error) {
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	ahead := int64(t.opt.Source.Reserve)
 	if before != nil && h.LSN > before.LSN && !t.gaps.Unwritten() {
 		ahead += int64(h.LSN - before.LSN) // the slot is there already, and rightly so
 	}
-	stored, err := t.opt.Store.Claim(call, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, t.opt.Instance)
+	stored, err := t.opt.Store.ClaimAfter(call, after, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, t.opt.Instance)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		if err := t.checkpointer.beginWithout(ctx, before, err); err != nil {
 			return nil, err

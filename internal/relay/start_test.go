@@ -259,7 +259,7 @@ func TestAnotherRelayBeforeTheClaim(t *testing.T) {
 				if diff := cmp.Diff(test.want, l.noted()); diff != "" {
 					t.Errorf("calls (-want +got):\n%s", diff)
 				}
-				if _, err := b.relay.current().claimCheckpoint(t.Context(), slot.History{}, "k", test.read); err != nil || b.relay.checkpointer.lastClaim.Load().Uncontested {
+				if _, err := b.relay.current().claimCheckpoint(t.Context(), checkpoint.AnyEpoch, slot.History{}, "k", test.read); err != nil || b.relay.checkpointer.lastClaim.Load().Uncontested {
 					t.Errorf("no other relay has claimed the checkpoint: %v", err)
 				}
 			})

@@ -210,7 +210,7 @@ func (c *caller) offsets() map[checkpoint.Partition]int64 {
 
 func (c *caller) claim() {
 	c.s, c.older = c.older, c.s
-	_, err := c.s.Claim(c.ctx, checkpoint.Checkpoint{SystemID: "7000", Timeline: 1, KafkaCluster: "k", Ahead: new(c.r.Int64N(9))}, pick(c.r, "x", "y"))
+	_, err := c.s.ClaimAfter(c.ctx, checkpoint.AnyEpoch, checkpoint.Checkpoint{SystemID: "7000", Timeline: 1, KafkaCluster: "k", Ahead: new(c.r.Int64N(9))}, pick(c.r, "x", "y"))
 	c.did("claim", err)
 }
 

@@ -181,11 +181,14 @@ func (d *database) row() *checkpointRow {
 	return d.checkpoint
 }
 
-// Claim is checkpoint.Store's.
-func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
+// ClaimAfter is checkpoint.Store's.
+func (s *store) ClaimAfter(ctx context.Context, epoch int64, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
 	var run int
 	c, err := query(ctx, s, "claim checkpoint", func() *checkpoint.Checkpoint {
 		run = s.pg.runs
+		if c := s.pg.checkpoint; c != nil && epoch != checkpoint.AnyEpoch && c.Epoch != epoch {
+			return nil
+		}
 		c := s.pg.row()
 		s.pg.forgetPositions(of.SystemID)
 		c.SystemID, c.Timeline, c.KafkaCluster = cmp.Or(c.SystemID, of.SystemID), cmp.Or(c.Timeline, of.Timeline), cmp.Or(c.KafkaCluster, of.KafkaCluster)
@@ -198,6 +201,9 @@ func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner strin
 		s.pg.world.log("postgres", "checkpoint claimed by %s as %d", owner, c.Epoch)
 		return s.pg.load()
 	})
+	if err == nil && c == nil {
+		return nil, checkpoint.ErrTakenOver
+	}
 	if err == nil { // a claim whose answer does not arrive is not known to be ours
 		s.pg.with(func() { s.epoch, s.claimedOn, s.kept, s.published, s.wentBack = c.Epoch, run, [16]byte{}, 0, false })
 	}
