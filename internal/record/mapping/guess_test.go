@@ -70,6 +70,8 @@ func TestGuess(t *testing.T) {
 		{"a counter before an id that may be NULL", "id int8 !us, messageid text u, body text", "columns: {id: id, payload: body}, ignore: [messageid]", fixed},
 		{"a unique column is no key", "id uuid !u, event_key text !u, aggregate_id text !, body text",
 			"columns: {id: id, aggregate_id: aggregate_id, payload: body}, ignore: [event_key]", fixed},
+		{"key and partition key", "id uuid !u, partition_key text !, key text !, body text",
+			"columns: {id: id, aggregate_id: key, payload: body}, ignore: [partition_key]", fixed},
 		{"only a unique key", "id uuid !u, key text !u, body text", "columns: {id: id, payload: body}, ignore: [key]", fixed},
 		{"types alone", "nr int8 !u, event text, inhalt jsonb, last_error jsonb", "columns: {id: nr, type: event, payload: inhalt}, ignore: [last_error]", fixed},
 		{"headers in an array", "id uuid !u, value bytea, headers jsonb x", "columns: {id: id, payload: value}, ignore: [headers]", fixed},

@@ -19,7 +19,7 @@ var (
 	payloadRole = role{kindText | kindJSON | kindBytes | kindLargeObject, []string{"payload", "body", "content", "serializedevent", "data", "value", "message", "msg"}}
 	headersRole = role{kindText | kindJSON, []string{"headers", "header", "metadata", "meta"}}
 	keyRole     = role{kindText | kindUUID | kindInteger | kindBytes, []string{
-		"partitionkey", "key", "orderingkey", "aggregateid", "aggregaterootid", "aggregatekey", "aggregateidentifier", "aggregateuuid",
+		"key", "partitionkey", "orderingkey", "aggregateid", "aggregaterootid", "aggregatekey", "aggregateidentifier", "aggregateuuid",
 		"entityid", "entitykey", "streamid", "subjectid", "resourceid", "objectid", "groupid",
 	}}
 	aggregateTypeRole = role{kindText, []string{
