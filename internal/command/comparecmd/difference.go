@@ -65,6 +65,7 @@ var explanations = map[string]string{
 	"unselected":     "another connector may publish this table; if this connector does, add the table to the file",
 	"added_header":   "only walpost sends this header",
 	"json_spelling":  "the values are the same JSON, with other spacing, spelling or member order",
+	"commit_order":   "the old relay has published a key's transactions in another order, as after a retry; walpost publishes them in commit order",
 }
 
 // areNotes reports whether none of the differences fails the comparison.

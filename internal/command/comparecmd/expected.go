@@ -26,6 +26,7 @@ type expected struct {
 	payloads    bool
 	variation   variation
 	fingerprint uint64 // of the value, for a hand-written relay
+	number      int    // in the stream, for a hand-written relay
 
 	withheld   *Difference     // set if walpost would not publish the event; it counts if Debezium does
 	row        *decoder.Change // kept to propose settings, or to build a rejected row again when its schema is registered

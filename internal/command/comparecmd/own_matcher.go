@@ -53,6 +53,8 @@ type ownMatcher struct {
 	lastKey      map[string][]byte   // of a new record, for each topic that has one
 	withIDs      map[string]int      // the number of each topic's pairs whose record has the event's id
 	partitioners []codec.Partitioner // those that explain every settled record
+	order        recordOrder
+	read         int // the number of events that the stream has delivered
 
 	// A record can arrive before its event is read, so records are offered again until the stream has passed them.
 	lastCommit time.Time // of the stream
@@ -66,6 +68,7 @@ func newOwnMatcher(w *window, cfg *config.Config) *ownMatcher {
 	return &ownMatcher{
 		window: w, cfg: cfg, owners: map[Place]*expected{}, contents: map[uint64]bool{}, best: map[string]evidence{}, lastKey: map[string][]byte{},
 		paired: map[string]bool{}, withIDs: map[string]int{}, partitioners: slices.Clone(codec.Partitioners), scanned: map[dedup.Partition]int64{},
+		order: recordOrder{},
 	}
 }
 
@@ -86,6 +89,8 @@ func (e *expected) contentIn(topic string) uint64 {
 
 // remember notes an event of the stream, so that its record is not taken for another event's.
 func (m *ownMatcher) remember(e *expected) {
+	m.read++
+	e.number = m.read
 	m.lastCommit, m.readUntil = e.committed, e.committed
 	if len(m.contents) < maxContents {
 		m.contents[contentOf(e.record.Key, e.fingerprint)] = true
@@ -259,7 +264,7 @@ func (m *ownMatcher) countIf(settled func(*expected) bool) {
 		m.owners[e.pair.Place] = nil
 		m.paired[e.topic] = true
 		m.partitioners = slices.DeleteFunc(m.partitioners, func(p codec.Partitioner) bool { return slices.Contains(e.pair.misfits, p) })
-		m.count(e, e.pair.Place, e.pair.differences...)
+		m.count(e, e.pair.Place, slices.Concat(e.pair.differences, m.order.add(e))...)
 	}
 }
 

@@ -1,6 +1,7 @@
 package comparecmd
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,10 +14,10 @@ import (
 )
 
 // compareOwn compares events with records. Each is written as "KEY VALUE [ID]", and only the key "old" has a backlog.
-// A record that begins with > is in another topic.
+// A record that begins with > is in another topic. An event that begins with + is in the previous one's transaction.
 func compareOwn(events, records string) *Result {
 	parse := func(text string) (r codec.Record) {
-		fields := strings.Fields(strings.TrimLeft(text, " >"))
+		fields := strings.Fields(strings.TrimLeft(text, " >+"))
 		r = codec.Record{Key: []byte(fields[0]), Value: []byte(fields[1]), Time: commitTime}
 		if len(fields) > 2 {
 			r.Headers = []codec.Header{{Name: "id", Value: []byte(fields[2])}}
@@ -25,10 +26,14 @@ func compareOwn(events, records string) *Result {
 	}
 	m := newOwnMatcher(newWindow(), &config.Config{})
 	m.backlog = map[string]bool{"old": true}
+	var commit uint64
 	for text := range strings.SplitSeq(events, ";") {
+		if !strings.Contains(text, "+") {
+			commit++
+		}
 		r := parse(text)
 		e := &expected{
-			id: string(headerValue(r.Headers, "id")), topic: "orders", committed: commitTime,
+			id: string(headerValue(r.Headers, "id")), topic: "orders", commit: commit, committed: commitTime,
 			fingerprint: fingerprint(r.Value), row: &decoder.Change{Relation: &decoder.Relation{}},
 		}
 		e.setRecord(&sink.Record{Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: r.Headers}, false)
@@ -80,6 +85,33 @@ func TestPairingWithOwnRelay(t *testing.T) {
 	} {
 		if got := compareOwn(test.events, test.records); kindsOf(got) != test.want || got.Equal != test.equal || got.Pending != test.pending {
 			t.Errorf("%s: got %q in %+v, want %+v", name, kindsOf(got), got, test)
+		}
+	}
+}
+
+func TestOrderOfOwnRelay(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		events, records, difference string
+		noted                       bool
+	}{
+		"same order":                 {"k a; + k b; k c", "k a; k b; k c", "", false},
+		"in a transaction":           {"k a; + k b", "k b; k a", "order", false},
+		"equal payloads":             {"k a 1; + k a 2", "k a 2; k a 1", "order", false},
+		"with a backlog":             {"old a; + old b", "old b; old a", "order", false},
+		"across transactions":        {"k a; k b", "k b; k a", "", true},
+		"both":                       {"k a; k b; + k c", "k c; k b; k a", "order", true},
+		"other keys":                 {"k a; + l b", "l b; k a", "", false},
+		"repeated records":           {"k a; + k b", "k a; k b; k a", "", false},
+		"repeated payloads":          {"k a; + k b; + k a", "k a; k b; k a", "", false},
+		"around a pending event":     {"k a; + k b; + k c", "k c; k a", "order", false},
+		"the first one settles last": {"k a 1; + k b 2", "k b 2; k x 1", "order value", false},
+	} {
+		got := compareOwn(test.events, test.records)
+		noted := slices.ContainsFunc(got.Notes, func(d *Difference) bool { return d.Kind == "commit_order" })
+		kinds := strings.Join(slices.Sorted(strings.FieldsSeq(kindsOf(got))), " ")
+		if kinds != test.difference || noted != test.noted || (comparisonError(got) != nil) != (test.difference != "") {
+			t.Errorf("%s: got %q and the note %t, want %+v", name, kinds, noted, test)
 		}
 	}
 }

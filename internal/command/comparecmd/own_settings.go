@@ -20,6 +20,7 @@ var ownSettings = map[string]string{
 	"value":     "columns.payload; walpost sends that column as it was inserted",
 	"header":    "records.headers, the table's headers",
 	"timestamp": "columns.timestamp",
+	"order":     "none: walpost publishes a transaction's events in the order of their inserts, so the application must insert them in the events' order",
 	"absent":    "topic, kafka.brokers, and that the old relay has reached these events",
 }
 
