@@ -269,7 +269,7 @@ var (
 		"Without an announcement, events began to go to another topic, key or partition. Consumers may miss them or read them out of order.",
 		problem.Do("Roll the configuration back or check the consumers, then run %q", walpost.Acknowledge)})
 	CleanupFailed = define("cleanup_failed", Kind{Relay, Attention, Ticket, false, ByOwner, "cleanup is failing",
-		"Published rows have not been deleted for a long time, or are not being marked.",
+		"Published rows cannot be deleted, have not been deleted for a long time, or are not being marked.",
 		problem.Do("Run %q: it shows why rows are kept", walpost.CleanupPlan)})
 	LocalTime = define("local_time", Kind{Relay, Attention, Ticket, false, ByOperator, "the rows' time column holds local time",
 		"The column that dates the rows has no time zone, and differs from the commit times by a zone's offset. Commands refuse ranges of time, and cleanup adds 12 hours to the retention.",

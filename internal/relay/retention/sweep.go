@@ -373,30 +373,56 @@ func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64, live L
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }
 
-// lackingSQL finds what keeps this role from deleting rows: each partition needs the rights itself.
+// lackingSQL returns the role, and the schemas and tables on which it lacks privileges to delete rows. Each partition
+// needs them itself. It walks pg_inherits, which locks no table.
 const lackingSQL = `
+with recursive family (oid, is_root) as (
+  select unnest($1::bigint[])::oid, true
+  union all select c.oid, false from family join pg_inherits on inhparent = family.oid join pg_class c on c.oid = inhrelid where c.relispartition)
 select quote_ident(current_user),
-       coalesce((select quote_ident(n.nspname) from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = $1::bigint::oid and not has_schema_privilege(n.oid, 'usage')), ''),
-       coalesce(string_agg(format('%I.%I', n.nspname, c.relname), ', ' order by n.nspname, c.relname), '')
-  from (select $1::bigint::oid as oid union select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf) t
-  join pg_class c on c.oid = t.oid join pg_namespace n on n.oid = c.relnamespace
- where not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete'))`
+       coalesce(string_agg(distinct quote_ident(n.nspname), ', ') filter (where is_root and not has_schema_privilege(n.oid, 'usage')), ''),
+       coalesce(string_agg(format('%I.%I', n.nspname, c.relname), ', ' order by n.nspname, c.relname)
+                filter (where not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete'))), '')
+  from family join pg_class c using (oid) join pg_namespace n on n.oid = c.relnamespace
+ where is_root or c.relkind <> 'p'`
+
+// missingGrants returns the quoted role, and the statements that let it delete rows of the tables.
+func (s *Sweeper) missingGrants(ctx context.Context, tables ...Table) (role string, grants []string, err error) {
+	oids := make([]int64, len(tables))
+	for i := range tables {
+		oids[i] = int64(tables[i].Def.OID)
+	}
+	var schemas, names string
+	if err := s.Conn.QueryRow(ctx, lackingSQL, oids).Scan(&role, &schemas, &names); err != nil {
+		return "", nil, err
+	}
+	if schemas != "" {
+		grants = append(grants, "grant usage on schema "+schemas+" to "+role)
+	}
+	if names != "" {
+		grants = append(grants, "grant select, delete on "+names+" to "+role)
+	}
+	return role, grants, nil
+}
+
+// CheckPrivileges fails with slot.ErrDenied if the role may not delete rows of the tables. A sweep finds that out
+// only once rows have expired.
+func (s *Sweeper) CheckPrivileges(ctx context.Context, tables []Table) error {
+	role, grants, err := s.missingGrants(ctx, tables...)
+	if err != nil || len(grants) == 0 {
+		return err
+	}
+	return &slot.Error{Kind: slot.ErrDenied, Text: "role " + role + " lacks the privileges to delete outbox rows", Fix: problem.SQL(strings.Join(grants, "; "))}
+}
 
 // refused says which right is lacking.
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.Table.String(), SQLState: pg.SQLState(err), Err: err}
 	switch {
 	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
-		var role, schema, tables string
-		if failed := s.Conn.QueryRow(ctx, lackingSQL, int64(t.Def.OID)).Scan(&role, &schema, &tables); failed != nil {
+		role, ways, failed := s.missingGrants(ctx, *t)
+		if failed != nil {
 			return errors.Join(err, failed)
-		}
-		var ways []string
-		if schema != "" {
-			ways = append(ways, "grant usage on schema "+schema+" to "+role)
-		}
-		if tables != "" {
-			ways = append(ways, "grant select, delete on "+tables+" to "+role)
 		}
 		if strings.Contains(err.Error(), "row-level security") {
 			ways = append(ways, "alter role "+role+" bypassrls")

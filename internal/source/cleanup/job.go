@@ -201,6 +201,9 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 		}
 	}
 	if err == nil {
+		err = s.CheckPrivileges(ctx, tables)
+	}
+	if err == nil {
 		j.Metrics.CleanedUp(left)
 		j.stays.Store(staying(results, began.Add(-j.Config.Retention.Published-long*interval)))
 	}

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	dto "github.com/prometheus/client_model/go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -16,8 +18,10 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/slot"
 )
 
 // TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may
@@ -44,6 +48,25 @@ func TestCleanupKeptOffForLong(t *testing.T) {
 	}
 	if err := j.overdue(); err == nil || logged.Len() != 1 {
 		t.Errorf("after %s: %v, %d lines in the log", busy, err, logged.Len())
+	}
+}
+
+func TestFailureThatNeedsAnOperator(t *testing.T) {
+	t.Parallel()
+	for err, reported := range map[error]bool{
+		&slot.Error{Kind: slot.ErrDenied}:                      true,
+		&slot.Error{Kind: slot.ErrPublication}:                 true,
+		&pgconn.PgError{Code: pgerrcode.InsufficientPrivilege}: true,
+		&pg.Error{Fix: pg.UseDirectEndpoint}:                   true,
+		&pgconn.PgError{Code: pgerrcode.LockNotAvailable}:      false,
+		&slot.Error{Text: "a replay is reading the table"}:     false,
+	} {
+		j := &Job{Config: &config.Config{}, Log: zap.NewNop()}
+		j.Config.Retention.Interval = 5 * time.Minute
+		j.keeps(&j.cleanupBlocked, "cannot delete published rows", time.Now(), err)
+		if got := j.overdue(); (got != nil) != reported {
+			t.Errorf("%#v: the status has %v after the first failure", err, got)
+		}
 	}
 }
 

@@ -6,10 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/slot"
 )
 
 // kept is a failure of the cleanup, and when it began.
@@ -26,8 +29,17 @@ const long = 12
 // status reports it.
 const busy = 24 * time.Hour
 
-// bearable reports whether a failure is still too recent for the status.
+// needsOperator reports whether no retry can resolve a failure.
+func needsOperator(err error) bool {
+	denied := errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege
+	return denied || errors.Is(err, slot.ErrPublication) || problem.RemedyOf(err) == pg.UseDirectEndpoint
+}
+
+// bearable reports whether a failure may still pass by itself, and is too recent for the status.
 func (j *Job) bearable(since time.Time, err error) bool {
+	if needsOperator(err) {
+		return false
+	}
 	most := long * min(j.Config.Retention.Interval, maxPause)
 	if errors.Is(err, retention.ErrBusy) {
 		most = max(most, busy)
