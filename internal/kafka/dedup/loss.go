@@ -101,12 +101,12 @@ type Write struct {
 }
 
 // HasWrite reports whether the partition still has w, and returns its end offset. A record that retention or
-// compaction has removed counts as present. leader may be -1.
+// compaction has removed counts as present, and so does one whose producer is unknown. leader may be -1.
 func (r *Reader) HasWrite(ctx context.Context, p Partition, leader int32, w Write) (present bool, end int64, err error) {
 	present = true
 	end, err = r.Peek(ctx, &client.Cursor{Partition: p, Leader: leader, MaxBytes: 1}, w.Offset, func(rec *codec.Record) error {
 		if rec.Offset == w.Offset {
-			present = rec.Producer.ID == w.ProducerID
+			present = rec.Producer.ID == w.ProducerID || rec.Producer.ID == unknownProducer || w.ProducerID == unknownProducer
 		}
 		return nil
 	})

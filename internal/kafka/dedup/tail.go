@@ -44,7 +44,17 @@ type TailOptions struct {
 	sought *Index // if set, events are taken from it instead of being added to Tail.Index
 }
 
+// unknownProducer is the producer id of a record from a writer without idempotence, and of every record from a broker
+// that does not return the ids. Such a record may be this installation's.
+const unknownProducer = -1
+
+// trusts reports whether a producer's record counts as delivered if its content is an event's.
 func (o *TailOptions) trusts(p Partition, producer int64) bool {
+	return producer == unknownProducer || o.selects(p, producer)
+}
+
+// selects reports whether Trusted or Inherited includes a producer.
+func (o *TailOptions) selects(p Partition, producer int64) bool {
 	return len(o.Trusted) == 0 || o.Trusted[producer] || o.Inherited[p]
 }
 
@@ -260,7 +270,11 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		written = t.Index.stampOf(e.time)
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
-	in := t.Index.runs.add(run{partition: p, producer: codec.Producer{ID: e.ProducerID, Epoch: e.epoch}})
+	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
+	if !t.opt.selects(p, e.ProducerID) { // any session may have written it, so it gets one of its own (I2)
+		session.ID = unknownProducer - e.Offset
+	}
+	in := t.Index.runs.add(run{partition: p, producer: session})
 	t.Index.add(e.digest, newestCopy{written: written, run: in, key: e.key})
 	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest
