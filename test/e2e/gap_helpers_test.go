@@ -54,6 +54,9 @@ const (
 	counterDelayed = "PostgreSQL 14 does not count deleted rows reliably"
 )
 
+// tableDropped is the doubt about a table that was dropped during a publication's gap.
+const tableDropped = "written to it outside the publication"
+
 // usualDoubt is why even a plain gap stays open, or "".
 func (o *outbox) usualDoubt() string {
 	o.t.Helper()

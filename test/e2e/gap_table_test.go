@@ -329,7 +329,7 @@ func TestI9DroppedUnseen(t *testing.T) {
 	o.statements(`create publication ` + o.slot + ` for table ` + o.table + ` with (publish = 'insert')`)
 	o.insertMany("order", 16, 10, 3)
 	testkit.Await(t, "a gap that says what is gone", func() bool {
-		return query[bool](o, `select coalesce(bool_or(problem like '%had left the publication%'), false) from walpost.gap where slot = $1 and closed_at is null`, o.slot)
+		return query[bool](o, `select coalesce(bool_or(problem like '%written to it outside the publication%'), false) from walpost.gap where slot = $1 and closed_at is null`, o.slot)
 	})
 	o.wantGap(r, "publication_changed")
 	r.stop()

@@ -128,7 +128,7 @@ func TestCopiedRows(t *testing.T) {
 		testkit.Await(t, "a gap that is left to the operator", func() bool {
 			return query[bool](o, `select coalesce(bool_and(problem like '%walpost cannot determine which rows%--from TIME%'), false) from walpost.gap where slot = $1`, o.slot)
 		})
-		o.must("recover", "--from", "1h", "--wait", "1m")
+		o.recover(tableDropped, "--from", "1h", "--wait", "1m")
 		r.awaitReady()
 		r.stop()
 		o.noneTwice("order", 5)

@@ -73,12 +73,20 @@ func TestPublicationBroken(t *testing.T) {
 				}
 				o.statements(f.mend)
 				o.debezium(o.db, "out", "a", 3)
-				o.heals(r, "publication_changed")
+				o.healsWith(o.doubtAfter(f.sql), r, "publication_changed")
 				o.wantAll("order")
 				r.stop()
 			})
 		}
 	})
+}
+
+// doubtAfter returns the doubt with which the gap of some statements stays open, or "".
+func (o *outbox) doubtAfter(sql string) string {
+	if strings.HasPrefix(sql, "drop table") {
+		return tableDropped
+	}
+	return o.usualDoubt()
 }
 
 // TestPublicationChangedBack: what was changed and changed back between two looks is a
@@ -103,7 +111,7 @@ func TestPublicationChangedBack(t *testing.T) {
 				r.await("a first look", func(s admin.Status) bool { return s.PublicationOK != nil && *s.PublicationOK })
 				o.statements(f.sql)
 				o.debezium(o.db, "out", "a", 2)
-				o.heals(r, "publication_changed")
+				o.healsWith(o.doubtAfter(f.sql), r, "publication_changed")
 				if detail := query[string](o, `select detail from walpost.gap where slot = $1`, o.slot); !strings.Contains(detail, f.detail) {
 					t.Errorf("detail %q, want %q", detail, f.detail)
 				}

@@ -84,7 +84,7 @@ func (j *Job) droppedTables() *problem.Error {
 		return ask("an earlier table %s was dropped, and the events of its rows may be missing", names)
 	case names != "":
 		return ask("any event that was unpublished in %s when it was dropped is missing", names)
-	case len(unpublished) > 0 && j.Wanted == checkpoint.Wanted{}:
+	case len(unpublished) > 0:
 		return ask("%s was dropped: any event is missing that was written to it outside the publication, or to a later table of that name that was dropped too", strings.Join(unique(unpublished), ", "))
 	}
 	return nil
