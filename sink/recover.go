@@ -38,9 +38,11 @@ type Recovery struct {
 	// IgnoreTraces matches another tool's records without the headers traceparent, tracestate and baggage, which it
 	// may have omitted or filled with a span of its own.
 	IgnoreTraces bool
-	// SchemaIDs say where records have a schema registry's id, which can differ between two sends.
-	// An event whose id is a UUID and that has no exact copy also matches a copy that differs only in these ids.
+	// SchemaIDs say where records have a schema registry's id that says nothing about the event. An event that has no
+	// exact copy also matches a copy that differs only in these ids.
 	SchemaIDs codec.SchemaIDs
+	// VaryingIDs are all schema ids that can differ between two sends. See dedup.OwnEvent.Stable.
+	VaryingIDs codec.SchemaIDs
 	// InFlightBytes is the largest Options.LimitBytes of the predecessors whose records may come again. It lets
 	// Progress pass the scanned records before ReplayOver. Leave it zero unless they all submitted the same
 	// records as this sink will, in the same order.
@@ -137,7 +139,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	onScanned := k.prechecker.beginScan()
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: r.Inherited,
-		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs,
+		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs, VaryingIDs: r.VaryingIDs,
 		Own: own, Takeover: true, OnOwnEvent: replaced.collect, Skip: r.Skip,
 	})
 	if err != nil {

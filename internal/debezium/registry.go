@@ -12,8 +12,9 @@ import (
 // SchemaIDs implements route.RegistryUser.
 func (t *Translator) SchemaIDs() route.SchemaIDs {
 	return route.SchemaIDs{
-		All:     t.router.SchemaIDs(func(kafkaconnect.Registered, string) bool { return true }),
-		Varying: t.router.SchemaIDs(t.idVaries),
+		All:       t.router.SchemaIDs(func(kafkaconnect.Registered, string) bool { return true }),
+		Varying:   t.router.SchemaIDs(t.idVaries),
+		Redundant: t.router.SchemaIDs(t.idIsRedundant),
 	}
 }
 
@@ -21,6 +22,13 @@ func (t *Translator) SchemaIDs() route.SchemaIDs {
 // decides it. Bytes that the application has serialized are the same in every send, including their id.
 func (t *Translator) idVaries(c kafkaconnect.Registered, column string) bool {
 	return c.IDVaries() && (!kafkaconnect.PassesBytes(c) || !t.hasBytesColumn(column))
+}
+
+// idIsRedundant reports whether a schema id varies and says nothing about the event. A schema version column shows only
+// in the schema, and so do the names of expanded members unless the body is JSON: {"a":1} and {"b":1} have one Avro body.
+func (t *Translator) idIsRedundant(c kafkaconnect.Registered, column string) bool {
+	o := &t.opt.Spec.Router
+	return t.idVaries(c, column) && o.FieldEventSchemaVersion == "" && (!o.ExpandJSON || c.WritesJSON())
 }
 
 // hasBytesColumn reports whether an outbox table has a bytea column of that name, or of any name if it is empty.

@@ -69,6 +69,39 @@ func TestI11WhereSchemaIDsVary(t *testing.T) {
 	}
 }
 
+func TestI11WhereSchemaIDsAreRedundant(t *testing.T) {
+	t.Parallel()
+	const url = "http://127.0.0.1:1"
+	avro := registryConverter(registry.ClassApicurioAvro, url, "apicurio.registry.auto-register", "true")
+	extended := registryConverter(registry.ClassApicurioJSON, url, "apicurio.registry.auto-register", "true")
+	latestJSON := registryConverter(registry.ClassJSONSchema, url, "auto.register.schemas", "false", "use.latest.version", "true")
+	for name, test := range map[string]struct {
+		converter         connectorconfig.ConverterSpec
+		version           string
+		expand, redundant bool
+	}{
+		"Avro text":            {converter: avro, redundant: true},
+		"expanded Avro":        {converter: avro, expand: true},
+		"expanded JSON":        {converter: extended, expand: true, redundant: true},
+		"expanded JSON Schema": {converter: latestJSON, expand: true, redundant: true},
+		"a version column":     {converter: extended, version: "version"},
+		"a fixed id":           {converter: registryConverter(registry.ClassConfluentAvro, url)},
+	} {
+		spec := &connectorconfig.Spec{
+			Key: connectorconfig.ConverterSpec{Class: kafkaconnect.ClassString}, Value: test.converter,
+			Header: connectorconfig.ConverterSpec{Class: kafkaconnect.ClassSimpleHeader},
+		}
+		spec.Router.TopicPrefix = "app"
+		spec.Router.ExpandJSON = test.expand
+		spec.Router.FieldEventSchemaVersion = test.version
+		tr, err := newTranslator(Options{Config: &pgx.ConnConfig{}, Spec: spec, Log: zap.NewNop()}, &adoptedTables{}, false)
+		must.OK(t, err)
+		if ids := tr.SchemaIDs(); (ids.Redundant == ids.All) != test.redundant {
+			t.Errorf("%s: %+v", name, ids)
+		}
+	}
+}
+
 // TestLookAheadLeavesNoTrace checks that the made-up rows of TopicsOfRows register nothing, and name no envelope of the stream.
 func TestLookAheadLeavesNoTrace(t *testing.T) {
 	t.Parallel()

@@ -96,7 +96,9 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
-	plan.SchemaIDs = route.SchemaIDsOf(t.opt.Translator).Varying
+	ids := route.SchemaIDsOf(t.opt.Translator)
+	plan.SchemaIDs = ids.Redundant
+	plan.VaryingIDs = ids.Varying
 	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
 		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
 	}

@@ -127,8 +127,8 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		}
 		key, _ := ids.All.Key.Cut(r.Key)
 		row := candidate{sink.Digest(r), maphash.String(seed, fmt.Sprint(r.Topic, " ", r.Partition, " ", string(key)))}
-		if c := route.ContentOf(r); route.LacksSchema(e.Translator) || ids.Varying != (codec.SchemaIDs{}) && c.HasUUID() {
-			row.digest = hasher.SumWithout(c, ids.All)
+		if route.LacksSchema(e.Translator) || ids.Redundant != (codec.SchemaIDs{}) {
+			row.digest = hasher.SumWithout(route.ContentOf(r), ids.All)
 		}
 		list, topics[r.Topic] = append(list, row), true
 		if _, known := e.inKafka[row.digest]; !known {

@@ -94,6 +94,8 @@ type Registered interface {
 	SchemaID() codec.SchemaID
 	// IDVaries reports whether two conversions of one value can get different ids.
 	IDVaries() bool
+	// WritesJSON reports whether a value's body is JSON, which names its members.
+	WritesJSON() bool
 	// LacksSchema reports whether the last call of Convert wrote the id 0, because the registry does not show the schema.
 	LacksSchema() bool
 }

@@ -148,6 +148,9 @@ func (c *converter) Headers() []codec.Header { return c.headers }
 // the first topic that the converter has met.
 func (c *converter) IDVaries() bool { return c.newest || c.globalIDs }
 
+// WritesJSON implements kafkaconnect.Registered.
+func (c *converter) WritesJSON() bool { return c.extended || c.json != nil }
+
 // LacksSchema implements kafkaconnect.Registered.
 func (c *converter) LacksSchema() bool { return c.lacking }
 

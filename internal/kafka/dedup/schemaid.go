@@ -1,26 +1,21 @@
 package dedup
 
 import (
-	"bytes"
 	"slices"
-
-	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // sumWithoutSchemaIDs returns the digest that two sends of an event share although a registry gave them different
-// schema ids. It is zero unless there are such ids and the event's id is a UUID: applications reuse other ids, and
-// {"a":1} and {"b":1} have one Avro body.
+// schema ids. It is zero unless there are such ids.
 func (h *Hasher) sumWithoutSchemaIDs(c Content, ids codec.SchemaIDs, ignoreTraces bool) Digest {
-	if ids == (codec.SchemaIDs{}) || !c.HasUUID() {
+	if ids == (codec.SchemaIDs{}) {
 		return Digest{}
 	}
 	return h.sum(h.withoutSchemaIDs(c, ids), ignoreTraces)
 }
 
-// SumWithout returns the digest that c would have without these schema ids, whatever the event's id is. It suits
-// reports. A decision not to send a record needs HasUUID too.
+// SumWithout returns the digest that c would have without these schema ids.
 func (h *Hasher) SumWithout(c Content, ids codec.SchemaIDs) Digest {
 	return h.Sum(h.withoutSchemaIDs(c, ids))
 }
@@ -34,19 +29,4 @@ func (h *Hasher) withoutSchemaIDs(c Content, ids codec.SchemaIDs) Content {
 	})
 	c.Headers = h.headers
 	return c
-}
-
-// HasUUID reports whether the event's id is a UUID other than the nil UUID, which is what an unset field has.
-func (c Content) HasUUID() bool {
-	at := slices.IndexFunc(c.Headers, func(h codec.Header) bool { return h.Name == IDHeader })
-	if at < 0 {
-		return false
-	}
-	text := bytes.TrimRight(c.Headers[at].Value, `"}`) // JsonConverter quotes the id, and may put its schema first
-	text = text[bytes.LastIndexByte(text, '"')+1:]
-	if len(text) < 32 { // the error would be allocated
-		return false
-	}
-	id, err := uuid.ParseBytes(text)
-	return err == nil && id != uuid.Nil
 }

@@ -34,8 +34,10 @@ type TailOptions struct {
 	Takeover bool
 	// IgnoreTraces matches the records of other producers than Own without their trace headers.
 	IgnoreTraces bool
-	// SchemaIDs lets an event whose id is a UUID match a copy that differs only in these ids.
+	// SchemaIDs lets an event match a copy that differs only in these ids.
 	SchemaIDs codec.SchemaIDs
+	// VaryingIDs are the schema ids that OwnEvent.Stable leaves out.
+	VaryingIDs codec.SchemaIDs
 	// Skip are ascending half-open ranges of offsets that are not read.
 	Skip map[Partition][][2]int64
 	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.

@@ -99,7 +99,7 @@ func (s *Survey) rereadPartition(ctx context.Context, t *Tail, p Partition, only
 		if d := hasher.Sum(ContentOf(p.Topic, r)); !onlyUnmatched || t.Index.Unmatched(d) {
 			withoutValue := *r
 			withoutValue.Value = nil
-			found = append(found, OwnEvent{Record: withoutValue.Clone(), At: p, Digest: d, Stable: hasher.SumWithout(ContentOf(p.Topic, r), t.opt.SchemaIDs)})
+			found = append(found, OwnEvent{Record: withoutValue.Clone(), At: p, Digest: d, Stable: hasher.SumWithout(ContentOf(p.Topic, r), t.opt.VaryingIDs)})
 		}
 		return nil
 	}

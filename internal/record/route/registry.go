@@ -23,6 +23,8 @@ type RegistryUser interface {
 type SchemaIDs struct {
 	All     codec.SchemaIDs
 	Varying codec.SchemaIDs // the ids that can differ between two sends of one event
+	// Redundant are those of Varying that say nothing about the event. A decision not to send a record may ignore only these.
+	Redundant codec.SchemaIDs
 }
 
 // SchemaIDsOf is RegistryUser.SchemaIDs for any translator.

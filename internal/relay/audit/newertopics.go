@@ -85,7 +85,7 @@ func (n *NewerTopics) compareAfter(ctx context.Context, k *KafkaOnly, c *Compari
 	}
 	lost := newLostEvents()
 	since := dedup.Since{Topics: n.Topics, Time: entry.Time.Add(-continuity.ClockDifference)}
-	opt := dedup.TailOptions{Own: own, SchemaIDs: route.SchemaIDsOf(k.Translator).Varying}
+	opt := dedup.TailOptions{Own: own, VaryingIDs: route.SchemaIDsOf(k.Translator).Varying}
 	others, err := reader.OwnEventsSince(ctx, since, point.Known, opt, func(events []dedup.OwnEvent) error {
 		var found []dedup.OwnEvent
 		for _, e := range events {

@@ -26,8 +26,8 @@ import (
 // applies to a row with the same table and id if
 //
 //   - the row makes the same record as then;
-//   - a record was discarded, and the row has its payload, whatever topic and key it gets now. If its id is a
-//     UUID, a schema id that can vary may differ too;
+//   - a record was discarded, and the row has its payload, whatever topic and key it gets now. A schema id that
+//     says nothing about the event may differ too;
 //   - a row that made no record was discarded, and this one has its values; or
 //   - the event was replaced, and its id is a UUID. A sequence may give a number to another event.
 type Decisions struct {
@@ -89,7 +89,6 @@ type Row struct {
 	change     *decoder.Change // only if its values may be compared
 	ignored    codec.SchemaIDs // the schema ids that may differ from those of the decided event
 	bodySum    []byte          // payloadSum without such an id; only if the payload has one
-	hasUUID    bool            // only with bodySum
 }
 
 // Row describes a row by its record, which must be the translator's last.
@@ -100,7 +99,6 @@ func (d Decisions) Row(name checkpoint.EventName, c *decoder.Change, r *sink.Rec
 		row.payloadSum = sumOf(r.Value)
 		if body, hasID := row.ignored.Value.Cut(r.Value); hasID {
 			row.bodySum = sumOf(body)
-			row.hasUUID = route.ContentOf(r).HasUUID()
 		}
 	}
 	return row
@@ -160,7 +158,7 @@ func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (De
 }
 
 // hasDiscardedPayload reports whether a row has the payload of a discarded record with its name. If the payload has a
-// schema id that may differ, that is not known of a discard that is stored as a SHA-256, or of an id that is no UUID.
+// schema id that may differ, that is not known of a discard that is stored as a SHA-256, or if the id can name other members.
 func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore, row Row) (same, known bool, err error) {
 	if row.payloadSum == nil {
 		return false, true, nil
@@ -175,7 +173,7 @@ func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore,
 	if payload != nil && !bytes.Equal(sumOf(body), row.bodySum) {
 		return false, true, err
 	}
-	known = payload != nil && row.hasUUID
+	known = payload != nil && d.schemaIDs.Redundant.Value != codec.SchemaID{}
 	return known, known, err
 }
 

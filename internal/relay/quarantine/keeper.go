@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/route"
 )
 
@@ -37,15 +36,15 @@ type Keeper struct {
 
 // env is the configuration, the log and the clock.
 type env struct {
-	varying codec.SchemaIDs // the schema ids that can differ between two sends of one event
-	opt     *Options
-	log     *zap.Logger
-	now     func() time.Time
+	schemaIDs route.SchemaIDs
+	opt       *Options
+	log       *zap.Logger
+	now       func() time.Time
 }
 
 // New returns a Keeper that is off until Begin succeeds.
 func New(p Parts) *Keeper {
-	e := env{opt: p.Options, varying: route.SchemaIDsOf(p.Translator).Varying, log: p.Log, now: p.Now}
+	e := env{opt: p.Options, schemaIDs: route.SchemaIDsOf(p.Translator), log: p.Log, now: p.Now}
 	reader := censusReader{env: e, Census: p.Census}
 	room := &capacity{config: p.Options, census: p.Census}
 	arrived := &arrivals{mu: &p.Census.mu}

@@ -63,15 +63,12 @@ func digest(r *sink.Record, isRow bool) [16]byte {
 }
 
 // stableDigest returns the digest that a record shares with the other sends of its event. As in the deduplication
-// scan, a schema id that can vary is left out if the event's id is a UUID.
+// scan, a schema id that varies and says nothing about the event is left out.
 func (e env) stableDigest(r *sink.Record) [16]byte {
-	if c := route.ContentOf(r); e.idsVary() && c.HasUUID() {
-		return dedup.NewHasher().SumWithout(c, e.varying)
-	}
-	return sink.Digest(r)
+	return dedup.NewHasher().SumWithout(route.ContentOf(r), e.schemaIDs.Redundant)
 }
 
-func (e env) idsVary() bool { return e.varying != codec.SchemaIDs{} }
+func (e env) idsVary() bool { return e.schemaIDs.Varying != codec.SchemaIDs{} }
 
 // eventName returns the table and the id of a record, or of a row that yielded none.
 func eventName(translator route.Translator, r *sink.Record, isRow bool) (name checkpoint.EventName) {

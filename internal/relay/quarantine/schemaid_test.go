@@ -37,14 +37,14 @@ func TestDecisionsWithVaryingSchemaIDs(t *testing.T) {
 	discarded := &checkpoint.InQuarantine{Discarded: map[checkpoint.EventName]int64{name: 1}}
 	replaced := &checkpoint.InQuarantine{Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(name.Table, []byte(name.ID)): 1}}
 	for title, test := range map[string]struct {
-		in             *checkpoint.InQuarantine
-		store          DecisionStore
-		value          string
-		varies, reused bool // reused: the event's id is no UUID
-		dropped, doubt bool
+		in               *checkpoint.InQuarantine
+		store            DecisionStore
+		value            string
+		varies, expanded bool // expanded: only the schema names the payload's members
+		dropped, doubt   bool
 	}{
 		"another id":              {in: discarded, store: discardedPayload{value: stored}, value: otherID, varies: true, dropped: true},
-		"another id and no UUID":  {in: discarded, store: discardedPayload{value: stored}, value: otherID, varies: true, reused: true, doubt: true},
+		"another id, expanded":    {in: discarded, store: discardedPayload{value: stored}, value: otherID, varies: true, expanded: true, doubt: true},
 		"another schema":          {in: discarded, store: discardedPayload{value: stored}, value: otherID},
 		"another body":            {in: discarded, store: discardedPayload{value: stored}, value: otherBody, varies: true},
 		"a hash and the same id":  {in: discarded, store: discardedPayload{value: stored, byReference: true}, value: stored, varies: true, dropped: true},
@@ -56,10 +56,10 @@ func TestDecisionsWithVaryingSchemaIDs(t *testing.T) {
 		if test.varies {
 			d.schemaIDs.Varying.Value = codec.SchemaID{Prefix: 5}
 		}
-		r := &sink.Record{Value: []byte(test.value)}
-		if !test.reused {
-			r.Headers = []sink.Header{{Name: "id", Value: []byte("4c55df18-b104-476a-a8ef-fee08ab7a99a")}}
+		if !test.expanded {
+			d.schemaIDs.Redundant = d.schemaIDs.Varying
 		}
+		r := &sink.Record{Value: []byte(test.value), Headers: []sink.Header{{Name: "id", Value: []byte("4c55df18-b104-476a-a8ef-fee08ab7a99a")}}}
 		decision, err := d.Lookup(t.Context(), test.store, d.Row(name, &decoder.Change{}, r))
 		_, doubt := errors.AsType[*event.Reject](err)
 		if decision.Applies() != test.dropped || doubt != test.doubt {
@@ -75,7 +75,7 @@ func TestDecidedFromTableWithAnotherSchemaID(t *testing.T) {
 	for _, varies := range []bool{true, false} {
 		x := &newKeeper(t).Index
 		if varies {
-			x.varying.Value = codec.SchemaID{Prefix: 5}
+			x.schemaIDs.Varying.Value = codec.SchemaID{Prefix: 5}
 		}
 		x.loadDecisions(&checkpoint.InQuarantine{
 			FromTable:      map[[16]byte]bool{{1}: true},
