@@ -29,6 +29,9 @@ type replay struct {
 	mustSend   func(*Record) bool   // see SendBehind; may be nil
 	committed  map[uint64]time.Time // Record.Committed by Tag.Commit, which a topic's waiting queue does not store
 	replaced   []Replaced           // see TakeReplaced
+	reuse      Reuse
+	// ambiguous reports that some table reuses ids. A digest alone then proves nothing, and it does not name its table.
+	ambiguous bool
 }
 
 func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced) replay {
@@ -67,15 +70,19 @@ func (p *replay) rememberCommit(r *Record) {
 
 // match reports whether a predecessor has delivered the record. The replay must be active.
 func (p *replay) match(r *Record) bool {
-	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, MustSend: p.mustSend != nil && p.mustSend(r)}
+	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, Dated: r.Dated, MustSend: p.mustSend != nil && p.mustSend(r)}
 	if c.Committed.IsZero() {
 		c.Committed = p.committed[r.Tag.Commit]
 	}
+	p.reuse.restrict(&c, r.Tag, p.fromTables)
 	return p.matcher.Match(&c)
 }
 
 // claim reports whether Kafka has a quarantined event. It takes the copy, unless the event's row is going to be submitted too.
 func (p *replay) claim(d dedup.Digest) bool {
+	if p.ambiguous {
+		return false
+	}
 	if p.fromTables {
 		return p.matcher.Index().Delivered(d)
 	}
@@ -180,5 +187,5 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 func (k *Kafka) HasDigest(digest [16]byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.replay.matcher.Index().DeliveredInAnyForm(digest)
+	return !k.replay.ambiguous && k.replay.matcher.Index().DeliveredInAnyForm(digest)
 }

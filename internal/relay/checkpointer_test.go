@@ -260,6 +260,10 @@ func (l *left) Progress(uint64) map[sink.Partition]int64 {
 	return l.grown
 }
 
+func (l *left) HasCopies() bool { return false }
+
+func (l *left) ExpectReuse(sink.Reuse) {}
+
 func (l *left) ScanSettled(uint64) bool { return false }
 
 func (l *left) ReplayOver(uint64)  {}

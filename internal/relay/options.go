@@ -63,6 +63,8 @@ type Kafka interface {
 	ClusterID(context.Context) (string, error)
 	LookAhead(topics []string)
 	Recover(context.Context, sink.Recovery) error
+	HasCopies() bool
+	ExpectReuse(sink.Reuse)
 	ReplayOver(commit uint64)
 	Progress(settled uint64) map[sink.Partition]int64
 	ScanSettled(settled uint64) bool
@@ -148,6 +150,8 @@ type Options struct {
 	// InDatabase says which events the database has; certain is false where that cannot be told
 	// of the others, because the outbox tables may not be read. May be nil.
 	InDatabase func(context.Context, []dedup.OwnEvent) (there []bool, certain bool, err error)
+	// UniqueIDs reports by sink.Tag.Source whether a table's event ids are unique. If it is nil, all are.
+	UniqueIDs func(context.Context) (map[uint32]bool, error)
 	// NewerTopics extends the search for lost events to topics that the checkpoint lacks. May be nil.
 	NewerTopics *audit.NewerTopics
 	// Timed says that no record's time is before its commit.

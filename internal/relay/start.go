@@ -108,6 +108,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return err
 	}
+	t.expectReuse(ctx, from)
 	t.noteRestorePoint(ctx, from, stored, cluster, plan.Producers)
 	t.topicIDs.NoteProgress()
 	t.topicIDs.ReportRecreated(keptIDs, ids)

@@ -149,6 +149,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,
 		InDatabase:     w.inDatabase,
+		UniqueIDs:      w.uniqueIDs,
 		NewerTopics:    &audit.NewerTopics{Store: w.store, Topics: outbox.Topics, Reader: w.backgroundReader},
 		Timed:          outbox.Timed,
 		Quarantine:     w.quarantine(),

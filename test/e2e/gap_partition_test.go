@@ -125,7 +125,7 @@ func TestI9UnloggedPartition(t *testing.T) {
 					o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
 					o.table = "public.out"
 					o.exec(`create table out (id uuid default gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload json,
-						created_at timestamptz default now(), day int default 1) partition by range (day)`)
+						created_at timestamptz default now(), day int default 1, unique (id, day)) partition by range (day)`)
 					o.exec(`create table out_1 partition of out for values from (1) to (2)`)
 					o.must("init")
 					o.singleTopic("order")

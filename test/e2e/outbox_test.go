@@ -88,7 +88,7 @@ func partitioned(t *testing.T, major int) (*outbox, *relay) {
 	t.Helper()
 	o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
 	o.exec(`create table outbox_events (seq bigserial, event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb, occurred_at timestamptz,
-		created_at timestamptz default now()) partition by range (created_at)`)
+		created_at timestamptz default now(), unique (event_id, created_at)) partition by range (created_at)`)
 	o.exec(`do $$ begin
 		execute format('create table outbox_old partition of outbox_events for values from (%L) to (%L)', now() - interval '9 days', now() - interval '30 hours');
 		execute format('create table outbox_new partition of outbox_events for values from (%L) to (%L)', now() - interval '30 hours', now() + interval '9 days');

@@ -26,7 +26,10 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-const apicurioOption = "value.converter.apicurio.registry."
+const (
+	apicurioOption = "value.converter.apicurio.registry."
+	expandOption   = "transforms.outbox.table.expand.json.payload"
+)
 
 // TestSchemaRegistry runs the relay with a real Apicurio Registry, which the subtests share.
 func TestSchemaRegistry(t *testing.T) {
@@ -34,14 +37,14 @@ func TestSchemaRegistry(t *testing.T) {
 	t.Parallel()
 	address := apicurio.Start(t)
 	for name, keys := range map[string][]string{
-		"header":  nil,
-		"prefix":  {apicurioOption + "headers.enabled", "false"},
+		"header":  {expandOption, "false"},
+		"prefix":  {expandOption, "false", apicurioOption + "headers.enabled", "false"},
 		"ExtJson": {"value.converter", "io.apicurio.registry.utils.converter.ExtJsonConverter"},
 	} {
 		t.Run("kill with the id in "+name, func(t *testing.T) { killWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
 	}
 	t.Run("kill in a release", func(t *testing.T) {
-		killInRelease(newRegistryOutbox(t, address, apicurioOption+"auto-register", "false", apicurioOption+"find-latest", "true"))
+		killInRelease(newRegistryOutbox(t, address, expandOption, "false", apicurioOption+"auto-register", "false", apicurioOption+"find-latest", "true"))
 	})
 	t.Run("replace", func(t *testing.T) {
 		replaceWithRegistry(newRegistryOutbox(t, address, apicurioOption+"headers.enabled", "false"))
@@ -66,7 +69,7 @@ func newRegistryOutbox(t *testing.T, address string, keys ...string) *registryOu
 	}
 	connector, worker := o.connectorFiles(with(append([]string{
 		"value.converter", "io.apicurio.registry.utils.converter.AvroConverter", apicurioOption + "url", address + "/apis/registry/v2",
-		apicurioOption + "auto-register", "true", "transforms.outbox.table.expand.json.payload", "true",
+		apicurioOption + "auto-register", "true", expandOption, "true",
 	}, keys...)...))
 	o.files = []string{"--debezium", connector, "--worker", worker}
 	o.command(0, "init")
@@ -135,16 +138,14 @@ func valueWithID(r topic.Record) string {
 
 // killWithTwoTopics kills a relay that has the schema id of the topic order. Its successor gets that of customer.
 func killWithTwoTopics(o *registryOutbox) {
-	const reusedUUID = "0b6f1c1e-52a3-4c0e-9d55-7f3f0c6d8a11"
+	o.exec(`alter table out add primary key (id)`)
 	r := o.relay(stallAt(12))
-	o.exec(`insert into out (id, aggregatetype, aggregateid, payload) values ('7', 'order', '1', '{"a": 1}')`)
+	o.emit("order", `{"a": 1}`)
 	o.wantCount("order", 1)
-	o.exec(`insert into out (id, aggregatetype, aggregateid, payload)
-		select case when n in (1, 21) then $1 else gen_random_uuid()::text end, 'customer', '1',
-		       case n when 21 then '{"b": 1}' else '{"a": 1}' end::json from generate_series(1, 21) n`, reusedUUID)
+	o.exec(`insert into out (id, aggregatetype, aggregateid, payload) select n, 'customer', '1', '{"a": 1}' from generate_series(1, 21) n`)
 	o.awaitCount("customer", 11)
 	r.kill()
-	o.exec(`insert into out (id, aggregatetype, aggregateid, payload) values ('7', 'order', '1', '{"b": 1}')`)
+	o.emit("order", `{"b": 1}`)
 	r = o.relay()
 	records := o.wantCount("customer", 21)
 	o.wantCount("order", 2)
@@ -156,7 +157,8 @@ func killWithTwoTopics(o *registryOutbox) {
 
 // killInRelease kills a relay that has sent a quarantined row and not marked it. Then the latest version changes.
 func killInRelease(o *registryOutbox) {
-	const schema = `{"type":"record","name":"payload","doc":"%d","fields":[{"name":"a","type":["null","int"]}]}`
+	const schema = `["null",{"type":"string","doc":"%d"}]`
+	o.exec(`alter table out add primary key (id)`)
 	r := o.relay(failpoint.Env + "=quarantine.before-released=crash")
 	o.emit("order", `{"a": 1}`)
 	o.awaitRefused(1)

@@ -33,7 +33,6 @@ value.converter.apicurio.registry.headers.enabled=false
 transforms=o
 transforms.o.type=io.debezium.transforms.outbox.EventRouter
 transforms.o.route.topic.replacement={name}${routedByValue}
-transforms.o.table.expand.json.payload=true
 `
 
 // TestFromBinariesWithSchemaIDs kills a relay with events in flight and in quarantine. Its successor of another version

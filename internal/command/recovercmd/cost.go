@@ -119,6 +119,10 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		}
 		return nil, why
 	}
+	unique, err := e.Outbox.UniqueSources(ctx, e.Conn, e.Translator)
+	if err != nil {
+		return nil, err
+	}
 	topics, seed := make(map[string]bool), maphash.MakeSeed()
 	hasher, ids := dedup.NewHasher(), route.SchemaIDsOf(e.Translator)
 	if err := e.eachRecord(ctx, tables, job.Selection, func(r *sink.Record) error {
@@ -129,6 +133,9 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		row := candidate{sink.Digest(r), maphash.String(seed, fmt.Sprint(r.Topic, " ", r.Partition, " ", string(key)))}
 		if route.LacksSchema(e.Translator) || ids.Redundant != (codec.SchemaIDs{}) {
 			row.digest = hasher.SumWithout(route.ContentOf(r), ids.All)
+		}
+		if !unique[r.Tag.Source] {
+			row.digest = dedup.Digest{} // no record has it: the backfill sends the row whatever Kafka has
 		}
 		list, topics[r.Topic] = append(list, row), true
 		if _, known := e.inKafka[row.digest]; !known {

@@ -216,7 +216,8 @@ func (p *Plan) schema(i int) *kafkaconnect.Schema { return p.fields[i].column.Sc
 // time sets the record's timestamp.
 func (p *Plan) time(c *decoder.Change, rec *sink.Record) error {
 	rec.Time = p.router.opt.Now()
-	if p.router.stamps && c.Transaction != nil && !c.Transaction.CommitTime.IsZero() {
+	idIsKey := len(p.primary) == 1 && p.primary[0] == p.id // otherwise only the timestamp may distinguish two events
+	if (p.router.stamps || !idIsKey) && c.Transaction != nil && !c.Transaction.CommitTime.IsZero() {
 		rec.Time = c.Transaction.CommitTime // the same when the row comes again, so that its record is
 	}
 	if p.timestamp < 0 || p.router.opt.Server {

@@ -77,7 +77,8 @@ func TestDefaults(t *testing.T) {
 	if got := show(rec); got != "outbox.event.User key {} [id=00000000-0000-0000-0000-000000000000 note=n/a]" {
 		t.Errorf("got %s", got)
 	}
-	if rec.Partition != sink.ByKey || !rec.Time.Equal(clock) || string(b.plan.EventID()) != "00000000-0000-0000-0000-000000000000" {
+	committed := clock.Add(-time.Second) // the id is not the primary key
+	if rec.Partition != sink.ByKey || !rec.Time.Equal(committed) || string(b.plan.EventID()) != "00000000-0000-0000-0000-000000000000" {
 		t.Errorf("partition %d, time %s, id %s", rec.Partition, rec.Time, b.plan.EventID())
 	}
 	_, err := b.insert([]string{null, null, null, null, null, null, null, null})

@@ -64,6 +64,9 @@ func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutco
 	for _, warning := range tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey) {
 		result.Warnings = append(result.Warnings, warning)
 	}
+	for _, warning := range tablecheck.IDWarnings(ctx, c.conn, started) {
+		result.Warnings = append(result.Warnings, warning)
+	}
 	if warning := c.options.Spec.UnstableKeys(); warning != nil {
 		result.Warnings = append(result.Warnings, warning)
 	}

@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"hash/maphash"
-	"math"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ type Index struct {
 	newest  map[Digest]newestCopy
 	extra   map[Digest]int      // copies beyond the first, which are rare
 	matched map[Digest]struct{} // events that had several copies, of which one was taken
+	stamps  map[Digest][]stamp  // of the unused copies of those events
 	copies  int
 	runs    runs
 	epoch   int64 // of the stamps, in Unix milliseconds
@@ -34,35 +34,26 @@ type newestCopy struct {
 	key     keyHash
 }
 
-// stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
-// keep a large index small, and cover the time from 45 days before the scan to 4 days after it.
-type stamp uint32
-
-const ownStamp stamp = math.MaxUint32
-
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
 	return &Index{
 		newest: make(map[Digest]newestCopy), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
-		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
+		stamps: make(map[Digest][]stamp), aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
 		repeated: make(map[keyHash]struct{}), seed: maphash.MakeSeed(),
 	}
 }
 
-func (x *Index) stampOf(t time.Time) stamp {
-	return stamp(min(max(t.UnixMilli()-x.epoch, 0), int64(ownStamp)-1))
-}
-
 // Add adds a copy that this installation wrote, at an unknown place.
-func (x *Index) Add(d Digest) { x.add(d, newestCopy{written: ownStamp}) }
+func (x *Index) Add(d Digest) { x.add(d, newestCopy{}) }
 
 func (x *Index) add(d Digest, c newestCopy) {
 	x.copies++
 	newest, known := x.newest[d]
 	if known {
 		x.extra[d]++
+		x.addStamp(d, c.written)
 	}
-	newest.written = max(newest.written, c.written)
+	newest.written = c.written
 	newest.key = c.key
 	if !x.runs.precedes(c.run, newest.run) {
 		newest.run = c.run
@@ -126,15 +117,4 @@ func (x *Index) Take(d Digest) bool {
 func (x *Index) Unmatched(d Digest) bool {
 	_, matched := x.matched[d]
 	return x.Has(d) && !matched
-}
-
-// predates reports whether all copies are foreign and were written before the event was committed.
-// They then belong to another row with the same content. A timestamp that the application chose is
-// the same in every copy, so a copy with the event's own timestamp is exempt.
-func (x *Index) predates(d Digest, timestamp, committed time.Time) bool {
-	newest, known := x.newest[d]
-	if !known || newest.written == ownStamp || committed.IsZero() {
-		return false
-	}
-	return newest.written < x.stampOf(committed) && newest.written != x.stampOf(timestamp)
 }

@@ -12,6 +12,12 @@ type Candidate struct {
 	Partition int32     // as submitted; order is kept per topic, partition and key
 	Time      time.Time // the record's timestamp
 	Committed time.Time // when its transaction was committed; zero if unknown
+	Dated     bool      // the application has chosen Time
+	// ReusedID says that other events can have the same id and content, so that only a copy's timestamp identifies it.
+	// Without Committed, no copy counts.
+	ReusedID bool
+	// Reread says that a snapshot or backfill may have published the event, with the time at which it read the table.
+	Reread bool
 	// MustSend sends the record even if Kafka has it.
 	MustSend bool
 }
@@ -90,7 +96,7 @@ func (m *Matcher) takeCopy(c *Candidate) (in runID, found bool) {
 	}
 	d := m.index.DigestOf(m.hasher, c.Content)
 	in = m.index.newest[d].run
-	return in, !m.index.predates(d, c.Time, c.Committed) && m.index.Claim(d)
+	return in, m.index.useStamp(d, c) && m.index.Claim(d)
 }
 
 // orderKey hashes what records are ordered by. A collision costs a duplicate at most.

@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/allocs"
@@ -129,20 +127,4 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 	if n := allocs.PerRun(100, func() { m.Match(&c) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
-}
-
-// TestI11OlderCopyAfterLongUptime: comparing a copy's timestamp with the commit time does not depend on
-// how long the process has run.
-func TestI11OlderCopyAfterLongUptime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(60 * 24 * time.Hour)
-		index, written := NewIndex(), time.Now().Add(-time.Minute)
-		index.add(Digest{1}, newestCopy{written: index.stampOf(written)})
-		if !index.predates(Digest{1}, time.Time{}, written.Add(time.Millisecond)) {
-			t.Error("a record from before the commit counts as the row's copy")
-		}
-		if index.predates(Digest{1}, time.Time{}, written) {
-			t.Error("the row's own record does not count")
-		}
-	})
 }

@@ -6,6 +6,7 @@ import "github.com/walpost/walpost/internal/kafka/codec"
 type run struct {
 	partition Partition
 	producer  codec.Producer
+	own       bool // the producer belongs to this installation
 }
 
 // runID numbers the runs of a scan from 1, in the order of their offsets within each partition. Zero is no run.
@@ -28,6 +29,9 @@ func (r *runs) add(next run) runID {
 	}
 	return runID(len(r.list))
 }
+
+// isOwn reports whether this installation wrote a run. That is assumed if there is no run.
+func (r *runs) isOwn(id runID) bool { return id == 0 || r.list[id-1].own }
 
 // precedes reports whether run a is known to be from an earlier session than run b. A key has runs in several
 // partitions if its topic has grown, and then only the epochs of one producer show their order.

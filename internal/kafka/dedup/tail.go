@@ -267,16 +267,15 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		t.full = true
 		return
 	}
-	written := ownStamp
+	written := t.Index.stampOf(e.time)
 	if !own {
-		written = t.Index.stampOf(e.time)
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
 	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
 	if !t.opt.selects(p, e.ProducerID) { // any session may have written it, so it gets one of its own (I2)
 		session.ID = unknownProducer - e.Offset
 	}
-	in := t.Index.runs.add(run{partition: p, producer: session})
+	in := t.Index.runs.add(run{partition: p, producer: session, own: own})
 	t.Index.add(e.digest, newestCopy{written: written, run: in, key: e.key})
 	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest

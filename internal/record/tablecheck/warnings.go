@@ -17,27 +17,41 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
 )
 
-// uniqueSQL says whether an index proves a column unique, and whether the column has the best index that PostgreSQL
-// allows. A unique index of a partitioned table needs the partition key, too; or each partition has an index of its own.
-const uniqueSQL = `
-with tree as (select relid::oid, isleaf from pg_partition_tree($1::oid::regclass)),
-keys as (
-  select attname from pg_partitioned_table join pg_attribute on attrelid = partrelid and attnum = any (partattrs::int2[])
-   where partrelid in (select relid from tree)),
-indexes as (
-  select indrelid, indnkeyatts from pg_index i,
-         lateral (select array_agg(attname) as names from pg_attribute
-                   where attrelid = indrelid and attnum = any ((indkey::int2[])[:indnkeyatts - 1])) k
-   where (indrelid = $1::oid or indrelid in (select relid from tree)) and indisunique and indisvalid and indpred is null and indexprs is null
-     and $2::name = any (names) and names <@ array(select attname from keys union select $2::name))
-select exists (select from indexes where indrelid = $1::oid and indnkeyatts = 1),
-       exists (select from indexes where indrelid = $1::oid)
-       or coalesce((select bool_and(relid in (select indrelid from indexes)) from tree where isleaf), false)`
+const (
+	idsAreRepeats = "consumers treat events with the same id as duplicates and drop them"
+	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill or a kill can repeat them"
+)
 
-const idsAreRepeats = "consumers treat events with the same id as duplicates and drop them"
+// uniquenessOf returns what a table's indexes say about a column.
+func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition, column string) (pg.Uniqueness, error) {
+	list, err := pg.FindUniqueness(ctx, conn, []uint32{def.OID}, []string{column})
+	if err != nil {
+		return pg.Uniqueness{}, err
+	}
+	return list[0], nil
+}
+
+// IDWarnings returns a warning for each table whose event ids have no unique index. It suits a connector, for which
+// MappingWarnings does not run.
+func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*slot.Error) {
+	unique, err := outbox.UniqueIDs(ctx, conn)
+	if err != nil || outbox.NoID {
+		return nil
+	}
+	for _, table := range outbox.Adopted() {
+		if isUnique, exists := unique[table]; exists && !isUnique {
+			list = append(list, &slot.Error{
+				Kind: slot.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
+				HintText: "if each event has its own id, create a unique index on that column and any partition key",
+			})
+		}
+	}
+	return list
+}
 
 // idIsKey is the error for a table whose events have the id of their aggregate.
 func idIsKey(def *slot.Definition, id string) *slot.Error {
@@ -59,11 +73,11 @@ func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definit
 		if id != key {
 			return nil
 		}
-		var proven, indexed bool
-		if err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); err != nil {
-			return pg.Describe(err)
+		unique, err := uniquenessOf(ctx, conn, def, id)
+		if err != nil {
+			return err
 		}
-		if !indexed {
+		if !unique.Indexed {
 			return idIsKey(def, id)
 		}
 		return nil
@@ -81,17 +95,17 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, Fix: hint})
 	}
 	id, _, key := plan.LookupColumns()
-	var proven, indexed bool
-	switch err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); {
-	case err != nil, proven:
+	unique, err := uniquenessOf(ctx, conn, def, id)
+	switch {
+	case err != nil, unique.Alone:
 	case id == key:
 		warn(idIsKey(def, id).Text, problem.Do("map id to a column that is different for each event; %q lists events that share an id", walpost.Verify))
-	case !indexed:
+	case !unique.Indexed:
 		create := fmt.Sprintf("create unique index concurrently on %s (%s)", def.Table, pg.QuoteIfNeeded(id))
 		if def.Partitioned {
 			create = "create a unique index on it and the partition key columns"
 		}
-		warn(fmt.Sprintf("the id column %s of table %s has no unique index: %s", id, def.Table, idsAreRepeats),
+		warn(fmt.Sprintf("the id column %s of table %s has no unique index: %s; %s", id, def.Table, idsAreRepeats, copiesAreSent),
 			problem.Do("map id to a column that is different for each event").Or("if this column is unique: %s", create))
 	}
 	if hasOtherIDs(ctx, conn, def, id) {

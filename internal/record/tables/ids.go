@@ -70,6 +70,47 @@ func (o *Outbox) digests(ctx context.Context, conn *pgx.Conn, translator route.T
 	return digests, nil
 }
 
+// UniqueIDs reports for each table whether its event ids have a unique index, alone or with the partition key. A table
+// that does not exist has no entry.
+func (o *Outbox) UniqueIDs(ctx context.Context, conn *pgx.Conn) (map[slot.Table]bool, error) {
+	set, err := o.Resolve(ctx, conn, ForLookup)
+	if err != nil {
+		return nil, err
+	}
+	set = set.In(Current, Replaced)
+	unique := make(map[slot.Table]bool, len(set))
+	var oids []uint32
+	var columns []string
+	for _, t := range set {
+		unique[t.Name] = true
+		oids = append(oids, t.Definition.OID)
+		columns = append(columns, o.IDColumn(rowchange.RelationOf(t.Definition)))
+	}
+	found, err := pg.FindUniqueness(ctx, conn, oids, columns)
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range set {
+		unique[t.Name] = unique[t.Name] && found[i].Indexed
+	}
+	return unique, nil
+}
+
+// UniqueSources is UniqueIDs by the numbers that a translator gives the tables, which are in sink.Tag.Source.
+func (o *Outbox) UniqueSources(ctx context.Context, conn *pgx.Conn, translator route.Translator) (map[uint32]bool, error) {
+	byName, err := o.UniqueIDs(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	bySource := make(map[uint32]bool, len(byName))
+	for name, unique := range byName {
+		if source, ok := translator.Lookup(name.Schema, name.Name); ok {
+			bySource[uint32(source)] = unique
+		}
+	}
+	return bySource, nil
+}
+
 // idColumnIn returns a table's event id column, or nil.
 func (o *Outbox) idColumnIn(def *slot.Definition) *slot.Column {
 	name := o.IDColumn(rowchange.RelationOf(def))
