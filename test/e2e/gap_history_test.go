@@ -115,7 +115,7 @@ func TestI9HistoryOfADump(t *testing.T) {
 	o.restore(old)
 	o.recoverAlone()
 	r = o.start()
-	o.awaitClosed(o.usualDoubt())
+	o.awaitClosed(counterReset)
 	r.awaitReady()
 	o.must("status")
 	o.insertMany("order", 16, 5, 3)
