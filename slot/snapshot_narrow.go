@@ -37,7 +37,8 @@ type Narrowing struct {
 	All        bool   // an operator wants all rows
 	// CheckNewer is called if there are rows after the Numbered one, or any with All, with the time when the oldest was written, or
 	// zero if that is not known. Narrow returns its error. It may be nil.
-	CheckNewer func(oldest time.Time) error
+	// lacksZone is Definition.LacksZone of that time.
+	CheckNewer func(oldest time.Time, lacksZone bool) error
 }
 
 // Narrowed says what is known of a table's rows.
@@ -133,9 +134,9 @@ func (s *Snapshot) checkNewer(ctx context.Context, def *Definition, by Narrowing
 		return err
 	}
 	if !allTimed {
-		return by.CheckNewer(time.Time{})
+		return by.CheckNewer(time.Time{}, false)
 	}
-	return by.CheckNewer(span.First)
+	return by.CheckNewer(span.First, def.LacksZone(written))
 }
 
 // hasRow reports whether the table has that row. Columns that were added or dropped since do not matter.

@@ -74,7 +74,7 @@ type Definition struct {
 	Select string
 	// Was is the name under which the rows were published; empty: the one of now, or OIDs tell.
 	Was Table
-	// TimeZone is the zone in which a timestamp column without one dates a row. Empty: UTC.
+	// TimeZone is the zone in which a timestamp column without one dates a row. Empty: unknown; see LacksZone.
 	TimeZone string
 
 	uncopied []string // conditions, see PassCopies and PassEmptied

@@ -36,11 +36,22 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 
 // timeSQL returns a column as SQL, in the table's time zone if it has none of its own.
 func (d *Definition) timeSQL(column string) string {
-	lacksZone := func(c Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID }
-	if d.TimeZone != "" && d.TimeZone != "UTC" && slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), lacksZone) {
+	if d.TimeZone != "" && d.TimeZone != "UTC" && d.isTimestamp(pg.QuoteIdent(column)) {
 		return pg.InZone(column, d.TimeZone)
 	}
 	return pg.QuoteIdent(column)
+}
+
+// LacksZone reports whether a result of WrittenAt is a column whose time zone neither its type nor TimeZone gives.
+func (d *Definition) LacksZone(written string) bool {
+	return d.TimeZone == "" && d.isTimestamp(written)
+}
+
+// isTimestamp reports whether a quoted name is that of a column of type timestamp without time zone.
+func (d *Definition) isTimestamp(quoted string) bool {
+	return slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), func(c Column) bool {
+		return pg.QuoteIdent(c.Name) == quoted && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID
+	})
 }
 
 // WrittenIn is WrittenAt without the time of the commit, which is a new one where the table was written

@@ -95,7 +95,7 @@ var mayImport = map[string][]string{
 	"internal/command/locatecmd": {
 		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/config/connection", "internal/debezium",
 		"internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/rows",
-		"internal/record/tables", "internal/record/zone", "internal/source", "outbox", "sink", "slot",
+		"internal/record/tables", "internal/source", "outbox", "sink", "slot",
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
@@ -190,7 +190,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/diagnose/status": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin", "internal/observe/diagnosis",
-		"internal/pg", "internal/pg/stored", "internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/guard",
+		"internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/job", "internal/source", "internal/source/readers", "internal/source/setup", "internal/source/topology",
 		"slot",
 	},
@@ -220,8 +220,8 @@ var mayImport = map[string][]string{
 	"internal/pg/streaming": {},
 
 	"internal/record/event":   {"decoder", "internal/config/template", "internal/kafka/codec"},
-	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "slot"},
-	"internal/record/zone":    {"decoder", "internal/pg", "slot"},
+	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "internal/record/zone", "slot"},
+	"internal/record/zone":    {"slot"},
 	"internal/record/route": {
 		"decoder", "internal/config/template", "internal/kafka/codec", "internal/kafka/dedup", "internal/record/event", "sink",
 	},
@@ -249,7 +249,7 @@ var mayImport = map[string][]string{
 		"internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/backfill": {
-		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
+		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/zone", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
@@ -303,7 +303,7 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot",
 	},
 	"internal/source/watch": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/record/zone", "internal/relay/guard",
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/job", "internal/source/topology", "slot",
 	},
 
@@ -312,7 +312,7 @@ var mayImport = map[string][]string{
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
 		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/pg/streaming",
 		"internal/record/route", "internal/record/rows", "internal/record/tablecheck",
-		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/job",
+		"internal/record/tables", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/job",
 		"internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source",
 		"internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology",
 		"internal/source/watch", "sink", "slot",

@@ -35,19 +35,18 @@ func (s *Session) CheckTimeRange(ctx context.Context, column string) error {
 	if err != nil {
 		return s.RequireReadableStore(err)
 	}
-	local, err := zone.Unresolved(ctx, s.Conn, set.Readable(), column)
+	times, err := s.RowTimes(ctx, set.Readable(), column)
 	if err != nil {
 		return err
 	}
-	if len(local) > 0 && local[0].Assumed {
-		s.Warn(local[0].Error(), local[0].Remedy())
-	} else if len(local) > 0 {
-		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", local[0]), Fix: local[0].Remedy()}
+	for _, def := range set.Readable() {
+		if unknown := zone.Check(def, times[def.String()]); unknown != nil {
+			return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("cannot select rows by time: %w", unknown), Fix: unknown.Remedy()}
+		}
 	}
-	times, err := s.RowTimes(ctx, set.Readable(), column)
 	if len(times) > 0 && !s.JSON() {
 		distinct := slices.Compact(slices.Sorted(maps.Values(times)))
 		s.Note("rows are selected by the time in " + cli.OneLine(strings.Join(distinct, ", ")))
 	}
-	return err
+	return nil
 }

@@ -86,7 +86,7 @@ type Retention struct {
 	Published       time.Duration // 0: for ever
 	Interval        time.Duration // between two times that the relay deletes some
 	TimeColumn      string        // column that tells when a row was written; empty: the table tells
-	TimeZone        string        // of a time column without one; empty: UTC
+	TimeZone        string        // of a time column without one; empty: unknown
 	Condition       string        // that a row must meet to be deleted, unless its Table has one
 	PartitionsAhead int
 	// OnlyWalpostDeletes is the operator's declaration that nothing else deletes outbox rows.

@@ -325,7 +325,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "retention.time_zone", Flag: "retention-time-zone", Group: groupRetention,
-			Help: "time zone of a row's time if its column has none, such as Europe/Berlin; UTC by default. It does not change records",
+			Help: "time zone of a row's time if its column has none, such as Europe/Berlin or UTC. Without it, ranges of time on such a column are refused, and cleanup adds 12 hours. It does not change records",
 			at:   func(c *Config) any { return &c.Retention.TimeZone },
 		},
 		{

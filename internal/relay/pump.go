@@ -213,9 +213,6 @@ func (p *pump) handleRow(waiting, delivery context.Context, c *decoder.Change) e
 	}
 	p.term.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
 	p.term.recent.rows.Saw(c, p.record.Tag.Source)
-	if inserted := p.opt.Source.Inserted; inserted != nil && c.Kind == decoder.KindInsert {
-		inserted(p.record.Tag.Source, c)
-	}
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/slot"
 )
@@ -35,9 +34,6 @@ type Source struct {
 	// Peers returns the checkpoints of the other slots and cursors that may have published this source's pending events to a
 	// Kafka cluster. first is set until the source has published anything. An error prevents the term.
 	Peers func(ctx context.Context, cluster string, first bool) ([]*checkpoint.Checkpoint, error)
-
-	// Inserted is called by the pump for each inserted row that it has submitted, with the number of the row's table.
-	Inserted func(table uint32, c *decoder.Change)
 
 	// Messages says that events are logical messages, so no table has them.
 	Messages bool

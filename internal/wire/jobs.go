@@ -4,9 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source/cleanup"
 	"github.com/walpost/walpost/internal/source/watch"
@@ -30,9 +28,6 @@ func (w *wiring) listJobs() []job.Job {
 	}
 	if r := w.routing; r != nil {
 		jobs = append(jobs, r.RecordJob(), r.CompareJob())
-	}
-	if delivers {
-		jobs = append(jobs, watch.LocalTime(&w.zones, w.hosts, w.name, cfg.Postgres.Slot, w.resurvey.Send))
 	}
 	if delivers && (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) {
 		c := &cleanup.Job{
@@ -59,15 +54,6 @@ func (w *wiring) openConnections() []pg.Lender {
 		open = append(open, w.queryCatalog)
 	}
 	return open
-}
-
-// watchZones sets up the detector of local times, and returns relay.Source.Inserted for a slot.
-func (w *wiring) watchZones() func(uint32, *decoder.Change) {
-	w.zones.Tables = w.translator.Tables
-	w.zones.Found = func(zone.Mismatch) {} // unless listJobs adds the job that stores them
-	return func(table uint32, c *decoder.Change) {
-		w.zones.Observe(table, c, c.Transaction.XID, c.Transaction.CommitTime)
-	}
 }
 
 // role returns this instance's current role.

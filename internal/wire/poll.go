@@ -3,7 +3,6 @@ package wire
 import (
 	"context"
 
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
@@ -19,12 +18,6 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 	opt.Source.NewMonitor = func(w relay.Watcher) relay.Monitor {
 		watcher = w
 		return monitor
-	}
-	var stream *poll.Stream // of the current session
-	opt.Source.Inserted = func(table uint32, c *decoder.Change) {
-		if xid, committed, known := stream.Commit(); known {
-			w.zones.Observe(table, c, xid, committed)
-		}
 	}
 	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
 		w.spare.Close() // polling opens its own connections
@@ -53,7 +46,6 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 			w.metrics.LeaseExpired()
 		}
 		w.store.Stay(s.History().Server)
-		stream = s
 		monitor.Follow(s)
 		w.servers.Streams(at, s)
 		w.snapshots.DecideOlderPolled(ctx, s.First())

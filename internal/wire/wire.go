@@ -28,7 +28,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -134,7 +133,6 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		Instance: instance,
 		Source: relay.Source{
 			Locate:           w.locate,
-			Inserted:         w.watchZones(),
 			Peers:            w.findPeers,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
@@ -232,7 +230,6 @@ type wiring struct {
 
 	jobs     job.Runner
 	guard    *watch.Guard
-	zones    zone.Detector
 	resurvey job.Signal      // sent when something that the survey checks has changed
 	noted    map[string]bool // what the log has said about mappings
 }

@@ -6,9 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -58,12 +55,8 @@ func TestLocalTime(t *testing.T) {
 				o.awaitCount("order", o.events)
 			}
 			o.exec(`alter table tenant_l.outbox alter created_at set default now()`)
-			testkit.Await(t, "the stored mismatch", func() bool {
-				return query[bool](o.outbox, `select exists (select from walpost.operator_log where run = 'local_time')`)
-			})
-			r.stop()
-			r = o.relay(c.flags(o))
-			r.await("the finding after a restart", func(s admin.Status) bool { return slices.Contains(s.Codes(), health.LocalTime) })
+			r.awaitReady()
+			expect(unset, "check", 0, "retention.time_zone")
 			if name == "marks" { // the commands do not read a table with marks
 				return
 			}
@@ -79,23 +72,7 @@ func TestLocalTime(t *testing.T) {
 			expect(set, "replay --from 1h --plan", 0, "republish 12 events")
 			expect(set, "replay --from 1h", 0, `"created_at"`)
 			expect(unset, "verify --retention-time-zone +05", 2, "retention")
-			for want, flags := range map[bool][]string{true: unset, false: set} {
-				if got, _, _ := o.runPlain(append([]string{"status", "-o", "json"}, flags...)...); strings.Contains(got, `"local_time"`) != want {
-					t.Errorf("want the finding: %t\n%s", want, got)
-				}
-			}
-
-			if name == "pattern" { // a role that cannot read the stored mismatch
-				role := testkit.Unique("cron")
-				o.exec("create role " + role + " login")
-				t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+role+"; drop role "+role) })
-				o.exec("grant usage on schema walpost, tenant_a, tenant_l to " + role)
-				o.exec("grant select, delete on all tables in schema walpost, tenant_a, tenant_l to " + role)
-				o.exec("revoke all on walpost.operator_log from " + role)
-				limited := slices.Concat(unset, []string{"--dsn", o.asRole(role).dsn})
-				expect(limited, cleanup, 0, "delete 3 rows")
-				expect(limited, "verify --from 24h --settle 0s", 0, "retention.time_zone")
-			}
+			o.command(0, unset, "status")
 
 			run := query[string](o.outbox, `update walpost.replay set finished_at = null, at_table = '', at_place = '' returning run`)
 			resume := fmt.Sprint("replay --plan --resume ", run)

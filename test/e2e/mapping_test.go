@@ -78,6 +78,9 @@ func TestProposedMappings(t *testing.T) {
 				t.Fatalf("init: exit %d\n%s%s", code, proposal, stderr)
 			}
 			t.Log(proposal, stderr)
+			if name == "Watermill" && !strings.Contains(proposal, "#   time_zone:") {
+				t.Error("the proposal lacks retention.time_zone")
+			}
 			flags = append(flags, "--config", writeConfig(t, proposal))
 			if _, stderr, code = o.runPlain(append([]string{"init"}, flags...)...); code != 0 || strings.Contains(stderr, "are not mapped to headers") {
 				t.Fatalf("init with the proposal: exit %d\n%s", code, stderr)

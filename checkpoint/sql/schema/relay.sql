@@ -280,8 +280,8 @@ create or replace trigger keep_deleted before delete on walpost.quarantine
 
 -- operator_log has two rows for each command that changes something: one before it acts, and one with its outcome.
 -- Relays record their routing here, under the command `walpost run`. Under the run `start`, `init` records the LSN and
--- transaction id at which a slot or cursor begins beside others of the same tables. Under the run `local_time`, a relay
--- records a table, a column that holds local time, and its offset in minutes. No role needs to update or delete a row.
+-- transaction id at which a slot or cursor begins beside others of the same tables.
+-- No role needs to update or delete a row.
 create table if not exists walpost.operator_log (
   -- The order of the entries.
   id        bigint generated always as identity primary key,

@@ -125,7 +125,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 	return blocked(done)
 }
 
-// noteRowTimes prints each expression that dates rows once, and warns of local times.
+// noteRowTimes prints each expression that dates rows once, and warns of unknown time zones.
 func noteRowTimes(s *command.Session, tables []retention.Table) {
 	noted := make(map[string]bool)
 	for _, t := range tables {
@@ -133,8 +133,8 @@ func noteRowTimes(s *command.Session, tables []retention.Table) {
 			continue
 		}
 		noted[t.Written] = true
-		if m := t.LocalTime; m != nil {
-			s.Warn("cleanup adds 12 hours to the retention: "+m.Error(), m.Remedy())
+		if t.UnknownZone != nil {
+			s.Warn("cleanup adds 12 hours to the retention: "+t.UnknownZone.Error(), t.UnknownZone.Remedy())
 		} else if !s.JSON() {
 			s.Note("rows are selected by the time in " + cli.OneLine(t.Written))
 		}

@@ -20,7 +20,6 @@ import (
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -116,13 +115,12 @@ func equals(column, value string) string {
 // rowTime returns the SQL that dates a row, or "" if no column does so in a known time zone.
 func (s *search) rowTime(ctx context.Context, db *command.Session, t table) (string, error) {
 	column := cmp.Or(s.TimeColumn, db.Config.Retention.TimeColumn)
-	defs := []*slot.Definition{t.Definition}
-	local, err := zone.Unresolved(ctx, db.Conn, defs, column)
-	if err != nil || len(local) > 0 {
+	times, err := db.RowTimes(ctx, []*slot.Definition{t.Definition}, column)
+	written := times[t.String()]
+	if err != nil || t.Definition.LacksZone(written) {
 		return "", err
 	}
-	times, err := db.RowTimes(ctx, defs, column)
-	return times[t.String()], err
+	return written, nil
 }
 
 // scanSettings allow a long scan, and make it fail if row-level security would hide rows.

@@ -155,7 +155,6 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	if !g.surveying { // the owner check is too expensive to repeat
 		each.Run("the tables' owners", func() error { return queryRefused(ctx, conn, f) })
 	}
-	each.Run("the rows' time zone", func() error { return g.queryLocalTime(ctx, conn, f) })
 	each.Run("the connector's slot", func() error { return g.queryConnectorSlot(ctx, conn, f) })
 	if !inRecovery { // else other slots are on the primary
 		each.Run("other slots", func() (err error) {

@@ -95,6 +95,9 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	if r.opt.Since != "" && def.LacksZone(written) { // the transaction id selects the rows, and a local time would hide some
+		written = ""
+	}
 	growing, err := slot.Growing(ctx, r.opt.Conn, def)
 	if err != nil {
 		return nil, err

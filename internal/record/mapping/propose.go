@@ -28,6 +28,13 @@ func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.T
 			p.Why["snapshot_condition"] = "guessed; --snapshot initial publishes only these rows, which the old relay has neither sent nor cancelled"
 		}
 	}
+	unknown, err := UnknownZone(ctx, conn, cfg, def)
+	if err != nil {
+		return nil, err
+	}
+	if unknown != nil {
+		p.Why["time_zone"] = "the rows' time has no zone; name the one in which the application writes it"
+	}
 	if len(def.Generated) > 0 {
 		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +
 			config.YAMLList(def.Generated, func(c slot.Column) string { return config.YAMLText(c.Name) })

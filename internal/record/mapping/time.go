@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -33,6 +34,15 @@ func RetentionTime(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def 
 		return sql, nil, err
 	}
 	return "", &pg.Error{Text: cause, HintText: timeColumnHint(def.Table, columns, name)}, nil
+}
+
+// UnknownZone returns the column that dates a table's rows and needs retention.time_zone, or nil.
+func UnknownZone(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (*zone.Unknown, error) {
+	if cfg.Retention.TimeZone != "" {
+		return nil, nil
+	}
+	written, _, err := RetentionTime(ctx, conn, cfg, def)
+	return zone.Check(def, written), err
 }
 
 // timeColumnHint lists the columns that retention.time_column can name. If there is none, it gives the statement that adds one.

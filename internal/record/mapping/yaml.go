@@ -86,5 +86,12 @@ func File(tables []*Proposal, topic Topic, allow []string, order string) string 
 			break
 		}
 	}
+	for _, p := range tables {
+		if why := p.Why["time_zone"]; why != "" {
+			line(0, "# retention:", "")
+			line(0, "#   time_zone: UTC", why)
+			break
+		}
+	}
 	return b.String()
 }

@@ -13,24 +13,33 @@ import (
 )
 
 // RetentionWarnings names the tables from which cleanup would refuse to delete although retention.published is set.
-// It also reports a retention.time_zone that the server does not know. Checks that fail to run are skipped.
+// It also reports a retention.time_zone that is missing or unknown to the server. Checks that fail to run are skipped.
 func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
-	if zone := cfg.Retention.TimeZone; zone != "" {
-		_, err := conn.Exec(ctx, "select now() at time zone $1::text", zone)
+	if name := cfg.Retention.TimeZone; name != "" {
+		_, err := conn.Exec(ctx, "select now() at time zone $1::text", name)
 		if pg.SQLState(err) == pgerrcode.InvalidParameterValue {
 			list = append(list, &slot.Error{
 				Kind:     slot.ErrServer,
-				Text:     "PostgreSQL does not know retention.time_zone " + zone + ", so cleanup and commands that read the rows' times fail",
+				Text:     "PostgreSQL does not know retention.time_zone " + name + ", so cleanup and commands that read the rows' times fail",
 				HintText: "choose a name from pg_timezone_names",
 			})
 		}
 	}
-	if cfg.Retention.Published == 0 {
+	if cfg.Retention.Published == 0 && cfg.Retention.TimeZone != "" {
 		return list
 	}
 	for _, t := range tables {
 		def, err := slot.FindTable(ctx, conn, t)
 		if err != nil || def == nil {
+			continue
+		}
+		if unknown, _ := mapping.UnknownZone(ctx, conn, cfg, def); unknown != nil {
+			list = append(list, &slot.Error{
+				Kind: slot.ErrTable, Fix: unknown.Remedy(),
+				Text: unknown.Error() + ", so commands refuse ranges of time, and cleanup adds 12 hours to the retention",
+			})
+		}
+		if cfg.Retention.Published == 0 {
 			continue
 		}
 		_, noCondition, _ := mapping.RetentionCondition(ctx, conn, cfg, def)

@@ -188,7 +188,7 @@ func (j *Job) narrow(ctx context.Context, t *Table) error {
 		return nil
 	}
 	if !by.All {
-		by.CheckNewer = func(oldest time.Time) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
+		by.CheckNewer = func(oldest time.Time, _ bool) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
 	}
 	switch known, err := j.rows.Narrow(ctx, t.def, by); {
 	case err != nil:

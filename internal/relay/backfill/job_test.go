@@ -77,7 +77,7 @@ func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string
 func (s *tables) Narrow(_ context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
 	s.narrowedBy = by.Rows
 	if s.newer != nil {
-		return slot.ByNumber, by.CheckNewer(*s.newer)
+		return slot.ByNumber, by.CheckNewer(*s.newer, false)
 	}
 	return s.narrowed[def.Name], nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/zone"
 )
 
 const (
@@ -29,6 +30,8 @@ type Survey struct {
 	Topics  map[string]bool
 	Written time.Time // when the oldest row was written; zero if no column records that
 	Stamped time.Time // the oldest timestamp of their records
+	// LacksZone reports that Written is a local time of an unknown zone, read as UTC.
+	LacksZone bool
 }
 
 // search is where Kafka may have the rows of one table.
@@ -52,6 +55,7 @@ func (j *Job) planSearch(ctx context.Context) error {
 	slices.SortFunc(searches, func(a, b search) int { return b.from.Compare(a.from) }) // so that the oldest table exceeds the limit
 	topics := make(map[string]bool)
 	all := dedup.Since{Records: newestRecords}
+	var margin time.Duration // checkSearch ignores it, so that an unknown zone keeps no table from being sent
 	for _, s := range searches {
 		if !j.asked() && (s.likely || !s.recent) {
 			why, err := j.checkSearch(ctx, s, topics)
@@ -68,9 +72,15 @@ func (j *Job) planSearch(ctx context.Context) error {
 		}
 		maps.Copy(topics, s.Topics)
 		all.Time = s.from
+		if s.LacksZone {
+			margin = zone.MaxAhead
+		}
 	}
 	if len(topics) == 0 {
 		return nil
+	}
+	if !all.Time.IsZero() {
+		all.Time = all.Time.Add(-margin)
 	}
 	whole := j.Scan.Whole
 	all.All = whole != nil || all.Time.IsZero()

@@ -32,7 +32,7 @@ type surveyed struct {
 func (surveyed) Above(context.Context, string) (string, error) { return "", nil }
 
 func (s surveyed) Survey(_ context.Context, def *slot.Definition) (Survey, error) {
-	return Survey{Topics: map[string]bool{"t": true}, Written: s.written[def.Name], Stamped: time.Now()}, nil
+	return Survey{Topics: map[string]bool{"t": true}, Written: s.written[def.Name], Stamped: time.Now(), LacksZone: def.Name == "local"}, nil
 }
 
 // steady is a partition that has received one record a second.
@@ -69,6 +69,7 @@ func TestSearchBeforeSending(t *testing.T) {
 		"restored without times":          {"restored", untimed, oneDay, false, false},
 		"without times, nothing expired":  {"restored", untimed, steady{end: 500}, false, true},
 		"restored into a compacted topic": {"restored", day, steady{retained{0, dedup.TopicInfo{Compacted: true}}, 500}, false, false},
+		"in an unknown zone":              {"local", time.Hour, steady{retained{end - 7200, dedup.TopicInfo{Keeps: 2 * time.Hour}}, end}, false, true},
 		"too many records":                {"new", 30 * day, steady{end: end}, false, false},
 	} {
 		rows := surveyed{&tables{defs: []*slot.Definition{definition(2, tt.table), definition(3, "signup")}}, map[string]time.Time{"signup": time.Now()}}
@@ -90,6 +91,9 @@ func TestSearchBeforeSending(t *testing.T) {
 		}
 		if s := job.Scan; !s.AnyProducer || !s.Whole.Topics("t") || s.Whole.Topics("other") || tt.sent && time.Since(s.Whole.Time) < tt.age {
 			t.Errorf("%s: scan %+v", name, s.Whole)
+		}
+		if since := time.Since(job.Scan.Whole.Time); tt.table == "local" && since < tt.age+14*time.Hour {
+			t.Errorf("%s: the scan reaches back only %s", name, since)
 		}
 	}
 }

@@ -271,9 +271,6 @@ var (
 	CleanupFailed = define("cleanup_failed", Kind{Relay, Attention, Ticket, false, ByOwner, "cleanup is failing",
 		"Published rows cannot be deleted, have not been deleted for a long time, or are not being marked.",
 		problem.Do("Run %q: it shows why rows are kept", walpost.CleanupPlan)})
-	LocalTime = define("local_time", Kind{Relay, Attention, Ticket, false, ByOperator, "the rows' time column holds local time",
-		"The column that dates the rows has no time zone, and differs from the commit times by a zone's offset. Commands refuse ranges of time, and cleanup adds 12 hours to the retention.",
-		problem.Do(`Set "retention.time_zone" to the application's time zone, for the relay and all commands`)})
 	JobFailed = define("job_failed", Kind{Relay, Attention, Ticket, true, ByOperator, "a background job keeps failing",
 		"A periodic check, or a connector's heartbeat query, has failed at least three times in a row over a minute or more, and no outage explains it.",
 		problem.Do("Fix the error in the detail").Then("The relay keeps retrying")})

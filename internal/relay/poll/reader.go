@@ -39,7 +39,7 @@ func newReader(ctx context.Context, conn *pgx.Conn, opt Options) (reader, *scan.
 	}
 	t := &o.Table
 	if opt.Marks == "" {
-		return window.New(t, o.tracking.attnum, opt.Initial), t, cmp.Or(o.checkTx(), checkShareKey(opt, ""))
+		return window.New(t, o.tracking.attnum), t, cmp.Or(o.checkTx(), checkShareKey(opt, ""))
 	}
 	t.Written = cmp.Or(t.Written, o.eventTime) // without snapshots, only the row can show how long it has waited
 	key := opt.Key.of(def)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -13,9 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
 )
-
-// commitPrecision is the longest time between two searches that still dates the commits between them.
-const commitPrecision = 15 * time.Second
 
 // output turns a page into pgoutput messages (src/backend/replication/logical/proto.c), with one transaction per row.
 type output struct {
@@ -114,14 +110,4 @@ func (o *output) commit(row *scan.Row) []byte {
 	b := binary.BigEndian.AppendUint64(append(o.buffer[:0], 'C', 0), uint64(row.Position))
 	b = binary.BigEndian.AppendUint64(b, uint64(row.Position+1))
 	return binary.BigEndian.AppendUint64(b, uint64(row.Time.Sub(pg.Epoch).Microseconds()))
-}
-
-// Commit returns the transaction and the approximate commit time of the row that Receive has just returned. Unlike the
-// time in the stream, it does not depend on the row's columns. It is unknown for a backlog, and xid is zero with marks.
-func (s *Stream) Commit() (xid uint32, at time.Time, known bool) {
-	page := &s.output.page
-	if page.RealXIDs {
-		xid = page.Rows[0].XID
-	}
-	return xid, page.Committed, !page.Uncommitted.IsZero() && page.Committed.Sub(page.Uncommitted) <= commitPrecision
 }

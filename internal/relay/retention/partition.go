@@ -44,7 +44,7 @@ select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_
 
 func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err error) {
 	over := s.now().Add(-s.Keep)
-	if t.LocalTime != nil || t.Def.TimeZone != "" && t.Def.TimeZone != "UTC" { // the bounds may be in local time too
+	if t.UnknownZone != nil || t.Def.TimeZone != "" && t.Def.TimeZone != "UTC" { // the bounds may be in local time too
 		over = over.Add(-zone.MaxBehind)
 	}
 	_, err = pg.Inquire(ctx, s.Conn, leavesSQL, func(sql string) (err error) {

@@ -50,8 +50,8 @@ type Table struct {
 	Tenants    []string
 	// Written is SQL: when a row was written. One that says never, or always, stays.
 	Written string
-	// LocalTime is set if Written has a margin because the column's time zone is unknown.
-	LocalTime *zone.Mismatch
+	// UnknownZone is set if Written has a margin because the column's time zone is unknown.
+	UnknownZone *zone.Unknown
 	// NoID says that records can be without the id of their event, as behind Debezium's DropHeaders.
 	NoID bool
 	// Condition is SQL in parentheses that a row named t must meet to be deleted; empty: every row does.

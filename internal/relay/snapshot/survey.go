@@ -16,8 +16,9 @@ import (
 // Survey implements backfill.Rows. It skips the rows that make no record, which the backfill quarantines.
 func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Survey, error) {
 	s := backfill.Survey{Topics: make(map[string]bool), Stamped: time.Now()}
-	by := slot.Narrowing{All: true, CheckNewer: func(oldest time.Time) error {
+	by := slot.Narrowing{All: true, CheckNewer: func(oldest time.Time, lacksZone bool) error {
 		s.Written = oldest
+		s.LacksZone = lacksZone
 		return nil
 	}}
 	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {

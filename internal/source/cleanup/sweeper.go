@@ -34,10 +34,6 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		return nil, err
 	}
 	defs, refused := set.Readable(), set.In(tables.Unfit, tables.Refused)
-	local, err := zone.Unresolved(ctx, conn, defs, cfg.Retention.TimeColumn)
-	if err != nil {
-		return nil, err
-	}
 	tables := make([]retention.Table, len(defs))
 	for i, def := range defs {
 		plan, err := rows.Compile(ctx, translator, rowchange.RelationOf(def))
@@ -62,9 +58,8 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		if tables[i].Written, noTime, err = mapping.RetentionTime(ctx, conn, cfg, def); err != nil {
 			return nil, err
 		}
-		name := def.String()
-		if at := slices.IndexFunc(local, func(m *zone.Mismatch) bool { return m.Table == name }); at >= 0 {
-			tables[i].LocalTime = local[at]
+		tables[i].UnknownZone = zone.Check(def, tables[i].Written)
+		if tables[i].UnknownZone != nil {
 			tables[i].Written = fmt.Sprintf("(%s + interval '%g hours')", tables[i].Written, zone.MaxBehind.Hours())
 		}
 		tables[i].Refused = cmp.Or(noCondition, noTime)

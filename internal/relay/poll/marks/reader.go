@@ -223,6 +223,5 @@ func (r *Reader) page() scan.Page {
 		row.Time = cmp.Or(row.Written, r.searches.complete, r.searches.first, found)
 		r.next = row.Position + 1
 	}
-	complete := r.searches.complete
-	return scan.Page{Rows: r.Scanner.Rows, Committed: r.searches.last, Uncommitted: complete, Dated: !complete.IsZero()}
+	return scan.Page{Rows: r.Scanner.Rows, Dated: !r.searches.complete.IsZero()}
 }

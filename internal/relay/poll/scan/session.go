@@ -45,11 +45,8 @@ type Row struct {
 
 // Page is the result of one step of a reader. It may have no rows, and is valid until the next step.
 type Page struct {
-	Rows        []Row
-	Committed   time.Time // the rows were committed before this time
-	Uncommitted time.Time // and after this one, which is zero if it is unknown
-	RealXIDs    bool      // each row's XID is that of its writer
-	Dated       bool      // no row has waited for longer than its Time says, even without Written
+	Rows  []Row
+	Dated bool // no row has waited for longer than its Time says, even without Written
 
 	Idle     bool  // there is nothing to hand over for now
 	End      int64 // of an idle page: no later row has a lower position

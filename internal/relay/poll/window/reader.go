@@ -26,34 +26,31 @@ const (
 // Reader reads one window after another.
 type Reader struct {
 	scan.Session
-	table   *scan.Table
-	initial bool // the first window may have rows of any age
-	pace    scan.Pace
+	table *scan.Table
+	pace  scan.Pace
 
-	current    window
-	queued     []window // the unread ones of those that the session started with
-	open       int      // windows in the cursor, when they were last counted
-	next       int64    // the position after the rows that are handed over
-	startEnd   int64    // the position after all rows that existed at the start
-	needsGap   bool     // the newest window is that of another session
-	lastSearch time.Time
-	stalled    error // why the next row has no position
+	current  window
+	queued   []window // the unread ones of those that the session started with
+	open     int      // windows in the cursor, when they were last counted
+	next     int64    // the position after the rows that are handed over
+	startEnd int64    // the position after all rows that existed at the start
+	needsGap bool     // the newest window is that of another session
+	stalled  error    // why the next row has no position
 }
 
 // window is a stored window, and how far it is read.
 type window struct {
 	cursor.Window
-	after       cursor.Edge // the end of the previous window
-	uncommitted time.Time   // see scan.Page
-	nextNumber  int64
-	span        *span  // the one being read; nil for the first page of a new window
-	spans       []span // those after it
+	after      cursor.Edge // the end of the previous window
+	nextNumber int64
+	span       *span  // the one being read; nil for the first page of a new window
+	spans      []span // those after it
 }
 
 // New returns the reader of a table whose column tx has the given attnum.
-func New(t *scan.Table, txColumn int16, initial bool) *Reader {
+func New(t *scan.Table, txColumn int16) *Reader {
 	t.Tracking = scan.Tracking{Identity: "w.tx", Planner: plannerSQL, Intact: intactSQL, TxColumn: txColumn}
-	return &Reader{table: t, initial: initial}
+	return &Reader{table: t}
 }
 
 // Resume queues the stored windows from the session's start on, and a new one for the rows committed since.
@@ -180,17 +177,12 @@ func (r *Reader) search(ctx context.Context) (scan.Page, error) {
 	if err := r.Scanner.Search(scan.Query{SQL: firstPageSQL, Args: args, Limit: scan.PageRows}); err != nil {
 		return scan.Page{}, err
 	}
-	previousSearch := r.lastSearch
-	if previousSearch.IsZero() && !r.initial {
-		previousSearch = after.At
-	}
-	r.lastSearch = r.Scanner.Before.At
 	if len(r.Scanner.Rows) == 0 {
 		r.pace.SlowDown()
 		r.next = max(r.next, r.startEnd)
 		return scan.Page{Idle: true, End: r.next, CaughtUp: true}, r.Cursor.Locked(func() error { return r.closeWindows(ctx) })
 	}
-	r.current = window{Window: r.foundWindow(r.next), after: after, uncommitted: previousSearch}
+	r.current = window{Window: r.foundWindow(r.next), after: after}
 	if err := r.openWindow(ctx); err != nil {
 		return scan.Page{}, err
 	}
@@ -218,7 +210,7 @@ func (r *Reader) page() scan.Page {
 		w.nextNumber = row.Number + 1
 		r.next = row.Position + 1
 	}
-	return scan.Page{Rows: rows, Committed: w.End.At, Uncommitted: w.uncommitted, RealXIDs: true}
+	return scan.Page{Rows: rows}
 }
 
 // commitTime estimates when a row was committed: after it was written, and between the window's edges.
