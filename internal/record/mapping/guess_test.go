@@ -132,10 +132,10 @@ func TestNamesSurvive(t *testing.T) {
 	}
 }
 
-func TestTableVariableReplacesAPartialMapping(t *testing.T) {
+func TestTableVariableKeepsAPartialMapping(t *testing.T) {
 	t.Parallel()
 	cfg := load(t, "postgres: {tables: [{name: out, headers: [region]}]}", "WALPOST_TABLE=out")
-	if len(cfg.Postgres.Tables[0].Headers) > 0 || len(cfg.Warnings) != 1 || !strings.Contains(cfg.Warnings[0].Text, "WALPOST_TABLE replaces the entry for public.out") {
+	if len(cfg.Postgres.Tables[0].Headers) != 1 || len(cfg.Warnings) > 0 {
 		t.Errorf("tables %+v, warnings %+v", cfg.Postgres.Tables, cfg.Warnings)
 	}
 }
