@@ -138,6 +138,27 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	r.stop()
 }
 
+// TestI9CleanupWithoutBrokers checks that no row is deleted while neither a relay nor Kafka can vouch for its topic.
+func TestI9CleanupWithoutBrokers(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	o.insertOld("order", 1, 10, 3)
+	r := o.start("--poll-interval", "1s")
+	o.awaitDeletable(10)
+	r.stop()
+	before := o.rows()
+	cleanup := []string{"cleanup", "--dsn", o.dsn, "--slot", o.slot, "--admin-listen", "off", "--retention-published", "24h"}
+	if stdout, stderr, code := o.runPlain(append(cleanup, "--plan")...); code != 0 || !strings.Contains(stdout, "10 rows") {
+		t.Errorf("--plan: exit %d\n%s%s", code, stdout, stderr)
+	}
+	if _, stderr, code := o.runPlain(append(cleanup, "--yes")...); code != 3 || o.rows() != before {
+		t.Errorf("exit %d, and %d of %d rows remain\n%s", code, o.rows(), before, stderr)
+	}
+}
+
 // TestI9CleanupOfATopicWithoutEvents: no event waits for the deleted topic. The rows stay, until an operator says that it was deleted on purpose.
 func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
 	tier.Long(t, tier.Commands)

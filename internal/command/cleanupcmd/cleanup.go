@@ -75,7 +75,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 		return err
 	}
 	noteRowTimes(s, tables)
-	ask := askingRelayOrKafka(ctx, s)
+	ask := askingRelayOrKafka(ctx, s, f.Plan)
 	var schedule retention.Schedule // the deletion visits only what the plan has found
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(s.Stderr, nil)

@@ -20,14 +20,20 @@ import (
 
 // Before cleanup deletes rows, it asks the relay or Kafka whether the topics still have their records.
 
+var errNoBrokers = errors.New("kafka.brokers is not set")
+
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
 // Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
-func askingRelayOrKafka(ctx context.Context, s *command.Session) func() retention.Live {
+// plan is set if nothing will be deleted, which needs no brokers.
+func askingRelayOrKafka(ctx context.Context, s *command.Session, plan bool) func() retention.Live {
 	var ofKafka retention.Live
 	relay, at := status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot), time.Now()
 	if relay == nil || !hasSession(ctx, s.Conn, relay) { // what another relay says can only keep more rows
 		var err error
-		if ofKafka, err = lossesInKafka(ctx, s); err != nil {
+		ofKafka, err = lossesInKafka(ctx, s)
+		if plan && errors.Is(err, errNoBrokers) {
+			s.Note("this plan has not checked the topics: to delete rows, cleanup needs kafka.brokers or a relay at admin.listen")
+		} else if err != nil {
 			ofKafka.Unknown = err.Error()
 		}
 	}
@@ -74,8 +80,7 @@ func lossesInKafka(ctx context.Context, s *command.Session) (found retention.Liv
 		return found, nil // such a gap keeps all rows
 	}
 	if len(s.Config.Kafka.Brokers) == 0 {
-		s.Note("cannot check whether the topics still have their records: no relay responds at admin.listen, and kafka.brokers is not set")
-		return found, nil
+		return found, errNoBrokers
 	}
 	kafka, err := s.KafkaReader()
 	if err != nil {
