@@ -82,9 +82,10 @@ func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) e
 	}
 	placed, _ := plan.(route.PlacedPlan)
 	c.New = make([]decoder.Value, len(table.Columns))
-	s.wait.Store(forServer)
+	s.wait.Store(forServer) // the scan and sort before the first row may take any time
 	return s.rows.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
-		defer s.wait.Store(s.wait.Swap(forSink))
+		s.wait.Store(forSink)
+		defer s.wait.Store(forRow)
 		s.turns.Add(1)
 		c.Ordinal++
 		rowchange.Fill(c, row, long)

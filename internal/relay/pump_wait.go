@@ -23,6 +23,7 @@ type wait struct {
 // The waits of a pump.
 var (
 	forServer     = &wait{what: "PostgreSQL to send more"} // it holds no message
+	forRow        = &wait{what: "PostgreSQL to send the next row of a table"}
 	forStart      = &wait{what: "the checks at the start of a session"}
 	forCatalog    = &wait{what: "a lookup in PostgreSQL's catalog", usesMonitor: true}
 	forSink       = &wait{what: "room in its buffer"}
@@ -37,7 +38,7 @@ type currentWait struct{ atomic.Pointer[wait] }
 // isBlocked reports whether the pump waits for something other than the server, and so does not read the stream.
 func (c *currentWait) isBlocked() bool {
 	w := c.Load()
-	return w != nil && w != forServer
+	return w != nil && w != forServer && w != forRow
 }
 
 // keepingErrors returns a context in which pg.TellWait sets the error of the current wait.

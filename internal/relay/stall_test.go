@@ -9,8 +9,10 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -89,6 +91,50 @@ func TestStall(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowRows is a table whose server pauses before its first row, and hangs after it.
+type slowRows struct {
+	oneRow
+	resume chan struct{}
+}
+
+func (s slowRows) Rows(ctx context.Context, def *slot.Definition, each func([][]byte, *slot.Long) error) error {
+	<-s.resume
+	if err := s.oneRow.Rows(ctx, def, each); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestTableStallsOnlyAfterItsFirstRow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		resume := make(chan struct{})
+		b.useRows(func() backfill.Rows {
+			return slowRows{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}, resume}
+		})
+		b.startAnswered()
+		_, end := b.commit(row{id: "1", aggregate: "a"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		l.gaps = []checkpoint.Gap{{ID: 1, From: end, To: end + 1, Reason: checkpoint.PublicationChanged, Requested: true}}
+		l.mu.Unlock()
+		stall := func() *health.Finding {
+			time.Sleep(2 * health.Silence)
+			return b.relay.pumpWait(time.Now()).Stall(time.Now())
+		}
+		if found := stall(); found != nil {
+			t.Errorf("before the first row: %v", found)
+		}
+		close(resume)
+		if found := stall(); found == nil || found.Code != health.Stalled {
+			t.Errorf("after the first row: %v", found)
+		}
+	})
 }
 
 func TestFailureAtAMessageRecurs(t *testing.T) {
