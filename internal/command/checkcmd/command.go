@@ -87,7 +87,7 @@ func checkText(report diagnosis.CheckReport) string {
 	for _, part := range []struct {
 		health.Part
 		title string
-	}{{health.Postgres, "PostgreSQL"}, {health.Kafka, "Kafka"}, {health.Registry, "Schema registry"}} {
+	}{{health.Postgres, "PostgreSQL"}, {health.Kafka, "Kafka"}, {health.Registry, "Schema registry"}, {health.Relay, "Relay"}} {
 		title := part.title + "\n"
 		for _, l := range report.Lines {
 			if l.Part != part.Part {

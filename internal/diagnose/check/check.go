@@ -1,11 +1,13 @@
 // Package check gathers the facts for "walpost check", and lets package diagnosis judge them.
 //
-// It only reads: it takes no slot, lease or lock, registers no schema, and has no producer ID or group membership.
+// It only reads from the servers: it takes no slot, lease or lock, registers no schema, and has no producer ID or group membership.
 // It is therefore safe beside a running relay.
 package check
 
 import (
 	"context"
+	"errors"
+	"os"
 	"sync"
 	"time"
 
@@ -68,7 +70,17 @@ func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
 	}
 	postgres.Wait()
 	others.Wait()
-	return diagnosis.JoinChecks(diagnosis.CheckPostgres(db.facts), kafkaReport, registryReport), nil
+	tempReport := diagnosis.CheckTempDir(tryTempDir(), cfg.Source == config.SourcePoll)
+	return diagnosis.JoinChecks(diagnosis.CheckPostgres(db.facts), kafkaReport, registryReport, tempReport), nil
+}
+
+// tryTempDir creates and removes a file where a comparison with Kafka would.
+func tryTempDir() error {
+	f, err := os.CreateTemp("", "walpost-check-")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 func probeRegistries(ctx context.Context, connector *debezium.Options) []diagnosis.CheckRegistryFacts {

@@ -88,6 +88,7 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 	}
 	var missing int64
 	var err error
+	logged := false
 	backoff := retry.Backoff{Min: 3 * time.Second, Max: time.Minute}
 	// A server went away, or an operator altered the table meanwhile. And what leaves the
 	// quarantine at that moment is in neither place: so a loss has to be there twice.
@@ -98,6 +99,10 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 		missing, err = a.CountMissing(ctx, gap.NotedAt, gap.PublishedBefore)
 		if err == nil && (missing == 0 || found) {
 			break
+		}
+		if err != nil && !logged && !comesLater(err) && ctx.Err() == nil {
+			a.Log.Warn("cannot yet compare the events with Kafka after this start; retrying", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
+			logged = true
 		}
 		if found = err == nil; found || noRight(err) || a.Relay().Ready && !comesLater(err) {
 			try++

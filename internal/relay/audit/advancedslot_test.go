@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -101,6 +102,20 @@ func TestI9NothingCompared(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFirstFailedComparisonIsLogged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := comparing(AdvancedSlot{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 0, errors.New("no room") }})
+		core, logs := observer.New(zap.WarnLevel)
+		r.Log = zap.New(core)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if over := r.Compare(ctx, checkpoint.Gap{}); over || logs.Len() != 1 {
+			t.Errorf("over %t, logs %v", over, logs.All())
+		}
+	})
 }
 
 // TestMissingEventsProveNoAdvance: events that Kafka has lost are missing in the same way.
