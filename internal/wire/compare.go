@@ -50,6 +50,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 		return nil, err
 	}
 	opt.NewerTopics = diagnosis.NotCompared(listed)
+	opt.SearchPending = diagnosis.SearchPending(listed)
 	for _, e := range listed {
 		if e.Events > 0 && !slices.Contains(opt.Written, e.Topic) { // the topic is newer than a restored checkpoint
 			opt.Written = append(opt.Written, e.Topic)

@@ -57,7 +57,7 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 	}
 	uncompared := diagnosis.NotCompared(list)
 	switch {
-	case len(list) > 0 && list[0].Topic == "":
+	case diagnosis.SearchPending(list):
 		s.Warn(uncompared, problem.Do("run this again once the relay is running and has logged the end of that check"))
 	case uncompared != "" && reason == "":
 		s.Warn(uncompared, problem.Do("reconcile these topics yourself if they belong to this outbox, and run %q", walpost.KafkaOnlyClose))

@@ -35,6 +35,9 @@ func printVerified(a *command.App, result *Result) error {
 		}
 		fixes = append(fixes, fix{name, result.GapRemedy(g)})
 	}
+	if r.SearchPending {
+		fixes = append(fixes, fix{"newer topics", problem.Do("verify again once the relay is running and has logged the end of that check")})
+	}
 	if err := printFindings(a, r.Findings); err != nil {
 		return err
 	}

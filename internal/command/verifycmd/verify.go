@@ -102,13 +102,13 @@ type Result struct {
 
 // Proven reports whether every event is known to be in Kafka.
 func (r *Result) Proven() bool {
-	return len(r.Gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0 && len(r.LeftOut) == 0
+	return len(r.Gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0 && len(r.LeftOut) == 0 && !r.SearchPending
 }
 
 // Uncomparable reports whether the comparison found nothing wrong and proved nothing either, because the application
 // deletes its rows.
 func (r *Result) Uncomparable() bool {
-	return len(r.Deleting) > 0 && len(r.Gaps) == 0 && !r.Wrong() && len(r.LeftOut) == 0
+	return len(r.Deleting) > 0 && len(r.Gaps) == 0 && !r.Wrong() && len(r.LeftOut) == 0 && !r.SearchPending
 }
 
 // RecoverFirst reports whether "walpost recover" publishes what is missing, so that no replay should.

@@ -19,6 +19,8 @@ func TestVerdict(t *testing.T) {
 		"all is well":                {Result{Report: &verify.Report{}}, true, false},
 		"a finding":                  {Result{Report: &verify.Report{Counts: doubled}}, false, false},
 		"an open gap":                {Result{Report: &verify.Report{}, Gaps: gaps}, false, false},
+		"a pending search":           {Result{Report: &verify.Report{NewerTopics: "pending", SearchPending: true}}, false, false},
+		"topics not compared":        {Result{Report: &verify.Report{NewerTopics: "named"}}, true, false},
 		"deleted rows":               {Result{Report: &verify.Report{Deleting: deleting}}, false, true},
 		"deleted rows and a gap":     {Result{Report: &verify.Report{Deleting: deleting}, Gaps: gaps}, false, false},
 		"deleted rows and a finding": {Result{Report: &verify.Report{Deleting: deleting, Counts: doubled}}, false, false},

@@ -9,11 +9,12 @@ import (
 
 // NotCompared says which topics the list of Kafka-only events does not cover, or returns "". The list is sorted by topic.
 func NotCompared(list []checkpoint.KafkaOnly) string {
+	if SearchPending(list) {
+		return "the database may have been restored, and the relay has yet to check the topics that its checkpoint lacks for lost events"
+	}
 	var topics []string
 	for _, e := range list {
-		if e.Topic == "" {
-			return "the database may have been restored, and the relay has yet to check the topics that its checkpoint lacks for lost events"
-		} else if e.Events == 0 {
+		if e.Topic != "" && e.Events == 0 {
 			topics = append(topics, e.Topic)
 		}
 	}
@@ -21,4 +22,9 @@ func NotCompared(list []checkpoint.KafkaOnly) string {
 		return ""
 	}
 	return "these topics match the routing but were not compared, because they have records of unknown producers or could not be read: " + words.FirstNames(slices.Compact(topics))
+}
+
+// SearchPending reports whether the relay has yet to search the topics that are newer than a restored checkpoint.
+func SearchPending(list []checkpoint.KafkaOnly) bool {
+	return slices.ContainsFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Topic == "" })
 }

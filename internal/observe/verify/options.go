@@ -35,8 +35,9 @@ type Options struct {
 	Topics func(name string) bool
 	// Written lists such topics, as far as their names are known.
 	Written []string
-	// NewerTopics is passed on to the report.
-	NewerTopics string
+	// NewerTopics and SearchPending are passed on to the report.
+	NewerTopics   string
+	SearchPending bool
 
 	// From and To bound the events' write times. To is exclusive, and a zero time is no bound.
 	From, To time.Time

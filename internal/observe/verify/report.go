@@ -122,6 +122,8 @@ type Report struct {
 	LeftOut tables.Set
 	// NewerTopics says which topics the search for lost events has not covered after a restore, or is empty.
 	NewerTopics string
+	// SearchPending is set until that search has ended.
+	SearchPending bool
 	// Mended are wrong records that are still in the topics, and for which a replay has published a correct copy.
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.

@@ -19,6 +19,7 @@ func newTally(opt *Options, inv *inventory) *tally {
 	report := Report{
 		From: inv.window.from, To: inv.window.to, Later: inv.rows.afterWindow,
 		Records: inv.records.entries.count, Other: inv.records.ignored, Trusted: opt.Trusted, LeftOut: opt.LeftOut, NewerTopics: opt.NewerTopics,
+		SearchPending: opt.SearchPending,
 	}
 	return &tally{Report: report, limit: opt.Limit, replayable: make(map[Kind][]Finding), ledger: inv.ledger.clone(), history: inv.records.history}
 }
