@@ -91,7 +91,8 @@ func (s *Store) NoteKafkaOnly(ctx context.Context, list []KafkaOnly) error {
 }
 
 // RestorePoints returns the entries without a topic. Each describes a restored checkpoint in Key and Time, until a
-// relay has compared the topics that are newer than that checkpoint.
+// relay has compared the topics that are newer than that checkpoint. Uncertain is false if the only sign of a restore
+// is a start of the server, or a missing slot.
 func (s *Store) RestorePoints(ctx context.Context) ([]KafkaOnly, error) {
 	return fetch(ctx, s, "read the restore points", func(ctx context.Context, conn *pgx.Conn) ([]KafkaOnly, error) {
 		return all[KafkaOnly](ctx, conn, s.bind("listRestorePoints", nil))

@@ -35,7 +35,7 @@ func TestProgressInABacklog(t *testing.T) {
 		"the matcher gives up":           {[]int{1, 2}, 2, func(r *Recovery) { r.MaxIDs = 8 }, never},
 		"rows of a table":                {[]int{1, 2}, 1, func(r *Recovery) { r.Rows = true }, never},
 		"comparison": {[]int{1, 2}, 1, func(r *Recovery) {
-			r.Compare = func(context.Context, time.Time) bool { return true }
+			r.Compare = func(context.Context, time.Time, time.Time) bool { return true }
 		}, never},
 	} {
 		runVirtual(t, name, func(t *testing.T) {

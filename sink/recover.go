@@ -70,10 +70,10 @@ type Recovery struct {
 		Topics              []string // see Status.Deleted
 	}
 	// Compare is asked once the tails are read, before anything is made durable: whether
-	// the caller wants to know what does not come again of them, see Unmatched. newest is
-	// the time of the newest record that is our own; it is not asked where there is none.
+	// the caller wants to know what does not come again of them, see Unmatched. oldest and newest
+	// are the times of the records that are our own; it is not asked where there is none.
 	// Nil: the caller does not.
-	Compare func(ctx context.Context, newest time.Time) bool
+	Compare func(ctx context.Context, oldest, newest time.Time) bool
 }
 
 // Protection against duplicates of a restart, as far as it is there. An empty
@@ -154,7 +154,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	}
 	events := tail.Index.Len()
 	repeatedKeys := tail.Index.RepeatedKeys()
-	compare := r.Compare != nil && !tail.NewestOwn.IsZero() && r.Compare(ctx, tail.NewestOwn)
+	compare := r.Compare != nil && !tail.NewestOwn.IsZero() && r.Compare(ctx, tail.OldestOwn, tail.NewestOwn)
 	k.mu.Lock()
 	k.session.producers.begin(&r, session)
 	k.mu.Unlock()

@@ -29,7 +29,7 @@ func TestUnmatched(t *testing.T) {
 			var newest time.Time
 			must.OK(t, r.Recover(r.ctx, Recovery{
 				TransactionalID: "walpost-test", Producers: []Producer{ours}, Offsets: map[Partition]int64{{Topic: "t"}: 0}, MaxIDs: max(limit*4, 0),
-				Compare: func(_ context.Context, at time.Time) bool { newest = at; return true },
+				Compare: func(_ context.Context, _, at time.Time) bool { newest = at; return true },
 			}))
 			if !newest.Equal(there[0].Time) {
 				t.Errorf("the newest record is of %s", newest)

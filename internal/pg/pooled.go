@@ -2,7 +2,9 @@ package pg
 
 import (
 	"context"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -64,6 +66,12 @@ const PreferIndexScans = "set local enable_seqscan = off; set local enable_bitma
 // ServerSQL tells a server from all others, and from itself before a restart. A pooler can lead to another one at any time, as after a
 // failover. It also keeps statements for the next one.
 const ServerSQL = `(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint::text`
+
+// StartedSince reports whether the server that gave a result of ServerSQL was started after a time.
+func StartedSince(server string, since time.Time) bool {
+	micros, err := strconv.ParseInt(server, 10, 64)
+	return err == nil && time.UnixMicro(micros).After(since)
+}
 
 // ReadCommitted is the first statement of a transaction whose statements see what was committed before each of them. Roles and
 // databases can have another default. Then all of them see what the first one saw, and a table that was written anew since, as

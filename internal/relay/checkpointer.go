@@ -66,6 +66,9 @@ type checkpointer struct {
 	lastClaim     atomic.Pointer[continuity.Claim] // nil: this process has made none
 	historyHidden atomic.Bool                      // earlier relays left a checkpoint that this role may not read
 
+	// startedSince is slot.Found.Started of the last session that had a slot.
+	startedSince atomic.Pointer[func(time.Time) (bool, error)]
+
 	unrecordedFrom atomic.Uint64 // see continuity.Prior.UnrecordedFrom
 	noting         atomic.Bool   // a loss is on its way from the sink to the gap book
 	hasPublished   bool          // a relay has published from this slot; the supervisor's

@@ -37,6 +37,9 @@ func (r *resume) Before() error {
 func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err error) {
 	t := r.term
 	r.found = found
+	if found.Started != nil {
+		t.checkpointer.startedSince.Store(&found.Started)
+	}
 	if r.stored, err = r.loading.checkpoint(); err != nil {
 		return 0, false, err
 	}

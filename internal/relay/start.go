@@ -83,7 +83,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if stored != nil {
 		t.inVain.set(stored.InVain)
 	}
-	t.prepareComparison(plan, h, from.walEnd, stored, cluster)
+	t.prepareComparison(plan, from, stored, cluster)
 	if !t.checkpointer.disabled() {
 		plan.Register, plan.RegisterProducers = t.register, t.checkpointer.registerProducers
 	}

@@ -410,6 +410,14 @@ func (o *outbox) verify(code int, flags ...string) (v verified) {
 	return v
 }
 
+// awaitNewerTopics waits until the relay has searched the topics that are newer than a restored checkpoint.
+func (o *outbox) awaitNewerTopics() {
+	o.t.Helper()
+	testkit.Await(o.t, "the search of the newer topics", func() bool {
+		return query[bool](o, `select not exists (select from walpost.kafka_only where topic = '')`)
+	})
+}
+
 // replayFound does what verify says below its findings.
 func (o *outbox) replayFound() {
 	o.t.Helper()

@@ -39,14 +39,8 @@ func TestKafkaOnly(t *testing.T) {
 				must.OK(t, primary.Asynchronous())
 				must.OK(t, standby.Detach(t.Context()))
 			} else {
-				// The newest checkpoint that the restored database has is an hour old, also when the
-				// relay writes one right now.
-				o.exec(`create function hour_old() returns trigger language plpgsql as $$ begin new.saved_at := now() - interval '1 hour'; return new; end $$`)
-				o.exec(`create trigger hour_old before update on walpost.checkpoint for each row execute function hour_old()`)
-				o.exec(`update walpost.checkpoint set saved_at = now()`)
 				snapshot, err = primary.Snapshot(t.Context())
 				must.OK(t, err)
-				o.exec(`drop function hour_old() cascade`)
 				o.insertMany("order", 11, 3, 3)
 				r.awaitPublished(13)
 				until = query[string](o, `select pg_current_wal_insert_lsn()::text`)
@@ -147,6 +141,7 @@ func TestKafkaOnlyInANewerTopic(t *testing.T) {
 	o.reconnect()
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 	o.run("recover", "--offline") // its exit code depends on whether the gap can be proven closed
+	o.says(3, "newer topics", "verify", "--settle", "0s")
 	r = o.start()
 	testkit.Await(t, "the check of the newer topics", func() bool {
 		return query[bool](o, `select count(*) > 0 and bool_and(topic <> '') from walpost.kafka_only`)
@@ -222,6 +217,7 @@ func TestKafkaOnlyIDsFromASequence(t *testing.T) {
 	}
 	now.debezium(now.db, "out", "7", 206)
 	r.awaitPublished(6)
+	now.awaitNewerTopics()
 	if stdout, stderr, code := now.run("verify", "--settle", "1ms"); code != 0 || !strings.Contains(stdout, "60 are in Kafka but lost from the database") || strings.Contains(stdout, "are duplicated") {
 		t.Errorf("verify: exit %d\n%s%s", code, stdout, stderr)
 	}

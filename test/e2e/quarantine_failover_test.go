@@ -95,6 +95,7 @@ func TestDecidedDuringARefill(t *testing.T) {
 	o.insertLarge("doc", "a", 5, 10)
 	o.awaitCount("doc", 5)
 	o.awaitConfirmed()
+	o.awaitNewerTopics()
 	r.stop()
 	o.says(0, "the quarantine is empty", "quarantine", "list")
 	o.inOrder("doc", 5)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -56,7 +55,6 @@ func TestRestoringAnOutboxWithItsConsumer(t *testing.T) {
 	s.app.write("2", `{}`)
 	backup, err := s.server.Snapshot(t.Context())
 	must.OK(t, err)
-	time.Sleep(backupAge)
 	s.consumer.start()
 	lost := []string{s.app.write("1", `{}`), s.app.write("1", `{}`), s.app.write("2", `{}`), s.app.write("new", `{}`)}
 	s.awaitEffects()

@@ -112,9 +112,6 @@ func TestMovingTheSlotToAStandby(t *testing.T) {
 	s.finish(outcome{})
 }
 
-// backupAge makes a backup old enough that a new relay can tell its checkpoint from a current one; see limits.md.
-const backupAge = 3 * time.Second
-
 // TestRestoringABaseBackup loses transactions that the consumer has applied. One write reuses a version before the repair.
 func TestRestoringABaseBackup(t *testing.T) {
 	tier.Long(t, tier.Recipes)
@@ -126,7 +123,6 @@ func TestRestoringABaseBackup(t *testing.T) {
 	s.app.stop()
 	backup, err := s.server.Snapshot(t.Context())
 	must.OK(t, err)
-	time.Sleep(backupAge)
 	for _, order := range []string{"1", "1", "2"} {
 		s.app.write(order, `{}`)
 	}
@@ -139,6 +135,7 @@ func TestRestoringABaseBackup(t *testing.T) {
 	s.startRelay()
 	s.awaitFinding("kafka_only")
 	s.awaitReady()
+	s.awaitTrue(relayRole, `select not exists (select from walpost.kafka_only where topic = '')`)
 	s.sh(relayRole, restore.Step(4).Inline("walpost"))
 
 	var report struct {

@@ -79,13 +79,14 @@ type Tail struct {
 	// Anchors are records that the partitions must keep; see HasWrite. Each is the newest from an Own producer, or
 	// else the one before the checkpoint's offset.
 	Anchors map[Partition]Write
-	// NewestOwn is the latest timestamp of the events that count and are from an Own producer, or zero.
+	// OldestOwn and NewestOwn bound the timestamps of the events that count and are from an Own producer, or are zero.
+	OldestOwn time.Time
 	NewestOwn time.Time
 	Skipped   Skipped
 
 	opt    TailOptions
 	ranges map[Partition]client.Bounds // the offsets that were to be read
-	mu     sync.Mutex                  // guards Index, Anchors, NewestOwn and full during the scan
+	mu     sync.Mutex                  // guards Index, Anchors, OldestOwn, NewestOwn and full during the scan
 	full   bool                        // there were more than MaxEvents
 	shared map[string]bool             // if not nil, rereadPartition adds the topics with records of other producers than Own
 }
@@ -234,6 +235,9 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 		}
 		if !t.opt.trusts(p, e.ProducerID) {
 			continue
+		}
+		if own && (t.OldestOwn.IsZero() || e.time.Before(t.OldestOwn)) {
+			t.OldestOwn = e.time
 		}
 		if own && e.time.After(t.NewestOwn) {
 			t.NewestOwn = e.time

@@ -25,6 +25,8 @@ func NotCompared(list []checkpoint.KafkaOnly) string {
 }
 
 // SearchPending reports whether the relay has yet to search the topics that are newer than a restored checkpoint.
+// A search that follows an ordinary restart or a dropped slot counts only once lost events are known.
 func SearchPending(list []checkpoint.KafkaOnly) bool {
-	return slices.ContainsFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Topic == "" })
+	hasLost := slices.ContainsFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Events > 0 })
+	return slices.ContainsFunc(list, func(e checkpoint.KafkaOnly) bool { return e.Topic == "" && (e.Uncertain || hasLost) })
 }

@@ -25,8 +25,8 @@ import (
 // Such an event lies after the offsets of the checkpoint that the database has. It has not
 // come again when the stream has passed the end that the WAL had at the start. Both are also
 // true of an event whose position was confirmed, but was not yet in the checkpoint.
-// Therefore the relay looks only if there is a sign that the database went back, and it
-// leaves out the events that the outbox tables have.
+// Therefore the relay looks only if there is a sign that the database went back, such as
+// a start of the server, and it leaves out the events that the outbox tables have.
 
 const (
 	// maxNamed is how many events are named one by one; of the others there is a number

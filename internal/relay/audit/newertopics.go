@@ -37,11 +37,12 @@ type restorePoint struct {
 }
 
 // NoteRestorePoint requests the comparison of the topics that are newer than a restored checkpoint. walEnd identifies
-// the request, and first is the first producer after the restore.
-func (k *KafkaOnly) NoteRestorePoint(ctx context.Context, c *checkpoint.Checkpoint, walEnd pglogrepl.LSN, producers []sink.Producer, first sink.Producer) {
+// the request, and first is the first producer after the restore. suspected is false if the server has merely started,
+// or the slot was dropped: the request then stays unreported unless events turn out to be lost.
+func (k *KafkaOnly) NoteRestorePoint(ctx context.Context, c *checkpoint.Checkpoint, walEnd pglogrepl.LSN, producers []sink.Producer, first sink.Producer, suspected bool) {
 	point := restorePoint{Producers: producers, First: first, Known: slices.Collect(maps.Keys(c.Offsets))}
 	document, _ := json.Marshal(point) // it has only strings and numbers
-	entry := checkpoint.KafkaOnly{Partition: -1, Offset: int64(walEnd), Key: string(document), Time: c.SavedAt, Uncertain: true}
+	entry := checkpoint.KafkaOnly{Partition: -1, Offset: int64(walEnd), Key: string(document), Time: c.SavedAt, Uncertain: suspected}
 	if err := k.store(ctx, []checkpoint.KafkaOnly{entry}); err != nil {
 		k.Log.Warn("topics that are newer than the checkpoint will not be checked for events that the database has lost", zap.Error(err))
 	}
@@ -97,6 +98,9 @@ func (n *NewerTopics) compareAfter(ctx context.Context, k *KafkaOnly, c *Compari
 	})
 	if err != nil {
 		return err
+	}
+	if !entry.Uncertain && lost.total == 0 && k.Summary().Events == 0 { // an ordinary restart
+		return nil
 	}
 	list := lost.all()
 	for _, topic := range others {
