@@ -311,7 +311,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/codec",
 		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
 		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/pg/streaming",
-		"internal/record/route", "internal/record/rows", "internal/record/tablecheck",
+		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tablecheck",
 		"internal/record/tables", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/job",
 		"internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/source",
 		"internal/source/cleanup", "internal/source/routing", "internal/source/shares", "internal/source/startup", "internal/source/topology",

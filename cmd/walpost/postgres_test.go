@@ -218,8 +218,9 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "validate with a header that has no column", args: []string{"config", "validate", "--connect", "--brokers=k", "--config=" + headerTypo},
-			want: result{0, "the configuration is valid (" + headerTypo + ") and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --config " + headerTypo + "\n", "warning: table public.outbox_events has no column tennant: events are published without this header\n" +
-				"hint: correct the headers of the table in the configuration, or add the column\n"},
+			want: result{2, "", "error: table public.outbox_events: column tennant: mapped in the configuration, but the table has no such column\n" +
+				"hint: correct the columns or headers of public.outbox_events in the configuration, or add the column to the table and its publication; " +
+				"if it was renamed, give both names, since old rows have the old one: [new, old]; to publish without the header tennant, remove it from the headers\n"},
 		},
 		{
 			name: "a generated column", args: []string{"init", "--table=public.computed", "--publication=computed", "--slot=computed"},

@@ -13,11 +13,11 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 )
 
-const headersHint = "if a column was renamed, list both names in the table's headers, as in {column: [new, old], name: HEADER} (required: " +
-	"true prevents publishing without the header); if the header is obsolete, remove it from the configuration. Then restart the relay"
+const headersHint = "if a column was renamed, list both names in the table's headers, as in {column: [new, old], name: HEADER}. " +
+	"Then restart the relay, which also ends this warning"
 
-// headers knows of each table which headers its events lack: those that are configured, and those that it gave earlier.
-// The events flow on: a header is optional unless the configuration requires it.
+// headers knows of each table which headers its events had earlier and lack now. The events flow on, because
+// the configuration does not list these headers.
 type headers struct {
 	mu     sync.Mutex
 	wanted map[string][]string // by table
@@ -26,13 +26,13 @@ type headers struct {
 
 // note takes the newest plan of a table, and warns when other headers are absent than before.
 func (h *headers) note(log *zap.Logger, table string, plan route.Plan) {
-	given, configured := route.Headers(plan)
+	given := route.Headers(plan)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.wanted == nil {
 		h.wanted, h.absent = map[string][]string{}, map[string][]string{}
 	}
-	h.wanted[table] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.wanted[table], given, configured))))
+	h.wanted[table] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.wanted[table], given))))
 	absent := slices.DeleteFunc(slices.Clone(h.wanted[table]), func(name string) bool { return slices.Contains(given, name) })
 	if len(absent) > 0 && !slices.Equal(absent, h.absent[table]) {
 		log.Warn("publishing events without some headers: their columns are missing from the table", zap.String("table", table), zap.Strings("headers", absent), zap.String("hint", headersHint))

@@ -207,10 +207,22 @@ func (p *tablePlans) compileOutbox(ctx context.Context, rel *decoder.Relation, t
 func (p *tablePlans) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
 	defer p.wait.Store(p.wait.Swap(forCatalog))
 	plan, err := p.opt.Translator.Compile(ctx, rel, table)
+	if p.streams && event.LacksHeader(err) {
+		plan, err = p.compileOlder(ctx, rel, table)
+	}
 	if err == nil {
 		p.headers.note(p.log, p.opt.Translator.Tables()[table], plan)
 	}
 	return plan, err
+}
+
+// compileOlder makes a plan for rows that were written before the column of a listed header was added.
+func (p *tablePlans) compileOlder(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
+	now, err := p.opt.PresentColumns(ctx, rel)
+	if err != nil {
+		return nil, err
+	}
+	return route.CompileOlder(ctx, p.opt.Translator, rel, table, now)
 }
 
 // findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an

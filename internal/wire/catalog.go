@@ -7,7 +7,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/record/rowchange"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/slot"
 )
 
 const (
@@ -48,4 +51,17 @@ func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]de
 		return nil, err
 	}
 	return layout, nil
+}
+
+// presentColumns implements relay.Options.PresentColumns.
+func (w *wiring) presentColumns(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
+	var def *slot.Definition
+	err := w.queryCatalog(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		def, err = rows.PresentTable(ctx, conn, rel)
+		return err
+	})
+	if def == nil || err != nil {
+		return nil, err
+	}
+	return rowchange.RelationOf(def).Columns, nil
 }

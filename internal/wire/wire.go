@@ -146,6 +146,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		WaitOnLoss:     cfg.Kafka.OnLostRecords == config.LostWait,
 		CountMissing:   w.lackingFunc(),
 		KeepRows:       w.keepRows,
+		PresentColumns: w.presentColumns,
 		InDatabase:     w.inDatabase,
 		UniqueIDs:      w.uniqueIDs,
 		NewerTopics:    &audit.NewerTopics{Store: w.store, Topics: outbox.Topics, Reader: w.backgroundReader},

@@ -231,33 +231,32 @@ func TestTableLocked(t *testing.T) {
 	r.stop()
 }
 
-// TestHeaderColumnIsRenamed: the events flow on without the header, and the log and status say so.
+// TestHeaderColumnIsRenamed: the events flow on without an automatic header, and the log and status say so.
 func TestHeaderColumnIsRenamed(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
-	o.exec(`alter table outbox_events add column region text`)
-	r := o.startMapped("{}\n      headers: [region]")
+	r := o.start()
 	const warning = "without some headers"
 	o.insertMany("order", 1, 1, 1)
 	if r.awaitPublished(1); strings.Contains(r.logText(), warning) {
 		t.Error("a warning while the column is there")
 	}
-	o.exec(`alter table outbox_events rename region to area; alter table outbox_events rename tenant_id to org_id`)
+	o.exec(`alter table outbox_events rename tenant_id to org_id`)
 	o.insertMany("order", 2, 1, 1)
 	r.awaitPublished(2)
 	o.exec(`alter table outbox_events add column note text`) // the table is described once more
 	o.insertMany("order", 3, 1, 1)
 	r.awaitPublished(3)
-	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, "without the headers region, tenant_id") {
+	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, "without the headers tenant_id") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
-	o.exec(`alter table outbox_events rename area to region; alter table outbox_events rename org_id to tenant_id`)
+	o.exec(`alter table outbox_events rename org_id to tenant_id`)
 	o.insertMany("order", 4, 1, 1)
 	r.awaitPublished(4)
 	o.must("status", "--admin-listen", r.Admin())
-	if r.stop(); !strings.Contains(r.logText(), `"headers":["region","tenant_id"]`) {
-		t.Error("no warning of both headers")
+	if r.stop(); !strings.Contains(r.logText(), `"headers":["tenant_id"]`) {
+		t.Error("no warning of the header")
 	}
 }

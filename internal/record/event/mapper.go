@@ -47,7 +47,7 @@ type Columns struct {
 type HeaderColumn struct {
 	Column   string
 	Name     string // of the header; the column's when empty
-	Required bool   // NULL, or a table without the column, is then a Reject
+	Required bool   // NULL, or a row that is older than the column, is then a Reject
 	Format   string // of a time: rfc3339 or millis
 }
 
@@ -159,4 +159,9 @@ func (m *Mapper) Compile(rel *decoder.Relation, table int) (*Plan, error) {
 		return nil, fmt.Errorf("compile %s.%s: no table %d, there are %d", rel.Namespace, rel.Name, table, len(tables))
 	}
 	return compile(rel, &tables[table], uint32(table))
+}
+
+// CompileOlder is Compile for rows that may be older than a listed header's column. now are the table's current columns.
+func (m *Mapper) CompileOlder(rel *decoder.Relation, table int, now []decoder.Column) (*Plan, error) {
+	return compile(rel, m.Tables()[table].withoutAddedHeaders(rel, now), uint32(table))
 }

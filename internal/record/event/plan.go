@@ -113,18 +113,15 @@ func (p *Plan) MayGive(header string) bool {
 	return p.members >= 0 || p.table.hasValue(header) || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
 }
 
-// Headers are those that columns of the relation give, and those that are configured, with or without a column.
-func (p *Plan) Headers() (given, configured []string) {
+// Headers returns the headers that columns of the relation give.
+func (p *Plan) Headers() (given []string) {
 	for _, h := range p.headers {
 		given = append(given, h.name)
 	}
 	if p.derived.traces() {
 		given = append(given, TraceParent)
 	}
-	for _, h := range p.table.Headers {
-		configured = append(configured, h.Name)
-	}
-	return given, configured
+	return given
 }
 
 // addHeaders lists the header columns in the order that the package documents.
@@ -141,9 +138,7 @@ func (p *Plan) addHeaders(at map[string]int, s shape) {
 		}
 	}
 	for _, h := range p.table.Headers {
-		if i, there := at[h.Column]; there {
-			p.headers = append(p.headers, planHeader{h.Name, i, h.Required})
-		}
+		p.headers = append(p.headers, planHeader{h.Name, at[h.Column], h.Required})
 	}
 }
 

@@ -98,7 +98,7 @@ func TestEvent(t *testing.T) {
 			want{id: "7", aggregateType: "order", aggregateID: "o-1", payload: "hi", at: commitTime, headers: []string{"aggregate_type=order"}}},
 		{"all of other names, but the type", Table{Columns: own}, with(ownRow[:4:4], column{"event_type", 25, "t"}),
 			want{id: "7", aggregateType: "order", aggregateID: "o-1", typ: "t", payload: "hi", at: commitTime, headers: []string{"aggregate_type=order", "event_type=t"}}},
-		{"header columns", Table{Headers: []HeaderColumn{{Column: "tenant_id", Name: "org", Required: true}, {Column: "seq"}, {Column: "absent"}, {Column: "tracestate"}}},
+		{"header columns", Table{Headers: []HeaderColumn{{Column: "tenant_id", Name: "org", Required: true}, {Column: "seq"}, {Column: "tracestate"}}},
 			seedRow(column{"tenant_id", 25, "7"}), seed(func(w *want) { w.headers = append(w.headers, "org=7", "seq=17") })},
 		{"a configured header leaves the fixed order", Table{Headers: []HeaderColumn{{Column: "schema_version"}}}, seedRow(),
 			seed(func(w *want) { w.headers = append(append(w.headers[:2:2], w.headers[3:]...), "schema_version=1") })},

@@ -31,6 +31,8 @@ type Reject struct {
 	Unmapped bool
 	// Unfit marks a row that waits in quarantine because its table does not fit the mapping.
 	Unfit bool
+	// LacksHeader says that the relation lacks the column of an optional header, so Mapper.CompileOlder may accept it.
+	LacksHeader bool
 }
 
 func (e *Reject) Error() string {
@@ -79,4 +81,10 @@ func printable(id string) string {
 func IsRegistryAway(err error) bool {
 	reject, ok := errors.AsType[*Reject](err)
 	return ok && reject.Passing
+}
+
+// LacksHeader reports whether err is a Reject with that flag.
+func LacksHeader(err error) bool {
+	reject, ok := errors.AsType[*Reject](err)
+	return ok && reject.LacksHeader
 }

@@ -84,8 +84,8 @@ func resolve(at map[string]int, t *Table) (shape, error) {
 		}
 	}
 	for _, h := range t.Headers {
-		if _, there := at[h.Column]; h.Required && !there {
-			return shape{}, missing(t, h.Column)
+		if !has(at, h.Column) {
+			return shape{}, missingHeader(t, h)
 		}
 	}
 	if c.ID != "" && c.AggregateType != "" && c.AggregateID != "" && c.Payload != "" {
@@ -157,6 +157,29 @@ func missing(t *Table, column string) *Reject {
 		HintText: fmt.Sprintf("correct the columns or headers of %s in the configuration, or add the column to the table and its publication; "+
 			"if it was renamed, give both names, since old rows have the old one: [new, old]", t.Name),
 	}
+}
+
+// missingHeader is the rejection of a relation that lacks a listed header's column.
+func missingHeader(t *Table, h HeaderColumn) *Reject {
+	reject := missing(t, h.Column)
+	reject.HintText += "; to publish without the header " + h.Name + ", remove it from the headers"
+	reject.LacksHeader = !h.Required
+	return reject
+}
+
+// withoutAddedHeaders returns the table without the optional headers whose columns were added since rel's rows were written.
+// now are the table's current columns. If one of rel's columns is gone, it may have been renamed, so no header is left out.
+func (t *Table) withoutAddedHeaders(rel *decoder.Relation, now []decoder.Column) *Table {
+	then := index(rel)
+	current := index(&decoder.Relation{Columns: now})
+	if slices.ContainsFunc(rel.Columns, func(c decoder.Column) bool { return !has(current, c.Name) }) {
+		return t
+	}
+	older := *t
+	older.Headers = slices.DeleteFunc(slices.Clone(t.Headers), func(h HeaderColumn) bool {
+		return !h.Required && !has(then, present(then, h.Column)) && has(current, present(current, h.Column))
+	})
+	return &older
 }
 
 // unrecognised names what is missing from the shape that fits best.

@@ -40,7 +40,7 @@ func Notes(t config.Table, def *slot.Definition, plan *event.Plan, marks string)
 func unsentColumns(t config.Table, def *slot.Definition, plan *event.Plan, marks string) *slot.Error {
 	sending := t
 	sending.Headers = slices.Clone(t.Headers)
-	given, _ := plan.Headers()
+	given := plan.Headers()
 	var unsent, quoted []string
 	for i, c := range def.Columns {
 		if plan.Uses(i) || mentions(t, c.Name) || c.Name == marks || isOurs(c, plan) {

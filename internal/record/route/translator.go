@@ -172,6 +172,19 @@ func (r *Rows) Compile(_ context.Context, rel *decoder.Relation, table int) (Pla
 	return &rowPlan{r, plan}, nil
 }
 
+// CompileOlder is event.Mapper.CompileOlder for a translator. Call it after an error for which event.LacksHeader holds.
+func CompileOlder(ctx context.Context, t Translator, rel *decoder.Relation, table int, now []decoder.Column) (Plan, error) {
+	r, ok := t.(*Rows)
+	if !ok {
+		return t.Compile(ctx, rel, table)
+	}
+	plan, err := r.mapper.CompileOlder(rel, table, now)
+	if err != nil {
+		return nil, err
+	}
+	return &rowPlan{r, plan}, nil
+}
+
 type rowPlan struct {
 	rows *Rows
 	plan *event.Plan
@@ -193,12 +206,12 @@ func PayloadColumn(plan Plan) string {
 	return ""
 }
 
-// Headers are those that columns give to the records of a plan, and those that are configured. A connector's plan has none.
-func Headers(plan Plan) (given, configured []string) {
+// Headers returns the headers that columns give to the records of a plan. A connector's plan has none.
+func Headers(plan Plan) []string {
 	if p, ok := plan.(*rowPlan); ok {
 		return p.plan.Headers()
 	}
-	return nil, nil
+	return nil
 }
 
 // Record implements Plan.

@@ -74,6 +74,9 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 		return record, needed, err
 	}
 	plan, err := Compile(ctx, r.Translator, c.Relation)
+	if err != nil && was.Reason != stored.TableUnfit { // an unfit table's row gets the values that were filled in since
+		plan, err = r.compileStored(ctx, c.Relation)
+	}
 	if err == nil {
 		return r.apply(plan, c)
 	}
@@ -129,7 +132,7 @@ func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change, table slot.
 	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {
 		return problem.New("the row is only in "+table.String()+", which is not configured", "add the table to the configuration, restart the relay and retry the event")
 	}
-	plan, err := Compile(ctx, r.Translator, c.Relation)
+	plan, err := r.compileStored(ctx, c.Relation)
 	if err != nil {
 		return err
 	}

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -42,13 +45,22 @@ func (r *Remaking) refit(ctx context.Context, c *decoder.Change) (*sink.Record, 
 	return record, needed, err
 }
 
-// presentTable returns the table of a stored row: the one with its OID, or else the one with its name.
+// presentTable is PresentTable for a stored row, whose table must exist.
 func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*slot.Definition, error) {
 	conn, done, err := r.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
+	def, err := PresentTable(ctx, conn, rel)
+	if def == nil && err == nil {
+		err = problem.New("the table no longer exists", problem.Do("create it with the mapped columns, then run %q", walpost.Retry))
+	}
+	return def, err
+}
+
+// PresentTable returns the table of a relation: the one with its OID, or else the one with its name. It is nil if there is none.
+func PresentTable(ctx context.Context, conn *pgx.Conn, rel *decoder.Relation) (*slot.Definition, error) {
 	name, _, exists, err := slot.Root(ctx, conn, "", rel.OID)
 	if err != nil {
 		return nil, err
@@ -56,11 +68,24 @@ func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*sl
 	if !exists {
 		name = slot.Table{Schema: rel.Namespace, Name: rel.Name}
 	}
-	def, err := slot.FindTable(ctx, conn, name)
-	if def == nil && err == nil {
-		err = problem.New("the table no longer exists", problem.Do("create it with the mapped columns, then run %q", walpost.Retry))
+	return slot.FindTable(ctx, conn, name)
+}
+
+// compileStored returns the plan for a stored row, which may be older than the column of a listed header.
+func (r *Remaking) compileStored(ctx context.Context, rel *decoder.Relation) (route.Plan, error) {
+	plan, unfit := Compile(ctx, r.Translator, rel)
+	if !event.LacksHeader(unfit) {
+		return plan, unfit
 	}
-	return def, err
+	def, err := r.presentTable(ctx, rel)
+	if err != nil {
+		return nil, err
+	}
+	table, ok := r.Translator.Lookup(def.Schema, def.Name)
+	if !ok {
+		return nil, unfit
+	}
+	return route.CompileOlder(ctx, r.Translator, rel, table, rowchange.RelationOf(def).Columns)
 }
 
 // stillUnfit turns an error of refit into a rejection that keeps the row's quarantine reason.

@@ -2,7 +2,6 @@ package tablecheck
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -14,7 +13,7 @@ import (
 )
 
 // Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
-// are no errors: a migration may add a column later, and not every consumer reads ids and headers.
+// are no errors: not every consumer reads ids and headers.
 func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
 	warn := func(text, hint string) {
 		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
@@ -31,13 +30,6 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 		def, err := slot.FindTable(ctx, conn, table)
 		if err != nil || def == nil {
 			continue
-		}
-		for _, h := range t.Headers {
-			names := strings.Split(h.Column, "\n") // a column that was renamed has several
-			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
-				warn(fmt.Sprintf("table %s has no column %s: events are published without this header", table, names[0]),
-					"correct the headers of the table in the configuration, or add the column")
-			}
 		}
 		older := olderRowsWarnings(ctx, conn, cfg, def)
 		hasOldRelay = hasOldRelay || len(older) > 0

@@ -282,8 +282,8 @@ var (
 		problem.Do("End the transaction that delays the backfill, or follow the gap's hint").
 			Then("Check consumers that depend on order")})
 	HeadersAbsent = define("headers_absent", Kind{Relay, Attention, Ticket, false, ByOwner, "events lack headers",
-		"Events are published without some headers, because their columns no longer exist.",
-		problem.Do("Restore the columns, or remove the headers from the mapping")})
+		"Events are published without some automatic headers, because their columns no longer exist.",
+		problem.Do("Restore or map the columns").Or("If the headers are obsolete, restart the relay")})
 	OtherPartitioner = define("other_partitioner", Kind{Kafka, Attention, Page, false, ByOperator, "keys move to other partitions",
 		"A topic's earlier records were placed by another partitioner, so an aggregate's events can be read out of order.",
 		problem.Do(`Set "kafka.partitioner" as the hint says`)})
