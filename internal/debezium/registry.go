@@ -15,7 +15,13 @@ func (t *Translator) SchemaIDs() route.SchemaIDs {
 		All:       t.router.SchemaIDs(func(kafkaconnect.Registered, string) bool { return true }),
 		Varying:   t.router.SchemaIDs(t.idVaries),
 		Redundant: t.router.SchemaIDs(t.idIsRedundant),
+		Reencoded: t.router.SchemaIDs(t.bodyVaries),
 	}
+}
+
+// bodyVaries reports whether two sends of one event can differ in their body too, because the latest schema encodes it.
+func (t *Translator) bodyVaries(c kafkaconnect.Registered, column string) bool {
+	return t.idVaries(c, column) && c.WritesLatest() && !c.WritesJSON()
 }
 
 // idVaries reports whether two sends of one event can differ in a converter's schema id. This is the only place that

@@ -16,8 +16,9 @@ type reportVerified struct {
 	Events      int64                `json:"events"`
 	Fingerprint string               `json:"fingerprint,omitempty"` // of the events' ids
 	Records     int64                `json:"records"`
-	Deleted     int64                `json:"deleted_rows"`       // among the events
-	Uncompared  int64                `json:"uncompared_records"` // whose rows are deleted, and of another time
+	Deleted     int64                `json:"deleted_rows"`        // among the events
+	Uncompared  int64                `json:"uncompared_records"`  // whose rows are deleted, and of another time
+	NotCompared int64                `json:"values_not_compared"` // of events that are present
 	Replayed    int64                `json:"replayed_records"`
 	Mended      int64                `json:"mended_records"` // wrong ones, for which a replay has published a right copy
 	Settled     []reportSettled      `json:"settled"`
@@ -59,7 +60,7 @@ func verifiedJSON(a *command.App, r *verify.Report, refill bool, pending *proble
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: command.NullIfEmpty(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
-		LeftOut: r.LeftOut.Strings(), HistoryEnd: r.HistoryEnd,
+		LeftOut: r.LeftOut.Strings(), HistoryEnd: r.HistoryEnd, NotCompared: r.ValuesNotCompared,
 	}
 	if !r.From.IsZero() {
 		out.From = new(r.From.UTC())

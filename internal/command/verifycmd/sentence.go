@@ -147,6 +147,7 @@ func (c *clauses) addOutcome(r *verify.Report, events int64) {
 
 // addExceptions adds the events and records to which the outcome does not apply.
 func (c *clauses) addExceptions(r *verify.Report) {
+	c.addCount(r.ValuesNotCompared, "%s are present, value not compared, because the registry does not give their rows the schema ids that their records have")
 	if len(r.Apart) > 0 {
 		c.add("the order was compared only within each table, not between the events of %s", cli.SingleSpaced(strings.Join(r.Apart, " and ")))
 	}

@@ -96,6 +96,8 @@ type Registered interface {
 	IDVaries() bool
 	// WritesJSON reports whether a value's body is JSON, which names its members.
 	WritesJSON() bool
+	// WritesLatest reports whether a value is written with the registry's latest schema.
+	WritesLatest() bool
 	// LacksSchema reports whether the last call of Convert wrote the id 0, because the registry does not show the schema.
 	LacksSchema() bool
 }

@@ -151,6 +151,9 @@ func (c *converter) IDVaries() bool { return c.newest || c.globalIDs }
 // WritesJSON implements kafkaconnect.Registered.
 func (c *converter) WritesJSON() bool { return c.extended || c.json != nil }
 
+// WritesLatest implements kafkaconnect.Registered.
+func (c *converter) WritesLatest() bool { return c.newest }
+
 // LacksSchema implements kafkaconnect.Registered.
 func (c *converter) LacksSchema() bool { return c.lacking }
 
@@ -205,6 +208,10 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 		}
 	}
 	out, err := c.write(append(dst, w.prefix...), known, w.latest, v)
+	if err != nil && w.latest != nil && c.compares {
+		w = c.withoutID(known)
+		out, err = c.write(append(dst, w.prefix...), known, nil, v)
+	}
 	if err != nil {
 		return dst, false, err
 	}
@@ -389,6 +396,9 @@ func (c *converter) request(key schemaKey, at subject, known *schema) (*written,
 		err = checkLatestProto(text, known)
 	default:
 		w.latest, err = parseLatest(text, known, c.strict)
+	}
+	if err != nil && c.compares {
+		return c.withoutID(known), nil // an earlier version may have matched
 	}
 	if err != nil {
 		return nil, c.fail("the latest version of "+at.name+": "+err.Error(), hintLatest)

@@ -87,7 +87,8 @@ func (c *converter) stopRegistering() (registered bool) {
 }
 
 // NewComparing is NewReadOnly for records that are only compared or counted, and must never be published. If the
-// registry does not show a schema, the converter writes the id 0 and reports that in LacksSchema.
+// registry does not show a schema, or its latest version does not match, the converter
+// writes the id 0 and reports that in LacksSchema.
 func NewComparing(class string, role kafkaconnect.Role, options map[string]string, o kafkaconnect.Options) (kafkaconnect.Converter, error) {
 	created, err := NewReadOnly(class, role, options, o)
 	if c, ok := created.(*converter); ok {

@@ -40,3 +40,20 @@ func TestLatestProtobufMustAgree(t *testing.T) {
 		}
 	}
 }
+
+// TestComparingOutlivesTheLatestVersion checks that a value which only an earlier version matches still makes a record.
+func TestComparingOutlivesTheLatestVersion(t *testing.T) {
+	t.Parallel()
+	for class, latest := range map[string]string{ClassProtobuf: "message M { string other = 1; }", ClassConfluentAvro: `"int"`} {
+		answer, err := json.Marshal(version{ID: 7, Schema: latest})
+		must.OK(t, err)
+		r := script(t, map[string]string{"GET /subjects/": string(answer)})
+		options := optionMap([]string{"schema.registry.url=" + r.URL, "auto.register.schemas=false", "use.latest.version=true"})
+		c, err := NewComparing(class, kafkaconnect.RoleValue, options, kafkaconnect.Options{})
+		must.OK(t, err)
+		convert(t, c, document, text("x"))
+		if !c.(*converter).LacksSchema() {
+			t.Errorf("%s has written an id", class)
+		}
+	}
+}

@@ -61,6 +61,7 @@ func (away) Convert(dst []byte, _ *kafkaconnect.Schema, _ kafkaconnect.Value) ([
 }
 func (away) Check(*kafkaconnect.Schema) error { return nil }
 func (away) SchemaID() codec.SchemaID         { return codec.SchemaID{} }
+func (away) WritesLatest() bool               { return false }
 func (away) IDVaries() bool                   { return false }
 func (away) WritesJSON() bool                 { return false }
 func (away) LacksSchema() bool                { return false }

@@ -27,6 +27,7 @@
 // Every record of an event must have the key and value of its row, or of what an operator published from quarantine
 // instead. Headers are not compared. A missing record counts as removed by Kafka only if it is older than the topic's
 // retention, or if a compacted topic has a newer one of its key (compacted.go). What cannot be decided is Unproven.
+// A value with another schema id than its row gets may be only counted (schemarule.go).
 //
 // The ledger has only ids, so keys and payloads of deleted rows are not compared. It has one line
 // per hour for version 7 UUIDs and one for all other ids, which only a window that covers all of

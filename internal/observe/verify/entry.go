@@ -4,16 +4,19 @@ import (
 	"fmt"
 	"hash/maphash"
 	"unsafe"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // entry is the fixed-size summary of a row or a record. A run sorts millions of them, so some fields have two uses.
 type entry struct {
-	id    uint64 // retention.Hash of the event id, as in the ledger
-	key   uint64 // hashKey of the key
-	value uint64 // hashValue of the id and the value
-	order int64  // a row's sequence number, or a record's aggregate version
-	at    place
-	hour  uint32 // a record's line in the ledger, or 0 if its id holds no time; for a row, the hash of its ignored schema id
+	id     uint64 // retention.Hash of the event id, as in the ledger
+	key    uint64 // hashKey of the key
+	value  uint64 // hashValue of the id and the value
+	order  int64  // a row's sequence number, or a record's aggregate version
+	at     place
+	hour   uint32 // a record's line in the ledger, or 0 if its id holds no time
+	schema uint32 // hashSchemaID of the value
 	// origin separates entries that would otherwise be confused. It is a row's write time (0 if the id is a UUID), the
 	// hash of a record's aggregate type, or a replacement's source. In suspects.byKey, it is the row's table plus 1.
 	origin uint32
@@ -116,6 +119,21 @@ func (o *Options) hashKey(key []byte) uint64 {
 func (o *Options) hashValue(id, value []byte) uint64 {
 	value, _ = o.ignoredIDs.Value.Cut(value)
 	return hashBytes(value) + hashBytes(id)*hashMultiplier
+}
+
+// hashSchemaID hashes the schema id that hashValue leaves out. It returns 0 if there is none.
+func (o *Options) hashSchemaID(value []byte, headers []codec.Header) uint32 {
+	place := o.ignoredIDs.Value
+	body, hasID := place.Cut(value)
+	if hasID {
+		return uint32(hashBytes(value[:len(value)-len(body)]))
+	}
+	for _, h := range headers {
+		if place.Header != "" && h.Name == place.Header {
+			return uint32(hashBytes(h.Value))
+		}
+	}
+	return 0
 }
 
 // inTopic makes a hash specific to a topic.

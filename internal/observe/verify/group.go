@@ -7,7 +7,8 @@ type group struct {
 	rows, records []entry
 	taken         []bool // which records are accounted for
 	due           bool   // one of the rows is in the window
-	copiedRows    int    // how many rows dropCopiedRows removed; each explains one duplicate
+	schemas       schemaRule
+	copiedRows    int // how many rows dropCopiedRows removed; each explains one duplicate
 }
 
 // applyReplacements gives rows the content that an operator published in their place, and removes the replacements from
@@ -127,7 +128,7 @@ func (g *group) hasOtherEvent(row *entry, heaps heapList) bool {
 		case e.topic != row.topic:
 			return heaps.of(&e).table == heaps.of(row).table
 		}
-		return !row.sameContent(e) || row.hour != e.hour
+		return !row.sameContent(e) || row.schema != e.schema
 	})
 }
 
@@ -144,6 +145,8 @@ func (g *group) difference(row, rec *entry) uint16 {
 		return 0
 	case rec.key != row.key:
 		return otherKey
+	case g.schemas.cannotCompare(row, rec):
+		return 0
 	}
 	return otherValue
 }

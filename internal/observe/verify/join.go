@@ -43,6 +43,7 @@ func join(ctx context.Context, opt *Options, inv *inventory, t *tally, examine f
 	defer s.records.closeOnError(&err)
 	defer s.byKey.closeOnError(&err)
 	m := &matcher{inv: inv, sharedTopics: opt.Shared, tally: t, suspects: s, sharing: topicSharing{shares: make([]bool, len(opt.Tables))}}
+	m.schemas = schemaRuleOf(opt.Translator)
 	var rows, records []entry
 	for n := int64(0); rowReader.peek() != nil || recordReader.peek() != nil; n++ {
 		id := min(nextID(rowReader), nextID(recordReader))

@@ -9,6 +9,7 @@ import (
 type matcher struct {
 	inv          *inventory
 	sharedTopics bool // see Options.Shared
+	schemas      schemaRule
 
 	tally    *tally
 	suspects *suspects
@@ -31,7 +32,7 @@ func (m *matcher) match(rows, records []entry) error {
 	if isPlainPair(rows, records) {
 		return m.comparePair(&rows[0], &records[0])
 	}
-	g := &group{rows: rows, records: records, taken: make([]bool, len(records)), due: due, copiedRows: copiedRows}
+	g := &group{rows: rows, records: records, taken: make([]bool, len(records)), due: due, schemas: m.schemas, copiedRows: copiedRows}
 	g.unorderIfRestored(&m.tally.ledger)
 	if err := m.suspects.records.add(g.takeUnloggedReplays()...); err != nil {
 		return err
@@ -97,6 +98,10 @@ func (m *matcher) comparePair(row, rec *entry) error {
 	case row.key != rec.key:
 		m.suspect(WrongKey, row, rec.at)
 		return nil
+	case m.schemas.cannotCompare(row, rec):
+		if row.is(inWindow) {
+			m.tally.ValuesNotCompared++
+		}
 	case row.value != rec.value:
 		m.suspect(Changed, row, rec.at)
 	case row.is(edited):

@@ -128,6 +128,8 @@ type Report struct {
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.
 	Apart []string
+	// ValuesNotCompared are events that are in Kafka under their keys, with another schema id than their rows get.
+	ValuesNotCompared int64
 	// Orderless are events in Kafka whose order is not compared: it is unknown, or they have no key.
 	Orderless int64
 	// Trusted are the replays that count because the operator says so.

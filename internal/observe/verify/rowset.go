@@ -172,9 +172,7 @@ func (l *rowLoader) add(row *outboxRow, heap int, due bool) error {
 	e.topic = l.lastTopic
 	e.key = l.opt.hashKey(row.record.Key)
 	e.value = l.opt.hashValue(row.id, row.record.Value)
-	if body, hasID := l.opt.ignoredIDs.Value.Cut(row.record.Value); hasID { // it still tells two rows of one topic apart
-		e.hour = uint32(hashBytes(row.record.Value[:len(row.record.Value)-len(body)]))
-	}
+	e.schema = l.opt.hashSchemaID(row.record.Value, row.record.Headers)
 	e.order = row.order
 	e.setIf(ordered, row.ordered)
 	e.setIf(pinned, row.record.Partition != sink.ByKey)

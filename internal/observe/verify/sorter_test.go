@@ -14,7 +14,7 @@ func TestSorter(t *testing.T) {
 	t.Parallel()
 	var all []entry
 	for range 1000 {
-		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, place(rand.Uint64()), rand.Uint32(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32())})
+		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, place(rand.Uint64()), rand.Uint32(), rand.Uint32(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32())})
 	}
 	for i := range all[:700] { // hashes differ in their first bits, too
 		all[i].id = all[i].id%20<<59 | all[i].id%7<<50 | all[i].id%3

@@ -42,6 +42,7 @@ func (z *summarizer) summarize(e *entry, rec *dedup.Record) bool {
 	e.id = retention.Hash(id)
 	e.key = z.opt.hashKey(rec.Key)
 	e.value = z.opt.hashValue(id, rec.Value)
+	e.schema = z.opt.hashSchemaID(rec.Value, rec.Headers)
 	e.hour = hourOf(retention.SliceOf(id))
 	e.setIf(inWindow, z.window.contains(rec.Time))
 	e.setIf(keyed, rec.Key != nil && late == nil) // an event that was once discarded follows newer ones of its key

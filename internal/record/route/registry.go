@@ -25,6 +25,8 @@ type SchemaIDs struct {
 	Varying codec.SchemaIDs // the ids that can differ between two sends of one event
 	// Redundant are those of Varying that say nothing about the event. A decision not to send a record may ignore only these.
 	Redundant codec.SchemaIDs
+	// Reencoded are those of Varying whose schema also decides the bytes that follow.
+	Reencoded codec.SchemaIDs
 }
 
 // SchemaIDsOf is RegistryUser.SchemaIDs for any translator.
