@@ -129,7 +129,7 @@ var mayImport = map[string][]string{
 		"internal/source/startup", "slot",
 	},
 	"internal/command/takeovercmd": {
-		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/command/slotcmd", "internal/config", "internal/config/connection",
+		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/config", "internal/config/connection",
 		"internal/debezium", "internal/debezium/takeover", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/record/tables",
 		"internal/source/setup", "slot",
 	},
@@ -144,7 +144,7 @@ var mayImport = map[string][]string{
 	"internal/config/template":   {},
 
 	"internal/daemon": {
-		"internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/command/takeovercmd", "internal/config",
+		"checkpoint", "internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/config",
 		"internal/config/connection", "internal/debezium", "internal/diagnose/page", "internal/diagnose/status", "internal/observe/admin",
 		"internal/observe/diagnosis", "internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay", "internal/relay/health",
 		"internal/relay/job", "internal/wire", "slot",
