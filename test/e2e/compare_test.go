@@ -164,7 +164,9 @@ func (r ownRelay) compare(o *outbox, configs map[string]string) map[string]*comp
 	}
 	awaitReaders(len(configs))
 	o.exec(`update box set retries = 8 where retries = 9`)
-	write(80, 13)
+	for range 8 { // a retry that reorders a key within a transaction would be a difference
+		write(10, 13)
+	}
 	r.publish(o, "retries < 8")
 	r.publish(o, "retries = 8")
 	commands.Wait()

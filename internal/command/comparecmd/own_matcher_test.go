@@ -102,6 +102,7 @@ func TestOrderOfOwnRelay(t *testing.T) {
 		"across transactions":        {"k a; k b", "k b; k a", "", true},
 		"both":                       {"k a; k b; + k c", "k c; k b; k a", "order", true},
 		"other keys":                 {"k a; + l b", "l b; k a", "", false},
+		"a wrong key":                {"k a 1; + k b 2", "x b 2; y a 1", "key", false},
 		"repeated records":           {"k a; + k b", "k a; k b; k a", "", false},
 		"repeated payloads":          {"k a; + k b; + k a", "k a; k b; k a", "", false},
 		"around a pending event":     {"k a; + k b; + k c", "k c; k a", "order", false},

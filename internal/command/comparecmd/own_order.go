@@ -29,7 +29,8 @@ type recordOrder map[orderScope][]position
 // Pairs settle in any order, so it compares the event with both its neighbors. That finds every scope and every
 // transaction that is out of order, since a transaction's events are adjacent.
 func (o recordOrder) add(e *expected) []*Difference {
-	if len(e.record.Key) == 0 || e.evidence() < byID { // a weaker pair may have another event's record
+	otherKey := slices.ContainsFunc(e.pair.differences, func(d *Difference) bool { return d.Kind == "key" })
+	if otherKey || len(e.record.Key) == 0 || e.evidence() < byID { // a weaker pair may have another event's record
 		return nil
 	}
 	scope := orderScope{dedup.Partition{Topic: e.pair.Topic, Number: e.pair.Partition}, maphash.Bytes(seed, e.record.Key)}
