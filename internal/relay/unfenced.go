@@ -46,7 +46,8 @@ func (t *term) hasSuspendedEvents() bool { return t.kafka != nil && t.kafka.Awai
 // sendWhileOpen lets the sink send until the stream ends or stop is called.
 func (t *term) sendWhileOpen(stream Stream) (stop func()) {
 	t.resumeSending()
-	quit, done := make(chan struct{}), make(chan struct{})
+	quit := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		select {

@@ -103,6 +103,10 @@ func TestScripted(t *testing.T) {
 			{At: 9 * s, For: 6 * s, Kind: "code", N: codeNotEnough},
 			{At: 11 * s, For: 50 * ms, Kind: "restore", N: diskSnapshot},
 		})),
+		"a relay without a fence learns of its successor before it reaches Kafka again": withoutFence(script([]step{
+			{At: 9 * s, For: 40 * s, Kind: "kafka-hold"},
+			{At: 12 * s, For: 25 * s, Kind: "pg-hold", Flag: true},
+		})),
 		"killed after the claim, then a restart of the server": script([]step{
 			{At: 10 * s, Kind: "stop"},
 			{At: 10*s + 315*ms, Kind: "kill"},
