@@ -91,7 +91,7 @@ func definitions() []definition {
 		{name: "maintenance", kind: gauge, help: "1 during an announced maintenance window."},
 		{name: "maintenance_end_timestamp_seconds", kind: gauge, help: "Announced end of the maintenance window, or 0. Its last value lets alert rules honour the window while the relays are stopped."},
 		{name: "kafka_only_events", kind: gauge, help: "Unresolved events that Kafka has but the database lost in a failover or restore. Alert above 0."},
-		{name: "protection_off", kind: gauge, labels: []string{"protection"}, help: "1 while a protection is off: fencing, the deduplication scan (tail) or the checkpoint, which prevent duplicates after a restart, or clone detection. The status command shows why. A fence that is off by kafka.fence or on Redpanda counts as 0."},
+		{name: "protection_off", kind: gauge, labels: []string{"protection"}, help: "1 while a protection is off: fencing, the deduplication scan (tail) or the checkpoint, which prevent duplicates after a restart, or clone detection. The status command shows why. A fence that is off by kafka.fence, on Redpanda or on a broker without transactions counts as 0."},
 		{name: "cursor_lease", kind: gauge, help: "With source poll: 1 while this instance has the cursor's lease."},
 		{name: "cursor_windows", kind: gauge, help: "With source poll: windows being published. A high number means that an event in the oldest window is stuck."},
 		{name: "cursor_window_age_seconds", kind: gauge, help: "With source poll: age of the oldest open window. With a mark column: how long the first row in flight has waited for its mark. 0 without such rows or without the lease."},
