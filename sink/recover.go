@@ -214,11 +214,11 @@ func (k *Kafka) logScannedRanges(session producer, from map[Partition]int64, tai
 	if entry == nil {
 		return
 	}
-	ranges := make(map[string][2]int64)
+	var ranges []zap.Field
 	for p, end := range tail.Ends {
-		ranges[fmt.Sprintf("%s/%d", p.Topic, p.Number)] = [2]int64{from[p], end}
+		ranges = append(ranges, zap.Int64s(fmt.Sprintf("%s/%d", p.Topic, p.Number), []int64{from[p], end}))
 	}
-	entry.Write(zap.Int64("producer_id", session.id), zap.Int16("producer_epoch", session.epoch), zap.Any("ranges", ranges))
+	entry.Write(zap.Int64("producer_id", session.id), zap.Int16("producer_epoch", session.epoch), zap.Dict("ranges", ranges...))
 }
 
 // newDedupReader returns a reader that reports its failures in the sink's status.
