@@ -12,7 +12,7 @@ func TestCheckTriesTheTemporaryDirectory(t *testing.T) {
 		t.Setenv("TMPDIR", dir)
 		got := execute(t, nil, "check", "--dsn", "postgres://relay@127.0.0.1:1/shop", "--sink", "stdout")
 		if strings.Contains(got.stdout, "fail  temp_dir") != fails {
-			t.Errorf("%s: %s", dir, got)
+			t.Errorf("%s: %+v", dir, got)
 		}
 	}
 }
