@@ -2,6 +2,7 @@ package sink
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -22,6 +23,7 @@ func (r *Record) content() dedup.Content {
 // delivered. Kafka.mu guards it.
 type replay struct {
 	matcher    *dedup.Matcher // nil if the deduplication scan found nothing, and when the replay is over
+	scanned    *dedup.Tail    // for Superseded, until the first record; nil if the scan found nothing
 	comparison *dedup.Tail    // nil unless Recovery.Compare asked for one
 	end        uint64         // events from this Tag.Commit on are new; 0 until ReplayOver
 	frontier   frontier
@@ -38,6 +40,7 @@ func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced)
 	p := replay{frontier: newFrontier(r, tail, compare), fromTables: r.Rows, replaced: replaced}
 	if tail.Index.Len() > 0 {
 		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[uint64]time.Time)
+		p.scanned = tail
 		if compare {
 			p.comparison = tail
 		}
@@ -56,6 +59,7 @@ func (p *replay) isSettled(settled uint64) bool {
 
 // onSubmit is called with the Tag.Commit of each record, before it is matched.
 func (p *replay) onSubmit(commit uint64) {
+	p.scanned = nil
 	if p.frontier.seeking && p.end == 0 {
 		p.frontier.seek(p.matcher, commit)
 	}
@@ -70,13 +74,15 @@ func (p *replay) rememberCommit(r *Record) {
 
 // match reports whether a predecessor has delivered the record. The replay must be active.
 func (p *replay) match(r *Record) bool {
-	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, Dated: r.Dated, MustSend: p.mustSend != nil && p.mustSend(r)}
+	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, Dated: r.Dated, MustSend: p.isSentBehind(r)}
 	if c.Committed.IsZero() {
 		c.Committed = p.committed[r.Tag.Commit]
 	}
 	p.reuse.restrict(&c, r.Tag, p.fromTables)
 	return p.matcher.Match(&c)
 }
+
+func (p *replay) isSentBehind(r *Record) bool { return p.mustSend != nil && p.mustSend(r) }
 
 // claim reports whether Kafka has a quarantined event. It takes the copy, unless the event's row is going to be submitted too.
 func (p *replay) claim(d dedup.Digest) bool {
@@ -110,6 +116,7 @@ func (p *replay) release(topics map[string]*topic) {
 		}
 	}
 	p.matcher, p.mustSend, p.committed = nil, nil, nil
+	p.scanned = nil
 }
 
 // isDelivered reports whether a predecessor has delivered a record, and notes how far it had come. The mutex is held.
@@ -118,7 +125,7 @@ func (k *Kafka) isDelivered(r *Record) bool {
 		return false
 	}
 	if !k.replay.match(r) {
-		if k.replay.frontier.seeking && !k.quarantine.holds(r) { // a predecessor may have quarantined it too
+		if k.replay.frontier.seeking && !k.quarantine.holds(r) && !k.replay.isSentBehind(r) { // a predecessor may have settled those
 			k.replay.frontier.countMissing(r)
 		}
 		return false
@@ -152,7 +159,6 @@ func (k *Kafka) SendBehind(is func(*Record) bool) {
 	defer k.mu.Unlock()
 	if k.replay.matcher != nil && !k.replay.fromTables {
 		k.replay.mustSend = is
-		k.replay.frontier = frontier{} // those records would count as missing
 	}
 }
 
@@ -181,6 +187,19 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.replay.claim(digest)
+}
+
+// Superseded returns those of some events whose copy in Kafka is followed by a later session's record of the same key.
+// It must be called after Recover, and before Delivered and Submit.
+func (k *Kafka) Superseded(ctx context.Context, events []dedup.Digest) (map[dedup.Digest]bool, error) {
+	k.mu.Lock()
+	tail := k.replay.scanned
+	k.mu.Unlock()
+	if tail == nil {
+		return nil, nil
+	}
+	defer k.disconnect()
+	return k.dedup.Superseded(ctx, tail, events)
 }
 
 // HasDigest is DeliveredDigest for an event that may still be submitted: it leaves the record for that to find.

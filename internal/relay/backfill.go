@@ -23,8 +23,8 @@ import (
 )
 
 // backfill runs the next due backfill in a term of its own, before the stream. If the relay is killed
-// meanwhile, the next one runs it again, and finds in Kafka what this one has sent. No backfill runs before a session has
-// compared the catalog, because it overwrites what the checkpoint knows of the publication.
+// meanwhile, the next one runs it again, and finds in Kafka what this one has sent, and in which order. No backfill runs before a
+// session has compared the catalog, because it overwrites what the checkpoint knows of the publication.
 func (r *Relay) backfill(intake, delivery context.Context) error {
 	if r.publication.current() == nil || len(r.backfills.Due()) == 0 {
 		return nil

@@ -55,9 +55,7 @@ func (x *Index) add(d Digest, c newestCopy) {
 	}
 	newest.written = c.written
 	newest.key = c.key
-	if !x.runs.precedes(c.run, newest.run) {
-		newest.run = c.run
-	}
+	newest.run = x.runs.later(newest.run, c.run)
 	x.newest[d] = newest
 }
 

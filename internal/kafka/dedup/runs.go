@@ -45,3 +45,11 @@ func (r *runs) precedes(a, b runID) bool {
 	}
 	return first.producer.ID == second.producer.ID && first.producer.Epoch < second.producer.Epoch
 }
+
+// later returns the run that was scanned last, unless that one precedes the known one.
+func (r *runs) later(known, scanned runID) runID {
+	if r.precedes(scanned, known) {
+		return known
+	}
+	return scanned
+}

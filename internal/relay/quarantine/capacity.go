@@ -20,10 +20,11 @@ type capacity struct {
 	config *Options
 	census *Census
 
-	full       atomic.Bool // the last batch with new events found no room
-	unlimited  atomic.Bool // see KeepBeyondLimits
-	lacksOlder atomic.Bool // see ExpectOlder
-	exempt     usage       // see ExemptWaiting; guarded by census.mu
+	full         atomic.Bool // the last batch with new events found no room
+	unlimited    atomic.Bool // see KeepBeyondLimits
+	lacksOlder   atomic.Bool // see ExpectOlder
+	needsReorder atomic.Bool // see Releaser.awaitsOlder
+	exempt       usage       // see ExemptWaiting; guarded by census.mu
 }
 
 // Full reports whether an event waits for room.

@@ -18,6 +18,7 @@ import (
 // kafkaFacts is all that reconcile knows besides the entries. The maps with integer keys are by entry ID.
 type kafkaFacts struct {
 	delivered   map[int64]bool                   // Kafka has the entry's record
+	superseded  map[dedup.Digest]bool            // see Starter.findSuperseded
 	obsolete    map[int64]bool                   // the row yields no event any more, so Kafka lacks nothing, and may have newer events of its key
 	replaced    map[int64]bool                   // an operator's replacement was restored from Kafka
 	repaired    map[int64][16]byte               // see Index.repairedDigests
@@ -33,6 +34,9 @@ func (f kafkaFacts) restored() bool { return f.wentBackAt > 0 || len(f.replaced)
 // because open entries must be compared in their replaced form.
 func (s *Starter) gatherFacts(ctx context.Context, entries *checkpoint.InQuarantine) (f kafkaFacts, err error) {
 	f = kafkaFacts{delivered: map[int64]bool{}, obsolete: map[int64]bool{}, wentBackAt: s.term.WentBackAt(), messages: s.messages}
+	if f.superseded, err = s.findSuperseded(ctx, entries, f); err != nil {
+		return f, err
+	}
 	for i := range entries.Releasing {
 		if err := s.findByRecord(ctx, &f, &entries.Releasing[i]); err != nil {
 			return f, err
@@ -53,6 +57,22 @@ func (s *Starter) gatherFacts(ctx context.Context, entries *checkpoint.InQuarant
 		f.newestOther, err = s.readOtherRecords(ctx, f.orderedEntries(entries), entries.HasKeysIn())
 	}
 	return f, err
+}
+
+// findSuperseded returns the digests of the entries whose copy in Kafka may precede an older event of their key. A backfill
+// quarantines events that it has to repeat, and it publishes those that wait for a topic before the ones whose rows are deleted.
+func (s *Starter) findSuperseded(ctx context.Context, entries *checkpoint.InQuarantine, f kafkaFacts) (map[dedup.Digest]bool, error) {
+	var digests []dedup.Digest
+	topicWaits := hasWaitingTopic(entries)
+	for _, e := range f.orderedEntries(entries) {
+		if e.At.Commit == 0 || topicWaits {
+			digests = append(digests, e.Digest)
+		}
+	}
+	if len(digests) == 0 {
+		return nil, nil
+	}
+	return s.sink.Superseded(ctx, digests)
 }
 
 // findOpen adds the facts of an open entry. It reads the whole entry only if a forgotten release may have sent it in

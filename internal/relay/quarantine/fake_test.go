@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -84,6 +85,10 @@ func (tenRefused) NoteOvertaken(context.Context, []checkpoint.Overtaken) (int64,
 type nothingDelivered struct{ Sink }
 
 func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
+
+func (nothingDelivered) Superseded(context.Context, []dedup.Digest) (map[dedup.Digest]bool, error) {
+	return nil, nil
+}
 
 func (nothingDelivered) TakeReplaced() []sink.Replaced { return nil }
 

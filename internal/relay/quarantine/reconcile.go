@@ -22,6 +22,7 @@ type plan struct {
 	overtaken     []checkpoint.Overtaken // see findOvertaken
 	resendAfter   missingEntries         // later events of these keys are sent even if Kafka has them
 	openAtStart   map[[16]byte]int64     // see arrivalOrder
+	needsReorder  bool                   // see mayBeOutOfOrder
 	changesGroups bool                   // the blocked groups and the decisions must be read again
 }
 
@@ -38,6 +39,7 @@ func reconcile(entries *checkpoint.InQuarantine, f kafkaFacts) plan {
 	for _, e := range entries.Open {
 		p.openAtStart[e.Digest] = e.ID
 	}
+	f.delivered = deliveredInOrder(entries, f)
 	missing := missingEntries{}
 	for _, e := range entries.Releasing {
 		if missing.judge(e.Unpublished(), f) {
@@ -58,13 +60,50 @@ func reconcile(entries *checkpoint.InQuarantine, f kafkaFacts) plan {
 			p.found = append(p.found, e.ID)
 		}
 	}
-	// After a restore, events from the stream must follow the missing entries too. Without one, Kafka has newer events
-	// because an operator let them pass, or because the configuration gives them another key.
-	if f.restored() {
+	// After a restore, or a backfill that has passed a waiting topic, events from the stream must follow the missing entries
+	// too. Otherwise Kafka has newer events because an operator let them pass, or because the configuration gives them another key.
+	if f.restored() || hasWaitingTopic(entries) {
 		p.resendAfter = missing
 	}
+	p.needsReorder = mayBeOutOfOrder(f.orderedEntries(entries))
 	p.changesGroups = len(p.published)+len(p.found)+len(f.replaced) > 0
 	return p
+}
+
+func hasWaitingTopic(entries *checkpoint.InQuarantine) bool {
+	return slices.ContainsFunc(entries.Groups, func(g checkpoint.Group) bool { return g.All })
+}
+
+// deliveredInOrder returns f.delivered without the keys whose last delivered entry is superseded. Those entries are
+// released again, so that the newest comes last.
+func deliveredInOrder(entries *checkpoint.InQuarantine, f kafkaFacts) map[int64]bool {
+	ordered := f.orderedEntries(entries)
+	superseded := make(map[checkpoint.KeyName]bool)
+	for _, e := range ordered {
+		if f.delivered[e.ID] {
+			superseded[e.Key] = f.superseded[e.Digest]
+		}
+	}
+	delivered := maps.Clone(f.delivered)
+	for _, e := range ordered {
+		if superseded[e.Key] {
+			delete(delivered, e.ID)
+		}
+	}
+	return delivered
+}
+
+// mayBeOutOfOrder reports whether a key's entries are not in commit order, or may not be after the stream's replay. The stream
+// can bring an event whose row is deleted, and then give their positions to newer entries that came from the table.
+func mayBeOutOfOrder(ordered []checkpoint.Unpublished) bool {
+	previous := make(map[checkpoint.KeyName]checkpoint.Position)
+	for _, e := range ordered {
+		if e.At.Commit == 0 || e.At.Compare(previous[e.Key]) < 0 {
+			return true
+		}
+		previous[e.Key] = e.At
+	}
+	return false
 }
 
 // unorderedKey is the key of the entries that have no order, such as those without a topic.

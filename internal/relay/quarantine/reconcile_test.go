@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
@@ -79,10 +80,26 @@ func TestReconcile(t *testing.T) {
 			releasing: list{first}, open: list{second}, facts: kafkaFacts{delivered: set{2: true}},
 			want: plan{unreleased: []int64{1}, overtaken: []checkpoint.Overtaken{{ID: 1}}},
 		},
-		"a backfilled entry may be passed": {open: list{streamed(1, "a", fromTable), second}, facts: kafkaFacts{delivered: set{2: true}}},
+		"a backfilled entry may be passed": {
+			open: list{streamed(1, "a", fromTable), second}, facts: kafkaFacts{delivered: set{2: true}},
+			want: plan{needsReorder: true},
+		},
+		"an interrupted backfill has moved an entry behind a newer one": {
+			open: list{second, streamed(3, "a", func(e *checkpoint.Quarantined) { e.Commit = 1 })},
+			want: plan{needsReorder: true},
+		},
+		"the copy of a repeated event precedes an older event": {
+			releasing: list{streamed(1, "a", fromTable)}, open: list{streamed(2, "a", fromTable)},
+			facts: kafkaFacts{delivered: set{1: true, 2: true}, superseded: map[dedup.Digest]bool{first.Digest: true, second.Digest: true}},
+			want:  plan{unreleased: []int64{1}, needsReorder: true},
+		},
+		"only a newer entry follows a copy": {
+			open: list{first, second}, facts: kafkaFacts{delivered: set{1: true, 2: true}, superseded: map[dedup.Digest]bool{first.Digest: true}},
+			want: plan{found: []int64{1, 2}, changesGroups: true},
+		},
 		"a backfilled entry is overtaken after a restore": {
 			open: list{streamed(1, "a", fromTable), second}, facts: kafkaFacts{delivered: set{2: true}, wentBackAt: 100},
-			want: plan{overtaken: []checkpoint.Overtaken{{ID: 1}}, resendAfter: missingEntries{a: {Commit: 20}}},
+			want: plan{overtaken: []checkpoint.Overtaken{{ID: 1}}, resendAfter: missingEntries{a: {Commit: 20}}, needsReorder: true},
 		},
 		"a record's time counts against a key's first entry": {
 			open: list{first, second}, facts: kafkaFacts{newestOther: newer, wentBackAt: 100},

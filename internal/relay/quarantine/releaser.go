@@ -117,21 +117,24 @@ func (r *Releaser) beginRound(ctx context.Context, history *History) ([]checkpoi
 
 // awaitsOlder reports whether older events may still be quarantined, and restores their order once all have arrived.
 // A restore can remove entries whose events the outbox still has. The relay quarantines what is in flight before it
-// reads those again, so the quarantine has newer events of a key and lacks older ones.
+// reads those again, so the quarantine has newer events of a key and lacks older ones. So it does after a backfill that lacked
+// deleted rows. A full quarantine does not wait for those, because they would find no room.
 func (r *Releaser) awaitsOlder(ctx context.Context) bool {
-	if !r.room.lacksOlder.Load() {
+	restored, unordered := r.room.lacksOlder.Load(), r.room.needsReorder.Load()
+	if !restored && !unordered {
 		return false
 	}
 	if !r.term.Proven() || r.term.Replaying() {
-		return true
+		return restored || !r.room.Full()
 	}
-	if r.polls { // the events of a slot kept their positions, and Keep has ordered them
+	if r.polls || unordered { // otherwise the events kept their positions, and Keep has ordered them
 		if err := continuity.CallStore(ctx, r.opt.Store.Reorder); err != nil {
 			r.log.Warn("cannot release events from quarantine", zap.Error(err))
 			return true
 		}
 	}
 	r.room.ExpectOlder(false)
+	r.room.needsReorder.Store(false)
 	return false
 }
 

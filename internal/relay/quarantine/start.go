@@ -175,6 +175,7 @@ func (s *Starter) apply(ctx context.Context, p plan, blocked []checkpoint.Group)
 			return err
 		}
 	}
+	s.writer.needsReorder.Store(p.needsReorder)
 	s.writer.setOpenAtStart(p.openAtStart)
 	if p.changesEntries() || anyOvertaken || !s.counted {
 		err = s.settle(ctx, p, blocked)
