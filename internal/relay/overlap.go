@@ -92,13 +92,3 @@ func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint
 	}
 	return newest
 }
-
-// settleIfInSnapshot settles a streamed event of the overlap that the snapshot has delivered. The sink would send
-// it again after an older event of its key that the snapshot lacked, because its row was deleted.
-func (t *term) settleIfInSnapshot(r *sink.Record) bool {
-	if t.kind != fromStream || t.kafka == nil || !t.kafka.Delivered([]*sink.Record{r})[0] {
-		return false
-	}
-	t.acked([]sink.Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true}})
-	return true
-}

@@ -259,9 +259,6 @@ func (p *pump) send(ctx context.Context, r *sink.Record) error {
 	if _, err := p.quarantine.TakeReplaced(ctx, r, false); err != nil {
 		return err
 	}
-	if r.Tag.Commit < uint64(p.term.inherited.overlapEnd) && p.term.settleIfInSnapshot(r) {
-		return nil
-	}
 	return p.sink.Submit(ctx, r)
 }
 

@@ -35,7 +35,7 @@ func blockedSnapshot(t *testing.T) *outbox {
 }
 
 // TestSnapshotOwed: the first snapshot is killed while it waits for Kafka. Every event committed since the slot was
-// created arrives once, also one whose row is deleted and that precedes a kept row of its aggregate.
+// created arrives, also one whose row is deleted. Only the kept rows that follow such a row in their aggregate repeat.
 func TestSnapshotOwed(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
@@ -86,13 +86,17 @@ func TestSnapshotOwed(t *testing.T) {
 				t.Errorf("after the snapshot: state %q, findings %v", state, codes)
 			}
 			r.stop()
-			seen := map[int]int{}
+			var arrived []int
 			for _, rec := range o.read("order") {
-				seen[number(t, rec)]++
+				arrived = append(arrived, number(t, rec))
 			}
-			for n := 1; n <= 25; n++ {
-				if seen[n] != 1 {
-					t.Errorf("event %d arrived %d times", n, seen[n])
+			newer := slices.DeleteFunc(slices.Clone(arrived), func(n int) bool { return n <= 20 })
+			if want := []int{22, 24, 21, 22, 23, 24, 25}; !slices.Equal(newer, want) {
+				t.Errorf("the newer events arrived as %v, want %v", newer, want)
+			}
+			for n := 1; n <= 20; n++ {
+				if first := slices.Index(arrived, n); first < 0 || slices.Contains(arrived[first+1:], n) {
+					t.Errorf("event %d did not arrive exactly once: %v", n, arrived)
 				}
 			}
 			o.noRepeats("late", 1)
