@@ -30,7 +30,8 @@
 // The outbox table is the events of the WAL (database.go); what the relay asks about it is
 // scripted, not modelled (snapshot.go). Only options.go and snapshot.go build what package
 // relay is given. TestStoreContract makes the same calls to the simulated store and to
-// checkpoint.Store on PostgreSQL. The steps avoid the faults that openfaults.go lists.
+// checkpoint.Store on PostgreSQL. The steps avoid the faults that openfaults.go lists, and
+// TestOpenFaults shows each of them.
 //
 // TestFar adds a network delay and bursts of events, so that partitions have several batches in flight
 // when a batch is refused, a leader changes or a producer expires (far.go).
@@ -72,7 +73,8 @@
 // that is open or given up, before an operator touches a gap and afterwards (I9); the relay that
 // streams is not ready while a gap is open; "walpost recover" closes a gap wherever the delete
 // counter is intact; no gap is noted without an incident; and a discarded or replaced event is not
-// published as it was. fate.go has the exceptions that docs/reference/limits.md makes.
+// published as it was. Each key ends with its newest event. fate.go has the exceptions that
+// docs/reference/limits.md makes, and summary.go counts them.
 //
 // # What a seed decides
 //

@@ -154,11 +154,22 @@ func (pg *postgres) backfilled(g *gapRow) {
 	})
 }
 
+// forgetBackfills follows a restore: the backfill of a gap that is open again has not ended.
+func (pg *postgres) forgetBackfills() {
+	for _, g := range pg.openGapRows() {
+		pg.events(func(t *committed, e *row) {
+			if g.covers(t, e) {
+				pg.fate(e.ID).backfilledAt = time.Time{}
+			}
+		})
+	}
+}
+
 func (pg *postgres) gaveUp(g *gapRow) {
 	pg.events(func(t *committed, e *row) {
 		f := pg.fate(e.ID)
 		missing := f.missed != 0 && g.covers(t, e)
-		f.givenUp = f.givenUp || missing
+		pg.world.cluster.with(func() { f.givenUp = f.givenUp || missing && !pg.world.cluster.has(e.ID) })
 		f.cutShort = f.cutShort || g.backfilling && (missing || pg.keeps(e.ID))
 	})
 	pg.backfilled(g)

@@ -198,6 +198,7 @@ func (pg *postgres) restore(backup database, then replicationSlot, way int) {
 	pg.losePartitions()
 	pg.restores++
 	pg.loseDecisions()
+	pg.forgetBackfills()
 	if way == advancedSlot {
 		pg.skipped(pg.confirmed, slotAhead, false)
 	}

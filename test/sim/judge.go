@@ -76,7 +76,9 @@ func (w *world) judgeOrder(events []keyEvent) {
 	once := w.plan.protected() && w.postgres.restores < 2 && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
-		exemptUntil = later(exemptUntil, f.lateUntil(w.mustWait(e.Topic)))
+		if len(list) > 0 || f.discarded || f.undone { // otherwise it never came
+			exemptUntil = later(exemptUntil, f.lateUntil(w.mustWait(e.Topic)))
+		}
 		once = once && !f.mayRepeat
 		if len(list) == 0 {
 			continue

@@ -11,17 +11,17 @@ import (
 )
 
 // An openFault is a known limit of the product, listed in docs/reference/limits.md. The steps steer clear of it, unless
-// -sim.faults names it; the judge knows nothing of it. Whoever fixes one deletes it, and the code that avoids it.
+// -sim.faults names it; the judge knows nothing of it. TestOpenFaults shows each. Whoever fixes one deletes it, and the code that avoids it.
 type openFault string
 
 const (
-	// A late backfill repeats an event and Kafka refuses it. The next backfill finds the first copy and takes the event for published.
-	repeatRefused openFault = "repeat-refused"
 	// pg_upgrade changes the transactional id, so a killed relay's delayed request is not fenced off, and its events repeat.
 	lateAcrossUpgrade openFault = "late-across-upgrade"
-	// A backfill of lost records passes events that wait in quarantine and whose rows are deleted. They follow newer ones.
+	// A backfill of lost records passes events that wait in quarantine and whose rows are deleted. They follow newer
+	// ones, which are then repeated.
 	deletedWhileWaiting openFault = "deleted-while-waiting"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
+	// The newer ones are then repeated.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
 	// An event is quarantined because its request got no answer. An operator discards or replaces it, and then the request arrives.
 	decidedInFlight openFault = "decided-in-flight"
@@ -40,19 +40,21 @@ const (
 	// A polling relay that is stopping opens a window after a leap. The cursor passes its last checkpoint, and the successor
 	// records a false gap.
 	leapAtStop openFault = "leap-at-stop"
+
+	// The steps do not avoid the following ones, which few schedules meet.
+
+	// A request that releases events from quarantine gets no answer, and arrives after they were released again.
+	releasedInFlight openFault = "released-in-flight"
+	// A backfill quarantines an event that the stream brings too, an operator replaces it, and a restore loses its release. It repeats.
+	replacedAndRestored openFault = "replaced-and-restored"
 )
 
 var openFaults = []openFault{
-	repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight, decidedUnfenced,
-	expiredProducer, scanPastRecreated, polledOnNewCluster, savedBeforeStream, leapAtStop,
+	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight, decidedUnfenced,
+	expiredProducer, scanPastRecreated, polledOnNewCluster, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
-
-// refusable says that Kafka refuses an event while a topic has a low limit. The cluster's mutex is held.
-func (c *cluster) refusable(e *copyOf) bool {
-	return large(e) && (!c.world.avoids(repeatRefused) || !c.world.plan.Incidents || !c.has(e.id))
-}
 
 // deletable limits the transactions whose rows the application deletes. The server's mutex is held.
 func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {

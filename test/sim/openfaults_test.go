@@ -4,22 +4,99 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
-// TestKillAtARecreatedTopic plays an open fault that the steps otherwise avoid, because only the topic's id shows
-// the successor that records are lost. Events repeat, and nothing else may go wrong.
-func TestKillAtARecreatedTopic(t *testing.T) {
+// changed returns a script after a change.
+func changed(p *plan, change func(*plan)) *plan {
+	change(p)
+	return p
+}
+
+func polled(p *plan) *plan { return changed(p, func(p *plan) { p.Polls = true }) }
+
+// endingWith keeps the first n events of a script, and adds one for a new topic at the given time.
+func endingWith(p *plan, n int, at time.Duration) *plan {
+	p.Transactions = append(p.Transactions[:n], transaction{At: at, Events: []row{{ID: "last", Topic: "new", Aggregate: "k", Payload: 1}}})
+	return p
+}
+
+// TestOpenFaults plays a schedule for each open fault. The first of its rules must break, and none but its rules may.
+func TestOpenFaults(t *testing.T) {
 	t.Parallel()
-	p := drawIncidents(652)
-	p.Avoid = slices.DeleteFunc(slices.Clone(openFaults), func(f openFault) bool { return f == scanPastRecreated })
-	var w *world
-	synctest.Test(t, func(*testing.T) { w = run(p) })
-	if len(w.failures) == 0 {
-		t.Errorf("the plan does not show %s: delete the fault if it is fixed", scanPastRecreated)
+	const s, ms = time.Second, time.Millisecond
+	const produce = 6 // as step.N: delay only Produce requests
+	shown := map[openFault]struct {
+		rules []string
+		plan  *plan
+	}{
+		lateAcrossUpgrade: {[]string{"duplicate"}, script([]step{
+			{At: 10 * s, For: s, Kind: "delay", N: produce, Delay: 10 * s},
+			{At: 10*s + 500*ms, For: 500 * ms, Kind: "upgrade"},
+		})},
+		deletedWhileWaiting: {[]string{"order", "duplicate"}, script([]step{
+			{At: 6 * s, Kind: "topic-lost"},
+			{At: 18 * s, Kind: "delete-rows", Flag: true},
+			{At: 20 * s, Kind: "recover"},
+		})},
+		deletedBeforeStreamed: {[]string{"order", "duplicate"}, script([]step{
+			{At: 9 * s, For: 8 * s, Kind: "outage"},
+			{At: 10 * s, For: s, Kind: "slot-drop", N: 2},
+			{At: 14 * s, Kind: "delete-rows", Flag: true},
+		})},
+		decidedInFlight: {[]string{"decision"}, changed(spreadKeys(script([]step{
+			{At: 4 * s, For: 32 * s, Kind: "delay", N: produce, Delay: 35 * s},
+			{At: 18 * s, Kind: "discard"},
+		})), func(p *plan) { p.Brokers = 2 })},
+		decidedUnfenced: {[]string{"decision", "duplicate"}, script([]step{
+			{At: 9 * s, For: 20 * s, Kind: "refuse"},
+			{At: 9*s + 950*ms, For: 25 * s, Kind: "kafka-hold"},
+			{At: 10*s + 100*ms, For: 25 * s, Kind: "freeze"},
+			{At: 15 * s, Kind: "discard"},
+			{At: 30 * s, Kind: "topic-lost"},
+		}, 10*s)},
+		expiredProducer: {[]string{"last"}, changed(script([]step{
+			{At: 21*s + 900*ms, For: 500 * ms, Kind: "delay", N: produce, Delay: 3 * s},
+			{At: 22*s + 300*ms, Kind: "kill"},
+		}), func(p *plan) { p.Expiry = ms })},
+		scanPastRecreated: {[]string{"duplicate"}, drawIncidents(652)},
+		polledOnNewCluster: {[]string{"duplicate"}, polled(script([]step{
+			{At: s, For: 40 * s, Kind: "second"},
+			{At: 5 * s, Kind: "kafka-moved", N: 1, Flag: true},
+			{At: 5*s + 450*ms, For: 23 * s, Kind: "delay", N: produce, Delay: 8 * s},
+			{At: 5*s + 700*ms, For: 11 * s, Kind: "pg-hold"},
+		}))},
+		savedBeforeStream: {[]string{"I9"}, endingWith(script([]step{
+			{At: 2790 * ms, Kind: "pg-save"},
+			{At: 2802 * ms, For: 1200 * ms, Kind: "pg-crash"},
+			{At: 3500 * ms, For: 2 * s, Kind: "pg-hold"},
+			{At: 5501 * ms, Kind: "kill"},
+		}), 10, 2800*ms)},
+		leapAtStop: {[]string{"I9"}, polled(endingWith(script([]step{
+			{At: 560 * ms, For: s, Kind: "kafka-hold"},
+			{At: 570 * ms, Kind: "stop"},
+			{At: 2290 * ms, For: s, Kind: "kafka-hold"},
+			{At: 2300 * ms, Kind: "stop"},
+		}), 3, 2300*ms))},
+		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
+		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
 	}
-	for _, f := range w.failures {
-		if f.rule != "duplicate" {
-			t.Errorf("%v\n%s", f, w.history(f))
-		}
+	for _, fault := range openFaults {
+		t.Run(string(fault), func(t *testing.T) {
+			t.Parallel()
+			test, found := shown[fault]
+			if !found {
+				t.Fatal("no schedule shows it")
+			}
+			test.plan.Avoid = slices.DeleteFunc(slices.Clone(openFaults), func(f openFault) bool { return f == fault })
+			var w *world
+			synctest.Test(t, func(*testing.T) { w = run(test.plan) })
+			if !slices.Contains(w.brokenRules(), test.rules[0]) {
+				t.Errorf("rule %q holds: delete the fault if it is fixed", test.rules[0])
+			}
+			if i := slices.IndexFunc(w.failures, func(f failure) bool { return !slices.Contains(test.rules, f.rule) }); i >= 0 {
+				t.Errorf("%v\n%s", w.failures[i], w.history(w.failures[i]))
+			}
+		})
 	}
 }

@@ -89,7 +89,7 @@ func (c *cluster) store(br *broker, topic string, number int32, b *batch, who *i
 		x.code = before
 	case x.p.short > 0:
 		x.code = codeNotEnough
-	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, c.refusable):
+	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, large):
 		x.code = codeTooLarge
 	default:
 		x.p.expireProducers(c.world.plan.Expiry)

@@ -66,6 +66,16 @@ func TestScripted(t *testing.T) {
 			{At: 9 * s, For: 9 * s, Kind: "refuse"},
 			{At: 10*s + 100*ms + latency/2, For: 50 * ms, Kind: "restore", N: diskSnapshot},
 		}, 10*s+100*ms),
+		"a failover loses a quarantine entry, and the row is deleted": script([]step{
+			{At: 9 * s, For: 9 * s, Kind: "refuse"},
+			{At: 10*s + 100*ms + latency/2, For: 2 * s, Kind: "restore", N: advancedSlot, Flag: true},
+			{At: 12*s + 600*ms, Kind: "delete-rows", Flag: true},
+		}, 10*s+100*ms),
+		"a kill opens no gap although rows are deleted": script([]step{
+			{At: 5 * s, Kind: "delete-rows", Flag: true},
+			{At: 10*s + 500*ms, Kind: "kill"},
+			{At: 10*s + 550*ms, Kind: "delete-rows", Flag: true},
+		}),
 		"killed during a release, then a backfill": script([]step{
 			{At: 9 * s, For: 12 * s, Kind: "refuse"},
 			{At: 11 * s, Kind: "trap", N: slices.Index(traps, trap{"release", answered})},

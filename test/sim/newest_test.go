@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestI2NewestEventLast plays the ways in which an old event follows newer ones. The newer ones may repeat, but every key
+// must end with its newest event.
+func TestI2NewestEventLast(t *testing.T) {
+	t.Parallel()
+	const s, ms = time.Second, time.Millisecond
+	late := func(steps ...step) []step {
+		return append(steps, step{At: 8 * s, For: 3 * s, Kind: "slot-advance", N: 2}, step{At: 30 * s, Kind: "recover"})
+	}
+	for name, p := range map[string]*plan{
+		"a late backfill is killed":          script(late(step{At: 31*s + 700*ms, Kind: "kill"})),
+		"a late backfill is stopped":         script(late(step{At: 31*s + 700*ms, Kind: "stop"})),
+		"a late backfill loses the database": script(late(step{At: 31*s + 700*ms, For: s, Kind: "pg-restart"})),
+		"a repeated event is refused, and another backfill follows": sameKey(script(late(
+			step{At: 29 * s, For: 20 * s, Kind: "refuse"},
+			step{At: 36 * s, For: s, Kind: "slot-drop", N: 2},
+		), 23*s+900*ms)),
+		"deleted rows follow a backfill into quarantine": sameKey(script([]step{
+			{At: 5 * s, For: 30 * s, Kind: "refuse"},
+			{At: 9 * s, For: 17 * s, Kind: "outage"},
+			{At: 10 * s, For: s, Kind: "slot-drop", N: 2},
+			{At: 14 * s, Kind: "delete-rows", Flag: true},
+		}, 6*s)),
+		"deleted rows wait for their topic": script([]step{
+			{At: 6 * s, Kind: "topic-lost"},
+			{At: 18 * s, Kind: "delete-rows", Flag: true},
+			{At: 22 * s, For: 3 * s, Kind: "outage"},
+			{At: 23 * s, Kind: "recover"},
+		}),
+		"a second loss interrupts a backfill":    drawIncidents(333686476),
+		"a kill in the backfill of a lost topic": drawIncidents(333694428),
+		"a restore follows a refused repeat":     drawIncidents(700236),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var w *world
+			synctest.Test(t, func(*testing.T) { w = run(p) })
+			if *flagLog {
+				t.Log(w.history(failure{}))
+			}
+			if i := slices.IndexFunc(w.failures, func(f failure) bool { return f.rule != "order" && f.rule != "duplicate" }); i >= 0 {
+				t.Errorf("%v\n%s", w.failures[i], w.history(w.failures[i]))
+			}
+		})
+	}
+}
+
+// sameKey gives a script's large events the key of the others.
+func sameKey(p *plan) *plan {
+	for _, tx := range p.Transactions {
+		tx.Events[0].Aggregate = "k"
+	}
+	return p
+}
