@@ -271,7 +271,7 @@ func (w *world) replaceCluster(s step) {
 			pg.unconfirmedMayRepeat()
 		}
 	})
-	if replaced && (s.N%2 == 0 || w.avoids(polledOnNewCluster) && w.plan.Polls && len(w.live()) > 1) {
+	if replaced && s.N%2 == 0 {
 		w.pause(true)()
 	}
 }

@@ -15,7 +15,7 @@ import (
 type openFault string
 
 const (
-	// pg_upgrade changes the transactional id, so a killed relay's delayed request is not fenced off, and its events repeat.
+	// pg_upgrade changes the transactional id, so a killed relay's delayed request is not fenced off, and can follow newer events.
 	lateAcrossUpgrade openFault = "late-across-upgrade"
 	// A backfill of lost records passes events that wait in quarantine and whose rows are deleted. They follow newer
 	// ones, which are then repeated.
@@ -25,15 +25,11 @@ const (
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
 	// An event is quarantined because its request got no answer. An operator discards or replaces it, and then the request arrives.
 	decidedInFlight openFault = "decided-in-flight"
-	// A recreated topic has lost the fence, and accepts a replaced relay's copy of an event that was discarded or replaced since.
-	decidedUnfenced openFault = "decided-unfenced"
 	// A partition forgets an expired producer, and with it the fence. It then stores a late request, after newer events.
 	expiredProducer openFault = "expired-producer"
 	// A relay is replaced after it has written to a recreated topic, and before it has recorded the gap. If the partition has
 	// grown to its old offset, the successor's scan begins there, and the events before that offset repeat.
 	scanPastRecreated openFault = "scan-past-recreated"
-	// A polling relay writes to a new Kafka cluster after another one has taken its lease, and that one repeats the events.
-	polledOnNewCluster openFault = "polled-on-new-cluster"
 	// A relay writes its checkpoint after a crash of PostgreSQL, and is replaced before it streams again. The crash has
 	// reset the slot's statistics, so the successor takes the slot for a new one, and records a false gap.
 	savedBeforeStream openFault = "saved-before-stream"
@@ -50,8 +46,8 @@ const (
 )
 
 var openFaults = []openFault{
-	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight, decidedUnfenced,
-	expiredProducer, scanPastRecreated, polledOnNewCluster, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored,
+	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight,
+	expiredProducer, scanPastRecreated, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
@@ -74,7 +70,7 @@ func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 
 // decidable reports whether an operator may discard or replace an event at this moment.
 func (w *world) decidable(k *kept) bool {
-	if w.avoids(decidedInFlight) && k.Reason == sink.Unavailable || w.avoids(decidedUnfenced) && w.plan.has("topic-lost") {
+	if w.avoids(decidedInFlight) && k.Reason == sink.Unavailable {
 		return w.cluster.delayed.Load() == 0 && !slices.ContainsFunc(w.live(), func(i *instance) bool { return i.kafka.isHeld() })
 	}
 	return true

@@ -13,8 +13,6 @@ func changed(p *plan, change func(*plan)) *plan {
 	return p
 }
 
-func polled(p *plan) *plan { return changed(p, func(p *plan) { p.Polls = true }) }
-
 // endingWith keeps the first n events of a script, and adds one for a new topic at the given time.
 func endingWith(p *plan, n int, at time.Duration) *plan {
 	p.Transactions = append(p.Transactions[:n], transaction{At: at, Events: []row{{ID: "last", Topic: "new", Aggregate: "k", Payload: 1}}})
@@ -30,9 +28,9 @@ func TestOpenFaults(t *testing.T) {
 		rules []string
 		plan  *plan
 	}{
-		lateAcrossUpgrade: {[]string{"duplicate"}, script([]step{
-			{At: 10 * s, For: s, Kind: "delay", N: produce, Delay: 10 * s},
-			{At: 10*s + 500*ms, For: 500 * ms, Kind: "upgrade"},
+		lateAcrossUpgrade: {[]string{"last"}, script([]step{
+			{At: 22 * s, For: s, Kind: "delay", N: produce, Delay: 8 * s},
+			{At: 22*s + 500*ms, For: 500 * ms, Kind: "upgrade"},
 		})},
 		deletedWhileWaiting: {[]string{"order", "duplicate"}, script([]step{
 			{At: 6 * s, Kind: "topic-lost"},
@@ -48,36 +46,23 @@ func TestOpenFaults(t *testing.T) {
 			{At: 4 * s, For: 32 * s, Kind: "delay", N: produce, Delay: 35 * s},
 			{At: 18 * s, Kind: "discard"},
 		})), func(p *plan) { p.Brokers = 2 })},
-		decidedUnfenced: {[]string{"decision", "duplicate"}, script([]step{
-			{At: 9 * s, For: 20 * s, Kind: "refuse"},
-			{At: 9*s + 950*ms, For: 25 * s, Kind: "kafka-hold"},
-			{At: 10*s + 100*ms, For: 25 * s, Kind: "freeze"},
-			{At: 15 * s, Kind: "discard"},
-			{At: 30 * s, Kind: "topic-lost"},
-		}, 10*s)},
 		expiredProducer: {[]string{"last"}, changed(script([]step{
 			{At: 21*s + 900*ms, For: 500 * ms, Kind: "delay", N: produce, Delay: 3 * s},
 			{At: 22*s + 300*ms, Kind: "kill"},
 		}), func(p *plan) { p.Expiry = ms })},
 		scanPastRecreated: {[]string{"duplicate"}, drawIncidents(652)},
-		polledOnNewCluster: {[]string{"duplicate"}, polled(script([]step{
-			{At: s, For: 40 * s, Kind: "second"},
-			{At: 5 * s, Kind: "kafka-moved", N: 1, Flag: true},
-			{At: 5*s + 450*ms, For: 23 * s, Kind: "delay", N: produce, Delay: 8 * s},
-			{At: 5*s + 700*ms, For: 11 * s, Kind: "pg-hold"},
-		}))},
 		savedBeforeStream: {[]string{"I9"}, endingWith(script([]step{
 			{At: 2790 * ms, Kind: "pg-save"},
 			{At: 2802 * ms, For: 1200 * ms, Kind: "pg-crash"},
 			{At: 3500 * ms, For: 2 * s, Kind: "pg-hold"},
 			{At: 5501 * ms, Kind: "kill"},
 		}), 10, 2800*ms)},
-		leapAtStop: {[]string{"I9"}, polled(endingWith(script([]step{
+		leapAtStop: {[]string{"I9"}, changed(endingWith(script([]step{
 			{At: 560 * ms, For: s, Kind: "kafka-hold"},
 			{At: 570 * ms, Kind: "stop"},
 			{At: 2290 * ms, For: s, Kind: "kafka-hold"},
 			{At: 2300 * ms, Kind: "stop"},
-		}), 3, 2300*ms))},
+		}), 3, 2300*ms), func(p *plan) { p.Polls = true })},
 		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
 		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
 	}
