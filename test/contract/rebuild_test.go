@@ -49,7 +49,7 @@ func (a *arena) checkRebuilds() {
 	a.runRecipe("Rebuilding a read model")
 	a.resetOffsets("Rebuilding a read model")
 	rebuild := *a
-	rebuild.topic = a.name + ".rebuild"
+	rebuild.topic = a.topic + ".rebuild"
 	testkit.CreateTopic(a.t, a.brokers, rebuild.topic, partitions)
 	a.runRecipe("If only the outbox has every event")
 	rebuild.catchUp()

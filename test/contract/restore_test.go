@@ -46,7 +46,7 @@ func TestRestoreRecipe(t *testing.T) {
 	a.depositEverywhere(relay, 1)
 	a.resetOffsets(heading)
 	replay := *a
-	replay.topic = a.name + ".rebuild"
+	replay.topic = a.topic + ".rebuild"
 	testkit.CreateTopic(t, a.brokers, replay.topic, partitions)
 	a.runRecipe("If only the outbox has every event")
 	replay.catchUp()

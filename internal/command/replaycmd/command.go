@@ -24,7 +24,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 (90m).`,
 		Example: `  walpost replay --from 2026-12-02T14:00 --in-topic 'outbox.event.*' --plan
   walpost replay --aggregate order/4711
-  walpost replay --from 24h --to-topic orders.rebuild --keep-aggregate-type
+  walpost replay --from 24h --to-topic outbox.event.rebuild --keep-aggregate-type
   walpost replay --resume k3v9q0x2m5ab`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
