@@ -43,7 +43,7 @@ func (sel Selection) filter(def *Definition, written string) (conditions []strin
 		var terms []string
 		for _, column := range slices.Sorted(maps.Keys(values)) {
 			term := pg.QuoteIdent(column) + " = " + pg.QuoteLiteral(values[column])
-			if sel.Others && !def.takes(column, values[column]) {
+			if sel.Others && !def.Takes(column, values[column]) {
 				term = "false"
 			}
 			terms = append(terms, term)
@@ -184,8 +184,8 @@ func (c *Cursor) Newer(ctx context.Context, sel Selection, than string) (s Span,
 	return s, nil
 }
 
-// takes says whether a column can have a value.
-func (d *Definition) takes(column, value string) bool {
+// Takes says whether a column can have a value.
+func (d *Definition) Takes(column, value string) bool {
 	at := slices.IndexFunc(d.Columns, func(c Column) bool { return c.Name == column })
 	if at < 0 {
 		return true // the server says that there is none

@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -11,10 +12,15 @@ type Aggregate struct {
 	ID   string `json:"id,omitempty"`
 }
 
-// ParseAggregate reads TYPE or TYPE/ID.
+// aggregateForm splits TYPE/ID at the first slash that no backslash precedes.
+var aggregateForm = regexp.MustCompile(`(?s)^((?:\\/|[^/])*)(/?)(.*)$`)
+
+// ParseAggregate reads TYPE or TYPE/ID. A slash in TYPE is written as \/.
 func ParseAggregate(s string) (Aggregate, error) {
-	typ, id, one := strings.Cut(s, "/")
-	if typ == "" || one && id == "" {
+	parts := aggregateForm.FindStringSubmatch(s)
+	typ := strings.ReplaceAll(parts[1], `\/`, "/")
+	id := parts[3]
+	if typ == "" || parts[2] != "" && id == "" {
 		return Aggregate{}, fmt.Errorf("%q is not a valid aggregate: use TYPE or TYPE/ID", s)
 	}
 	return Aggregate{typ, id}, nil

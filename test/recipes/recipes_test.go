@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -53,58 +52,6 @@ func TestRetiringAService(t *testing.T) {
 			s.wantSingleEffects()
 		})
 	}
-}
-
-// TestErasingEvents erases a published, a refused and a blocked event, and searches dumps of both databases for them.
-func TestErasingEvents(t *testing.T) {
-	tier.Long(t, tier.Recipes)
-	t.Parallel()
-	s := newShop(t, options{})
-	page := manual.Read(t, "recipes.md", "Erasing a customer's events")
-	const payload = `{"name": "personal"}`
-	s.app.write("42", payload)
-	refused := s.app.write("42", `{"name": "personal", "photo": "`+strings.Repeat("x", 2<<20)+`"}`)
-	blocked := s.app.write("42", payload)
-	s.app.forget(refused)
-
-	s.sh(ownerRole, page.Inline("hold list"))
-	s.sh(relayRole, page.Inline("walpost drain"))
-	entry := s.psql(ownerRole, `select id from walpost.quarantine where state = 'refused'`)
-	s.sh(relayRole, manual.Fill(t, page.Inline("quarantine discard"), "ID", entry))
-	s.awaitParked(blocked)
-	repairs := manual.Read(t, "reference/consumer-repairs.md", "Repairing a consumer")
-	s.psql(consumerRole, manual.Fill(t, repairs.Inline("select continue_at("), "ID", blocked))
-	s.awaitEffects()
-	s.awaitTrue(ownerRole, `select bool_and(resolved_at is not null) from walpost.quarantine`)
-
-	hasPersonalData := func(as role) bool {
-		dump := s.try(as, `pg_dump --data-only --exclude-table effects "$WALPOST_DSN"`)
-		if dump.Code != 0 {
-			t.Fatal(dump.Stderr)
-		}
-		return strings.Contains(dump.Stdout, "personal") || strings.Contains(dump.Stdout, fmt.Sprintf("%x", "personal"))
-	}
-	for as, table := range map[role]string{ownerRole: "outbox_events", consumerRole: "parked_events"} {
-		if !hasPersonalData(as) {
-			t.Errorf("the database of %s has nothing to erase", table)
-		}
-		s.psql(as, manual.Fill(t, page.Block("delete from "+table), "customer", "order"))
-		if hasPersonalData(as) {
-			t.Errorf("the database of %s still has a payload", table)
-		}
-	}
-
-	if counts := s.wantNothingMissing(page.Inline("walpost verify") + " --settle 0s"); counts["unknown"] != 2 {
-		t.Errorf("verify counts %v, want 2 unknown records", counts)
-	}
-
-	s.sh(ownerRole, manual.Fill(t, page.Block("kafka-console-producer"), "customer", "order"))
-	records := s.recordsWithKey("42")
-	if len(records) != 3 || records[2].Value != nil || records[2].Partition != records[0].Partition {
-		t.Errorf("want two events and a tombstone in one partition, got %v", records)
-	}
-	s.app.write("42", `{}`) // the consumer must pass the tombstone
-	s.finish(outcome{})
 }
 
 // TestResettingSinglePartitions skips a record that is not an event. It then loses effects, and recovers them

@@ -30,12 +30,18 @@ type Options struct {
 	Wait      time.Duration
 	Forget    string // a topic
 	Reason    string
+
+	Aggregates []string // the values of --aggregate; at most one is valid
 }
 
 var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
 
 // Run deletes the rows that are old enough, or shows the plan.
 func Run(ctx context.Context, a *command.App, f Options) error {
+	erase, err := f.aggregateToErase()
+	if err != nil {
+		return err
+	}
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -56,13 +62,14 @@ func Run(ctx context.Context, a *command.App, f Options) error {
 	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", problem.Do("PostgreSQL removes the messages with its WAL")); err != nil {
 		return err
 	}
-	if cfg.Retention.Published == 0 {
+	if cfg.Retention.Published == 0 && erase == nil {
 		return cli.UsageError("no retention period is configured for published rows", "set retention.published, or --retention-published 72h")
 	}
-	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f) })
+	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f, erase) })
 }
 
-func deleteRows(ctx context.Context, s *command.Session, f Options) error {
+// deleteRows deletes the expired rows, or those of the aggregate erase if that is not nil.
+func deleteRows(ctx context.Context, s *command.Session, f Options, erase *command.Aggregate) error {
 	selected, err := s.Outbox.Select(ctx, s.Conn)
 	if err != nil {
 		return err
@@ -74,7 +81,13 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 	if err != nil {
 		return err
 	}
-	noteRowTimes(s, tables)
+	findings := blocked
+	if erase == nil {
+		noteRowTimes(s, tables)
+	} else {
+		retention.LimitToAggregate(tables, erase.Type, erase.ID)
+		findings = incompleteErasure
+	}
 	ask := askingRelayOrKafka(ctx, s, f.Plan)
 	var schedule retention.Schedule // the deletion visits only what the plan has found
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
@@ -83,6 +96,9 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 		sweeper := cleanup.Sweeper(s.Config, s.Conn)
 		sweeper.Plan, sweeper.Wait = plan, f.Wait
 		sweeper.Ask, sweeper.Schedule = ask, &schedule
+		if erase != nil {
+			sweeper.Ahead = 0
+		}
 		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := sweeper.Sweep(ctx, tables)
 		if errors.Is(err, retention.ErrBusy) {
@@ -97,9 +113,12 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 		return err
 	}
 	for _, r := range planned {
-		if warning := r.ConditionWarning(); warning != nil {
+		if warning := r.ConditionWarning(); warning != nil && erase == nil {
 			s.Warn(warning.Text, warning.Remedy())
 		}
+	}
+	if erase != nil {
+		warnIfNotFound(s, planned)
 	}
 	steps := cleanupSteps(planned, s.Config.Retention.Published)
 	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)
@@ -110,10 +129,10 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 		if !f.Plan {
 			s.Note("nothing was deleted; add --yes to delete the rows")
 		}
-		return blocked(planned)
+		return findings(planned)
 	}
 	done := planned
-	err = s.Operate(ctx, command.Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
+	err = s.Operate(ctx, command.Operation{Plan: steps, Reason: f.Reason, GivesUp: erase != nil}, func(ctx context.Context, _ string) (string, error) {
 		if done, err = sweep(ctx, false); err != nil {
 			return "", err
 		}
@@ -122,7 +141,7 @@ func deleteRows(ctx context.Context, s *command.Session, f Options) error {
 	if err != nil {
 		return err
 	}
-	return blocked(done)
+	return findings(done)
 }
 
 // noteRowTimes prints each expression that dates rows once, and warns of unknown time zones.
@@ -196,12 +215,15 @@ func cleanupOutcome(results []*retention.Result) string {
 
 // cleanupSteps are the plan for people.
 func cleanupSteps(results []*retention.Result, keep time.Duration) (steps []string) {
-	span := func(c *retention.Count) string {
+	span := func(r *retention.Result, c *retention.Count) string {
+		if r.Timeless {
+			return "of unknown age"
+		}
 		return fmt.Sprintf("written from %s to %s", c.Oldest.UTC().Format(time.RFC3339), c.Newest.UTC().Format(time.RFC3339))
 	}
 	for _, r := range results {
 		if r.Deleted.Rows > 0 {
-			steps = append(steps, fmt.Sprintf("delete %d rows of %s, %s", r.Deleted.Rows, r.Table, span(&r.Deleted)))
+			steps = append(steps, fmt.Sprintf("delete %d rows of %s, %s", r.Deleted.Rows, r.Table, span(r, &r.Deleted)))
 		} else {
 			steps = append(steps, "delete no rows from "+r.Table)
 		}
@@ -217,7 +239,7 @@ func cleanupSteps(results []*retention.Result, keep time.Duration) (steps []stri
 			case why == retention.Undated:
 				steps = append(steps, fmt.Sprintf("keep %d: %s", c.Rows, keptText(why, r, keep)))
 			default:
-				steps = append(steps, fmt.Sprintf("keep %d, %s: %s", c.Rows, span(c), keptText(why, r, keep)))
+				steps = append(steps, fmt.Sprintf("keep %d, %s: %s", c.Rows, span(r, c), keptText(why, r, keep)))
 			}
 		}
 	}

@@ -22,10 +22,14 @@ func New(a *command.App) *cobra.Command {
 unpublished, quarantined, in a gap or under a legal hold are kept. A relay with that
 setting cleans up on its own; use this command from cron or with another role.
 
+With --aggregate, cleanup deletes only that aggregate's published rows, whatever their
+age, and exits with 3 if it has to keep any. See docs/recipes.md#erasing-a-customers-events.
+
 On a terminal, cleanup only shows its plan unless you pass --yes. Elsewhere it deletes
 at once unless you pass --plan.`,
 		Example: `  walpost cleanup --retention-published 72h --plan
   walpost cleanup --retention-published 72h --yes
+  walpost cleanup --aggregate customer/42 --reason "erasure request" --yes
   walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,8 +40,9 @@ at once unless you pass --plan.`,
 	flags.BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")
 	flags.BoolVar(&f.Yes, "yes", false, "delete rows even when run on a terminal")
 	flags.DurationVar(&f.Wait, "wait", 10*time.Second, "how long to wait for the database's other slots to confirm current commits")
+	flags.StringArrayVar(&f.Aggregates, "aggregate", nil, "erase the rows of this aggregate, given as `TYPE/ID`; write a slash in TYPE as \\/")
 	flags.StringVar(&f.Forget, "forget-topic", "", "retire this `topic`, which was deleted on purpose or which topics.allow excludes")
-	flags.StringVar(&f.Reason, "reason", "", "with --forget-topic: why the topic is retired")
+	flags.StringVar(&f.Reason, "reason", "", "reason for the operator log; required with --forget-topic")
 	config.AddFlags(flags, func(o *config.Option) bool {
 		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen" || o.Name == "topics.allow"
 	})
@@ -68,7 +73,7 @@ func printCleanup(a *command.App, steps []string, results []*retention.Result) e
 			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: command.NullIfEmpty(r.Blocked), Hint: command.NullIfEmpty(a.WithFlags(r.Fix)),
 			Dropped: append([]string{}, r.Dropped...), Made: append([]string{}, r.Made...),
 		}
-		if r.Deleted.Rows > 0 {
+		if r.Deleted.Rows > 0 && !r.Timeless {
 			t.Oldest, t.Newest = new(r.Deleted.Oldest.UTC()), new(r.Deleted.Newest.UTC())
 		}
 		for why, c := range r.Kept {

@@ -20,12 +20,7 @@ func covered(t *Table) string {
 		if column == "" {
 			return "true"
 		}
-		value := "t." + pg.QuoteIdent(column)
-		forms := value + "::text, concat(" + value + ")" // char(n) without its spaces, and with them
-		if slices.ContainsFunc(t.Def.Columns, func(c slot.Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.ByteaOID }) {
-			forms += ", encode(" + value + ", 'escape')" // the text that the record has
-		}
-		return "(h." + held + " is null or h." + held + " in (" + forms + "))"
+		return "(h." + held + " is null or h." + held + " in (" + t.textForms(column) + "))"
 	}
 	tenant := same("tenant_id", t.Tenant)
 	if t.OnlyTenant != "" && t.Tenant != "" {
@@ -34,6 +29,16 @@ func covered(t *Table) string {
 		tenant = "not " + exempts(t)
 	}
 	return tenant + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
+}
+
+// textForms is an SQL list of the ways in which a column of row t can be written as text.
+func (t *Table) textForms(column string) string {
+	value := "t." + pg.QuoteIdent(column)
+	forms := value + "::text, concat(" + value + ")" // char(n) without its spaces, and with them
+	if slices.ContainsFunc(t.Def.Columns, func(c slot.Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.ByteaOID }) {
+		forms += ", encode(" + value + ", 'escape')" // the text that the record has
+	}
+	return forms
 }
 
 // hasScope is the condition that LogHoldScope wrote an entry for hold h, and that the entry l meets a condition.

@@ -20,6 +20,11 @@ func xidAtAge(age string) string {
 	return "(select x::text::bigint + age(x::xid) from pg_snapshot_xmax(pg_current_snapshot()) x) - " + age
 }
 
+// bound is SQL for the age beyond which rows are published and in no gap.
+func (r *rule) bound() string {
+	return oldest(slices.Concat(r.gaps, r.published, []string{"-" + beyondAllAges}))
+}
+
 // keepLast adds the table's newest published transaction to the rule, unless the relays name one that is older than
 // all rows that may be missing one day. The relay needs such a row to fill a gap.
 func (w *walk) keepLast(ctx context.Context) error {
@@ -27,7 +32,7 @@ func (w *walk) keepLast(ctx context.Context) error {
 	if r.blocked != "" {
 		return nil
 	}
-	bound := oldest(slices.Concat(r.gaps, r.published, []string{"-" + beyondAllAges}))
+	bound := r.bound()
 	isOlder := "false"
 	if len(r.last) > 0 {
 		isOlder = oldest(r.last) + " > " + bound
@@ -36,6 +41,9 @@ func (w *walk) keepLast(ctx context.Context) error {
 	var before int64
 	if err := w.Conn.QueryRow(ctx, "select "+isOlder+", "+xidAtAge(bound)).Scan(&named, &before); err != nil || named {
 		return err
+	}
+	if w.table.aggregate != "" {
+		return w.keepAggregateIfLast(ctx)
 	}
 	var candidates []location
 	for l := range locations(w.state.heaps...) {

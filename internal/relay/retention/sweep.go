@@ -58,8 +58,11 @@ type Table struct {
 	Condition string
 	// Refused says why no row may be deleted until the configuration changes; may be nil.
 	Refused *pg.Error
+	// LacksOnlyTime is set if the table is refused only because nothing dates its rows.
+	LacksOnlyTime bool
 
-	leaf *leaf
+	leaf      *leaf
+	aggregate string // in an erasure, the condition that row t belongs to the aggregate
 }
 
 // id is the event's id of row t, as the relay publishes it. A cast would take the spaces off a char(n).
@@ -114,6 +117,8 @@ type Result struct {
 	// Deleted are gone; or would be, where nothing was to be changed.
 	Deleted Count
 	Kept    map[Kept]*Count
+	// Timeless is set if nothing dates the table's rows, so that the times of an erasure's counts mean nothing.
+	Timeless bool
 	// Blocked says why no row can be deleted; HintText what to do about it.
 	Blocked string
 	Fix     *problem.Remedy
@@ -291,13 +296,16 @@ func unblockEmpty(results []*Result) {
 }
 
 func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at moment) (*Result, error) {
-	r := &Result{Table: t.Def.String(), Kept: make(map[Kept]*Count)}
+	r := &Result{Table: t.Def.String(), Kept: make(map[Kept]*Count), Timeless: t.LacksOnlyTime}
 	if t.Refused != nil {
 		r.Blocked, r.Fix = t.Refused.Text, t.Refused.Remedy()
 		return r, nil
 	}
 	w := &walk{Sweeper: s, table: *t, state: state, at: at, result: r, step: smallStep}
 	w.table.Written = slot.Finite(t.Written)
+	if t.aggregate != "" {
+		w.ignoreAge()
+	}
 	skipped, err := w.skipIfIdle(ctx)
 	if err == nil && !skipped {
 		err = w.sweepTable(ctx)

@@ -26,6 +26,8 @@ type walk struct {
 	result *Result
 	step   step
 	blocks int64 // of the next piece; doubles after a piece that has deleted nothing
+
+	extents map[*heap][]extent // in an erasure, where the aggregate's rows are
 }
 
 // errInUse ends a walk because a reader needs the rows. Result.Blocked names the reader.
@@ -88,6 +90,12 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 	w.rule = &rule
 	r.Blocked, r.Fix, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
 	w.state.recordObstacle(w.at, rule.blocked+rule.gap.String())
+	if w.table.aggregate != "" {
+		err = w.findAggregate(ctx)
+		if err != nil {
+			return err
+		}
+	}
 	if err := w.keepLast(ctx); err != nil {
 		return err
 	}
@@ -127,6 +135,9 @@ func (w *walk) checkReaders(ctx context.Context, live Live) error {
 // sweepHeap drops a partition, or visits the spans of a heap that are due.
 func (w *walk) sweepHeap(ctx context.Context, h *heap) error {
 	w.table.leaf = &h.leaf
+	if w.table.aggregate != "" {
+		return w.eraseIn(ctx, h)
+	}
 	whole := w.rule.blocked == "" && h.mayBeDropped(w.at)
 	if whole {
 		if dropped, err := w.dropWithRows(ctx); dropped || err != nil {
@@ -277,7 +288,7 @@ func firstTID(block int64) string { return fmt.Sprintf("(%d,0)", block) }
 func (w *walk) seenSQL(fate string) string {
 	return `with seen as materialized (
   select t.ctid as place, coalesce(` + w.table.Written + `, now()) as written, ` + pg.RowAge("xmin") + ` as age, ` + fate + ` as fate
-    from ` + w.table.from() + ` t where ` + w.blockCondition() + `)`
+    from ` + w.table.from() + ` t where ` + w.blockCondition() + ` and ` + cmp.Or(w.table.aggregate, "true") + `)`
 }
 
 // countSQL ends that statement with one row for each fate.

@@ -63,6 +63,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 			tables[i].Written = fmt.Sprintf("(%s + interval '%g hours')", tables[i].Written, zone.MaxBehind.Hours())
 		}
 		tables[i].Refused = cmp.Or(noCondition, noTime)
+		tables[i].LacksOnlyTime = noCondition == nil && noTime != nil
 	}
 	for _, t := range refused {
 		tables = append(tables, retention.Table{Def: t.Definition, Refused: &pg.Error{Text: t.Problem.Error(), Fix: problem.RemedyOf(t.Problem)}})
