@@ -10,6 +10,8 @@
 #   docker compose -f deploy/compose.yaml run --rm event
 #   docker compose -f deploy/compose.yaml exec walpost /walpost status
 #
+# A service on the host finds PostgreSQL at 127.0.0.1:15432 and Kafka at 127.0.0.1:19092: see docs/recipes.md.
+#
 # "docker compose -f deploy/compose.yaml down --volumes" deletes everything.
 name: walpost
 
@@ -28,6 +30,7 @@ services:
     image: postgres:18
     command: [postgres, -c, wal_level=logical, -c, max_slot_wal_keep_size=1GB]
     environment: {POSTGRES_PASSWORD: walpost, POSTGRES_DB: shop}
+    ports: ["127.0.0.1:15432:5432"]
     healthcheck:
       # Over TCP: while the image prepares the database, the server listens on a socket only.
       test: [CMD, pg_isready, --host, 127.0.0.1, --username, postgres]
@@ -36,12 +39,14 @@ services:
 
   kafka:
     image: apache/kafka:4.4.0
+    ports: ["127.0.0.1:19092:19092"]
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller
-      KAFKA_LISTENERS: PLAINTEXT://:9092,CONTROLLER://:9093
-      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092
-      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+      # Clients connect to the address that a listener advertises, so those on the host need their own listener.
+      KAFKA_LISTENERS: PLAINTEXT://:9092,HOST://:19092,CONTROLLER://:9093
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092,HOST://127.0.0.1:19092
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
       KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
       KAFKA_CONTROLLER_QUORUM_VOTERS: 1@localhost:9093
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
