@@ -169,6 +169,19 @@ func (p *prometheus) alarms(d dashboard) map[string]string {
 	return alarms
 }
 
+// tableRow returns the values that the table of all relays has for a job and slot, in the order of its columns.
+func (p *prometheus) tableRow(d dashboard, job, slot string) (row []float64) {
+	table := d.Panels[slices.IndexFunc(d.Panels, func(p panel) bool { return p.Type == "table" })]
+	for _, target := range table.Targets {
+		for _, s := range p.query(target.Expr) {
+			if maps.Equal(s.Metric, map[string]string{"job": job, "slot": slot}) {
+				row = append(row, s.number())
+			}
+		}
+	}
+	return row
+}
+
 // TestDashboard runs each query on a Prometheus that scrapes a relay and its standby.
 func TestDashboard(t *testing.T) {
 	tier.Long(t, tier.Builds)
@@ -213,6 +226,12 @@ func TestDashboard(t *testing.T) {
 	expect(&prometheus{t, prom.addr, append([]string{"$job", "standby"}, prom.variables...)}, map[string]string{"Ready": "red", "State": "waiting_for_slot"})
 	event("too large for Kafka", 2<<20)
 	expect(prom, map[string]string{"Quarantined events": "orange"})
+	if row := prom.tableRow(d, "both", name); len(row) != 5 || row[0] != 1 || row[3] != 0 || row[4] != 1 {
+		t.Errorf("the table has %v for both relays, want ready, a lag, WAL, no gap and one quarantined event", row)
+	}
+	if row := prom.tableRow(d, "standby", name); len(row) == 0 || row[0] != 0 {
+		t.Errorf("the table has %v for the job that is not selected, want not ready", row)
+	}
 
 	// These series exist only during faults that the test does not stage, so their queries need only be valid.
 	faults := regexp.MustCompile(`events_ignored|publish_retries|wal_limit_reached|slot_holder_age`)

@@ -12,6 +12,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 	"github.com/grafana/grafana-foundation-sdk/go/prometheus"
 	"github.com/grafana/grafana-foundation-sdk/go/stat"
+	"github.com/grafana/grafana-foundation-sdk/go/table"
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 )
 
@@ -21,7 +22,7 @@ func main() {
 	// Unlike its successor, the classic model can be imported into every Grafana version.
 	board := dashboard.NewDashboardBuilder("walpost").
 		Uid("walpost").
-		Description("The relays of one database. Run walpost status for the cause of a problem and the next command.").
+		Description("All relays, and the details of one slot. Run walpost status for the cause of a problem and the next command.").
 		Tags([]string{"walpost", "postgresql", "kafka"}).
 		Time("now-3h", "now").
 		Refresh("30s").
@@ -32,6 +33,7 @@ func main() {
 
 	var id uint32
 	next := func() uint32 { id++; return id }
+	board.WithPanel(relaysTable().Id(next()))
 	board.WithRow(dashboard.NewRowBuilder("Overview").Id(next()))
 	for _, t := range tiles {
 		board.WithPanel(t.panel().Id(next()))
@@ -76,7 +78,8 @@ func (q query) target(index int) *prometheus.DataqueryBuilder {
 	return prometheus.NewDataqueryBuilder().Datasource(datasource).RefId(string(rune('A' + index))).Expr(expr).LegendFormat(q.legend)
 }
 
-func (t tile) panel() *stat.PanelBuilder {
+// styles returns the thresholds that color a value, and the words that replace it.
+func (t tile) styles() ([]dashboard.Threshold, *dashboard.ValueMap) {
 	// The base color is also that of a tile without data, so it is neutral.
 	steps := []dashboard.Threshold{{Color: "text"}}
 	words := dashboard.NewValueMap()
@@ -86,6 +89,11 @@ func (t tile) panel() *stat.PanelBuilder {
 			words.Options[l.key()] = dashboard.ValueMappingResult{Text: &l.word, Color: &l.color}
 		}
 	}
+	return steps, words
+}
+
+func (t tile) panel() *stat.PanelBuilder {
+	steps, words := t.styles()
 	p := stat.NewPanelBuilder().Title(t.title).Description(t.help).Datasource(datasource).Span(6).Height(3).
 		Unit(t.unit).NoValue("–").
 		Orientation(common.VizOrientationAuto).
@@ -102,6 +110,30 @@ func (t tile) panel() *stat.PanelBuilder {
 		p.TextMode(common.BigValueTextModeName)
 	}
 	return p
+}
+
+// relaysTable has one row for each job and slot, whichever is selected.
+func relaysTable() *table.PanelBuilder {
+	p := table.NewPanelBuilder().Title("All relays").Datasource(datasource).Span(24).Height(6).NoValue("–").
+		Description("Every slot, whichever is selected above. A slot whose relays have disappeared stays for a day.")
+	titles := map[string]string{"job": "Job", "slot": "Slot"}
+	for i, c := range columns {
+		ref := string(rune('A' + i))
+		titles["Value #"+ref] = c.title
+		p.WithTarget(prometheus.NewDataqueryBuilder().Datasource(datasource).RefId(ref).Expr(c.query.expr).
+			Instant().Format(prometheus.PromQueryFormatTable))
+		steps, words := c.styles()
+		p.OverrideByName(c.title, []dashboard.DynamicConfigValue{
+			{Id: "unit", Value: c.unit},
+			{Id: "thresholds", Value: dashboard.ThresholdsConfig{Mode: dashboard.ThresholdsModeAbsolute, Steps: steps}},
+			{Id: "mappings", Value: []*dashboard.ValueMap{words}},
+			{Id: "custom.cellOptions", Value: map[string]string{"type": "color-text"}},
+		})
+	}
+	organize := map[string]any{"excludeByName": map[string]bool{"Time": true}, "renameByName": titles}
+	return p.
+		WithTransformation(dashboard.DataTransformerConfig{Id: "merge", Options: map[string]any{}}).
+		WithTransformation(dashboard.DataTransformerConfig{Id: "organize", Options: organize})
 }
 
 func (g graph) panel() *timeseries.PanelBuilder {

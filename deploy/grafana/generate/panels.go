@@ -44,11 +44,27 @@ func quantiles(histogram string) []query {
 	return []query{{"median", "histogram_quantile(0.5, " + buckets + ")"}, {"p99", "histogram_quantile(0.99, " + buckets + ")"}}
 }
 
+var (
+	readyLevels      = []level{{-1, "red", "No relay"}, {0, "red", "Not ready"}, {1, "green", "Ready"}}
+	ageLevels        = []level{{0, "green", ""}, {60, "orange", ""}, {300, "red", ""}}
+	gapLevels        = []level{{0, "green", "None"}, {1, "red", ""}}
+	quarantineLevels = []level{{0, "green", "None"}, {1, "orange", ""}}
+)
+
+// columns are those of the table of all relays. Grafana joins their series by the labels job and slot.
+var columns = []tile{
+	{"Ready", "", "none", query{"", `max by (job, slot) (walpost_ready) or -group by (job, slot) (last_over_time(walpost_ready[1d]))`}, readyLevels},
+	{"Lag", "", "s", query{"", `min by (job, slot) (walpost_oldest_unpublished_age_seconds)`}, ageLevels},
+	{"Retained WAL", "", "bytes", query{"", `max by (job, slot) (walpost_slot_retained_wal_bytes)`}, nil},
+	{"Gaps", "", "none", query{"", `max by (job, slot) (walpost_gaps)`}, gapLevels},
+	{"Quarantine", "", "none", query{"", `sum by (job, slot) (max by (job, slot, state) (walpost_quarantine_events))`}, quarantineLevels},
+}
+
 var tiles = []tile{
 	{
 		"Ready", "Whether one relay is ready: events flow and no gap is open. If not, run `walpost status`.", "none",
 		query{"", `max(walpost_ready) or vector(-1)`},
-		[]level{{-1, "red", "No relay"}, {0, "red", "Not ready"}, {1, "green", "Ready"}},
+		readyLevels,
 	},
 	{
 		"State", "The state of the active relay. A standby's state is shown only if no relay is active.", "none",
@@ -56,7 +72,7 @@ var tiles = []tile{
 	},
 	{
 		"Oldest unpublished event", "How far Kafka lags. If red, run `walpost status`.", "s",
-		query{"", age}, []level{{0, "green", ""}, {60, "orange", ""}, {300, "red", ""}},
+		query{"", age}, ageLevels,
 	},
 	{
 		"Standbys", "Relays that wait to take over.", "none",
@@ -64,11 +80,11 @@ var tiles = []tile{
 	},
 	{
 		"Gaps", "Ranges of events that may be missing in Kafka. If red, run `walpost recover --plan`.", "none",
-		query{"", `max(walpost_gaps)`}, []level{{0, "green", "None"}, {1, "red", ""}},
+		query{"", `max(walpost_gaps)`}, gapLevels,
 	},
 	{
 		"Quarantined events", "Refused events, and those that they block. If orange, run `walpost quarantine list`.", "none",
-		query{"", `sum(max by (state) (walpost_quarantine_events))`}, []level{{0, "green", "None"}, {1, "orange", ""}},
+		query{"", `sum(max by (state) (walpost_quarantine_events))`}, quarantineLevels,
 	},
 	{
 		"Slot", "Whether the replication slot exists and has its WAL. If red, run `walpost recover --plan`.", "none",
