@@ -23,7 +23,7 @@ type Partition = codec.Partition
 // Producer is a Kafka producer id with its epoch.
 type Producer = codec.Producer
 
-// Checkpoint is what a relay leaves for its successor. docs/reference/tables.md describes the columns behind it.
+// Checkpoint is what a relay leaves for its successor. sql/schema/relay.sql describes the columns behind it.
 type Checkpoint struct {
 	SystemID     string
 	Timeline     int32

@@ -17,16 +17,15 @@ var update = flag.Bool("update", false, "write docs/reference/tables.md")
 
 // object is a table, index, function or trigger of the schema, or a column of a table.
 type object struct {
-	kind, name, definition, comment string
-	columns                         []object
+	kind, name, comment string
 }
 
 var (
 	createLine = regexp.MustCompile(`^create (?:or replace )?(table|index|function|trigger) (?:if not exists )?([\w.]+)`)
-	columnLine = regexp.MustCompile(`^  (\w+) +(.*?),?$`)
+	columnLine = regexp.MustCompile(`^  (\w+) `)
 )
 
-// parseSchema returns the objects of a schema file with their comments, and fails if one has none.
+// parseSchema returns the objects of a schema file with their comments, and fails if an object or a column has none.
 func parseSchema(t *testing.T, file string) (objects []object) {
 	t.Helper()
 	var comment []string
@@ -43,8 +42,7 @@ func parseSchema(t *testing.T, file string) (objects []object) {
 			o.kind, o.name, inTable = m[1], m[2], m[1] == "table"
 			objects = append(objects, o)
 		} else if m := columnLine.FindStringSubmatch(line); inTable && m[1] != "primary" && m[1] != "unique" && m[1] != "check" {
-			o.name, o.definition = m[1], m[2]
-			objects[len(objects)-1].columns = append(objects[len(objects)-1].columns, o)
+			o.name = m[1]
 		}
 		if o.name != "" && o.comment == "" {
 			t.Errorf("%s: %s has no comment", file, o.name)
@@ -72,23 +70,20 @@ func TestReferencePage(t *testing.T) {
 # The relay's tables
 
 walpost keeps its state in the schema ` + "`walpost`" + `, in the database of the outbox. All relays of that database share the tables. Back them up with the database, and change them only through walpost's commands: the quarantine can hold the only copy of an event.
+
+The comments in [checkpoint/sql/schema](../../checkpoint/sql/schema) describe each column, index, function and trigger.
+
+| Table | Purpose |
+|---|---|
 `
-	others := "\n## Indexes, functions and triggers\n\n| kind | name | purpose |\n|---|---|---|\n"
-	// A comment begins with its object's name.
-	predicate := func(o object) string {
-		return strings.TrimPrefix(o.comment, strings.TrimPrefix(o.name, "walpost.")+" ")
-	}
 	for _, file := range []string{"relay.sql", "polling.sql"} {
 		for _, o := range parseSchema(t, file) {
-			if o.kind != "table" {
-				others += fmt.Sprintf("| %s | `%s` | It %s |\n", o.kind, o.name, predicate(o))
-				continue
-			}
-			text += fmt.Sprintf("\n## %s\n\nThis table %s\n\n| column | definition | meaning |\n|---|---|---|\n", o.name, predicate(o))
-			for _, c := range o.columns {
-				text += fmt.Sprintf("| `%s` | `%s` | %s |\n", c.name, c.definition, c.comment)
+			if o.kind == "table" {
+				// A comment begins with its object's name.
+				purpose := strings.TrimPrefix(o.comment, strings.TrimPrefix(o.name, "walpost.")+" ")
+				text += fmt.Sprintf("| `%s` | It %s |\n", o.name, purpose)
 			}
 		}
 	}
-	compareGenerated(t, "../docs/reference/tables.md", text+others)
+	compareGenerated(t, "../docs/reference/tables.md", text)
 }

@@ -201,7 +201,7 @@ func (e newerInKafkaError) Hint() string { return e.Remedy().String() }
 func (e newerInKafkaError) Remedy() *problem.Remedy {
 	return problem.Do("review them with %q", walpost.QuarantineListCode.With("newer_in_kafka")).
 		Or("If an event was never discarded, %q publishes it after the newer ones; "+
-			`for the others, see "A restore lost a quarantine decision" in docs/reference/rare-incidents.md`, walpost.RetryEvent)
+			`for the others, see "A restore lost a quarantine decision" in docs/troubleshooting.md`, walpost.RetryEvent)
 }
 
 // Overtaken is an open event that Kafka lacks although it has a record of the same key.

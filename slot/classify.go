@@ -239,7 +239,7 @@ func WithoutTable(err error) error {
 			Or("if the slot was dropped or is missing on this server, %q recreates it; %s", walpost.Recover, lost)
 	case isSkipping(err):
 		e.Fix = problem.If("the publication is missing", "run %q to create it", walpost.Init).
-			Else(`If it exists, or the error persists, see "Messages were written without a publication" in docs/reference/rare-incidents.md`)
+			Else(`If it exists, or the error persists, see "Messages were written without a publication" in docs/troubleshooting.md`)
 	}
 	return err
 }

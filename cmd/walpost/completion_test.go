@@ -52,7 +52,7 @@ func TestCompletionOfValues(t *testing.T) {
 
 func TestCompletionOfDocumentedQuarantineReasons(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/quarantine-reasons.md")
+	page, err := os.ReadFile("../../docs/quarantine.md")
 	must.OK(t, err)
 	firstColumn := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(string(page), -1)
 	reasons := regexp.MustCompile(`\w+`).FindAllString(strings.Join(firstColumn, ""), -1)

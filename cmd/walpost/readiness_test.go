@@ -13,11 +13,11 @@ import (
 
 func TestReadinessPageHasEveryState(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/readiness.md")
+	page, err := os.ReadFile("../../docs/monitoring.md")
 	must.OK(t, err)
 	for _, state := range health.States {
 		if !strings.Contains(string(page), "\n| `"+string(state)+"` | ") {
-			t.Errorf("readiness.md lacks the state %s", state)
+			t.Errorf("monitoring.md lacks the state %s", state)
 		}
 	}
 }
@@ -30,7 +30,7 @@ var commonCodes = []string{
 func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](readiness.md) and the metric `walpost_finding` report these codes. " +
+	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](../monitoring.md#readiness) and the metric `walpost_finding` report these codes. " +
 		"A finding's own hint is more specific than the next step given here. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information. " +
 		"A code that makes one relay unready pages only after no relay has been ready for several minutes, so a restart or a standby relay pages nobody.\n\n")

@@ -2,15 +2,10 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -24,7 +19,6 @@ func comparePage(t *testing.T, name, source, text string) {
 }
 
 var (
-	envSuffix     = regexp.MustCompile(` \[WALPOST_\w+\]`)
 	quotedCommand = regexp.MustCompile(`"(walpost [^"]+)"`)
 	markup        = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`)
 )
@@ -51,105 +45,26 @@ func TestReferencePageOfCommands(t *testing.T) {
 		command, text, _ := strings.Cut(section, "\n")
 		details[command] = strings.TrimSpace(text)
 	}
-	var b strings.Builder
-	b.WriteString("# Commands\n\nThis page has every command and flag, and details that `--help` leaves out. " +
-		"Flags that are settings are only named here: [Configuration keys](configuration.md) describes them.\n\n")
-	described := map[familyFlag]*cobra.Command{}
+	var index, sections strings.Builder
 	for _, c := range listedCommands() {
-		writeCommand(&b, c)
-		writeFlags(&b, c, described)
-		if text := details[c.CommandPath()]; text != "" {
-			fmt.Fprintf(&b, "%s\n\n", text)
+		path := c.CommandPath()
+		name := codeCell(path)
+		if text := details[path]; text != "" {
+			fmt.Fprintf(&sections, "\n## %s\n\n%s\n", path, text)
+			name = fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(path, " ", "-"))
 		}
-		delete(details, c.CommandPath())
+		if c.HasParent() {
+			fmt.Fprintf(&index, "| %s | %s |\n", name, markdown(c.Short))
+		}
+		delete(details, path)
 	}
 	for command := range details {
 		t.Errorf("details.md: there is no command %q", command)
 	}
-	comparePage(t, "commands.md", "the help texts and cmd/walpost/testdata/reference/details.md", b.String())
-}
-
-func writeCommand(b *strings.Builder, c *cobra.Command) {
-	fmt.Fprintf(b, "%s %s\n\n", strings.Repeat("#", max(len(wordsOf(c)), 1)+1), c.CommandPath())
-	for paragraph := range strings.SplitSeq(description(c), "\n\n") {
-		b.WriteString(markdown(paragraph) + "\n\n")
-	}
-	if hasArguments := strings.TrimSuffix(c.Use, " [flags]") != c.Name(); hasArguments {
-		fmt.Fprintf(b, "Usage: `%s`\n\n", strings.Join(usageLines(c), "` or `"))
-	}
-	if c.HasExample() {
-		fmt.Fprintf(b, "```sh%s\n```\n\n", strings.ReplaceAll("\n"+c.Example, "\n  ", "\n"))
-	}
-	for _, section := range commandSections(c) {
-		var links, rows []string
-		for _, row := range section.rows {
-			link := commandLink(subcommand(c, row.name))
-			links = append(links, link)
-			rows = append(rows, fmt.Sprintf("| %s | %s |\n", link, markdown(row.text)))
-		}
-		if c.HasParent() { // the descriptions follow directly
-			fmt.Fprintf(b, "Subcommands: %s.\n\n", strings.Join(links, ", "))
-		} else {
-			fmt.Fprintf(b, "| %s | Description |\n|---|---|\n%s\n", section.title, strings.Join(rows, ""))
-		}
-	}
-}
-
-func commandLink(c *cobra.Command) string {
-	return fmt.Sprintf("[`%s`](#%s)", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"))
-}
-
-// familyFlag is a flag of a top-level command or of its subcommands.
-type familyFlag struct {
-	family string
-	row    helpRow
-}
-
-// writeFlags describes the flags of c, and records them in described. It only names
-// settings, and the flags that an earlier command of the same family has described.
-func writeFlags(b *strings.Builder, c *cobra.Command, described map[familyFlag]*cobra.Command) {
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	own.SortFlags = false
-	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && f.Name != "help" {
-			own.AddFlag(f)
-		}
-	})
-	family := ""
-	if c.HasParent() {
-		family = wordsOf(c)[0]
-	} else {
-		b.WriteString("Every command accepts these flags and settings, except `--version`.\n\n")
-	}
-	var rows, settings []string
-	shared := map[string][]string{}
-	for _, section := range groupFlags(own) {
-		for _, row := range section.rows {
-			name, _, _ := strings.Cut(row.name, " ")
-			switch earlier := described[familyFlag{family, row}]; {
-			case section.title != "Flags":
-				settings = append(settings, codeCell(name))
-			case earlier != nil:
-				link := commandLink(earlier)
-				shared[link] = append(shared[link], codeCell(name))
-			default:
-				described[familyFlag{family, row}] = c
-				rows = append(rows, fmt.Sprintf("| %s | %s |\n", codeCell(row.name), markdown(envSuffix.ReplaceAllString(row.text, ""))))
-			}
-		}
-	}
-	if len(rows) > 0 {
-		fmt.Fprintf(b, "| Flags | Description |\n|---|---|\n%s\n", strings.Join(rows, ""))
-	}
-	for _, link := range slices.Sorted(maps.Keys(shared)) {
-		fmt.Fprintf(b, "Flags shared with %s: %s.\n\n", link, strings.Join(shared[link], ", "))
-	}
-	if c.Flag("sink") != nil { // run, and the commands that call command.AddRelayFlags
-		settings = []string{"all"}
-	}
-	if len(settings) > 0 {
-		fmt.Fprintf(b, "[Settings](configuration.md): %s.\n\n", strings.Join(settings, ", "))
-	}
+	comparePage(t, "commands.md", "the help texts and cmd/walpost/testdata/reference/details.md",
+		"# Commands\n\n`walpost help COMMAND --all` describes a command and its flags, with examples. This page has the details that the help leaves out. "+
+			"Flags that are settings are also listed under [Configuration keys](configuration.md).\n\n"+
+			"| Command | Description |\n|---|---|\n"+index.String()+sections.String())
 }
 
 func TestReferencePageOfConfiguration(t *testing.T) {

@@ -195,7 +195,7 @@ func (e *unsendableError) Remedy() *problem.Remedy {
 	if e.commit == 0 {
 		what, to = "message", e.messageEnd
 	}
-	const seeManual = `if that does not help: see "PostgreSQL cannot send a row" in docs/reference/rare-incidents.md`
+	const seeManual = `if that does not help: see "PostgreSQL cannot send a row" in docs/troubleshooting.md`
 	switch {
 	case fix == nil:
 		return e.skipRemedy(what, to)
@@ -236,7 +236,7 @@ func (e *unsendableError) skipRemedy(what string, to pglogrepl.LSN) *problem.Rem
 // change those rows, so the hint also says how to skip them.
 func withSkipHint(cause error, commit pglogrepl.LSN) error {
 	return problem.WithHint(cause, problem.RemedyOr(cause, "fix the table").Then("Rows already in the WAL keep their old columns: if the relay is still stalled afterwards, "+
-		`see "A mapped column was dropped" in docs/reference/rare-incidents.md (the position for this transaction is "--to %s")`, commit+1))
+		`see "A mapped column was dropped" in docs/troubleshooting.md (the position for this transaction is "--to %s")`, commit+1))
 }
 
 // kafkaError is what the sink could not do before the stream is read. The sink

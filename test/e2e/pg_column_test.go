@@ -26,7 +26,7 @@ func TestPayloadColumnDropped(t *testing.T) {
 	o.exec(`alter table outbox_events drop payload`)
 	o.exec(bare, "a")
 	hint := value(r.awaitReason("mapping").Hint)
-	for _, step := range []string{"add it again", `"A mapped column was dropped" in docs/reference/rare-incidents.md`, "--to "} {
+	for _, step := range []string{"add it again", `"A mapped column was dropped" in docs/troubleshooting.md`, "--to "} {
 		if !strings.Contains(hint, step) {
 			t.Fatalf("the hint lacks %q: %s", step, hint)
 		}

@@ -70,11 +70,11 @@ func TestStatusKnowsWhyNoRelayPolls(t *testing.T) {
 	}
 }
 
-// TestPollAfterADump follows "Another database" in docs/reference/polling-repairs.md to its end, with the statements of that page.
+// TestPollAfterADump follows "Another database" in docs/polling.md to its end, with the statements of that page.
 func TestPollAfterADump(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/polling-repairs.md")
+	page, err := os.ReadFile("../../docs/polling.md")
 	must.OK(t, err)
 	_, section, _ := strings.Cut(string(page), "## Another database")
 	steps := regexp.MustCompile("(?s)```sql(.*?)```").FindAllStringSubmatch(section, 2)

@@ -15,7 +15,7 @@ import (
 func TestAddTenant(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, "reference/table-patterns.md", "Tables created later")
+	page := manual.Read(t, "configuration.md", "Tables created later")
 	s := newEmptyShop(t, options{env: map[string]string{
 		"WALPOST_TABLE": "tenant_1.outbox",
 		"WALPOST_TOPIC": "",

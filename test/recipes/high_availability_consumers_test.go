@@ -46,7 +46,7 @@ func (s *shop) restoreBackup(backup *pgserver.Snapshot) {
 func TestRestoringAnOutboxWithItsConsumer(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, "reference/restores.md", "Consumers in the restored database")
+	page := manual.Read(t, "high-availability.md", "Consumers in the restored database")
 	repair := manual.Read(t, availabilityPage, "Events that only Kafka has")
 	s := newShopWithOwnConsumer(t)
 	s.app.stop()

@@ -8,15 +8,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-const (
-	pollingMigrationsPage    = "reference/polling-migrations.md"
-	pollingMigrationsHeading = "Setting up polling with a migration tool"
-)
+const pollingMigrationsHeading = "Setting up polling with a migration tool"
 
 func TestPollingMigration(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingMigrationsPage, pollingMigrationsHeading)
+	page := manual.Read(t, pollingPage, pollingMigrationsHeading)
 	s := newShopWithOwnOutbox(t, options{polling: true}, "")
 	s.app.start()
 	s.app.awaitWrites()
@@ -36,8 +33,8 @@ end $$;`
 func TestPartitionedPollingMigration(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingMigrationsPage, pollingMigrationsHeading)
-	steps := manual.Read(t, pollingMigrationsPage, "A partitioned table")
+	page := manual.Read(t, pollingPage, pollingMigrationsHeading)
+	steps := manual.Read(t, pollingPage, "A partitioned table")
 	s := newShopWithOwnOutbox(t, options{polling: true}, `partition by list (aggregate_id);
 		create table outbox_early partition of outbox_events for values in ('early');
 		create table outbox_rest partition of outbox_events default`)
@@ -57,7 +54,7 @@ func TestPartitionedPollingMigration(t *testing.T) {
 	s.psql(ownerRole, `alter table outbox_events detach partition outbox_early`)
 	s.startRelay()
 	s.awaitRecordOf(s.topic, s.app.write("1", `{}`))
-	repair := manual.Read(t, pollingRepairsPage, "A partition that was detached too early").Block("attach partition")
+	repair := manual.Read(t, pollingPage, "A partition that was detached too early").Block("attach partition")
 	s.psql(ownerRole, manual.Fill(t, repair, "PARTITION", "outbox_early", "BOUNDS", "in ('early')", "TIME", "yesterday", "commit;", awaitRelayLockSQL+"commit;"))
 	s.awaitRecordOf(s.topic, detached)
 	s.finish(outcome{})

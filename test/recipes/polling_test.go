@@ -17,9 +17,8 @@ import (
 )
 
 const (
-	pollingPage        = "polling.md"
-	pollingRepairsPage = "reference/polling-repairs.md"
-	switchingPage      = "reference/switching.md"
+	pollingPage   = "polling.md"
+	switchingPage = "reference/switching.md"
 )
 
 // TestSwitchingSources switches to polling and back, while the application writes.
@@ -107,7 +106,7 @@ func TestPollingAfterPgUpgrade(t *testing.T) {
 func TestPollingAfterADump(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingRepairsPage, "Another database")
+	page := manual.Read(t, pollingPage, "Another database")
 	s := newShop(t, options{polling: true})
 	s.stopRelay()
 	s.app.awaitWrites()
@@ -173,7 +172,7 @@ func TestSwitchingToMarks(t *testing.T) {
 func TestMarksAfterADump(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
-	page := manual.Read(t, pollingRepairsPage, "Another database")
+	page := manual.Read(t, pollingPage, "Another database")
 	s := newMarkingShop(t)
 	s.stopRelay()
 	s.app.awaitWrites()

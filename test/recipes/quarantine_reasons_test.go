@@ -9,7 +9,7 @@ import (
 
 func reasonsPage(t *testing.T) manual.Section {
 	t.Helper()
-	return manual.Read(t, "reference/quarantine-reasons.md", "Quarantine reasons")
+	return manual.Read(t, "quarantine.md", "Quarantine reasons")
 }
 
 // awaitReason waits until an event is quarantined for that reason, and returns the reason's row on the page.

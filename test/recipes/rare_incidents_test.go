@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-const rareIncidents = "reference/rare-incidents.md"
+const rareIncidents = "troubleshooting.md"
 
 // advancePosition matches the position in a printed "slot advance" command.
 const advancePosition = `--to ([0-9A-F]+/[0-9A-F]+)`

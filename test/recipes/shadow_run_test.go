@@ -17,7 +17,7 @@ func TestShadowRun(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	s := newShopWithDebezium(t)
-	page := manual.Read(t, "reference/shadow-run.md", "A shadow run beside Debezium")
+	page := manual.Read(t, "reference/compare.md", "A shadow run beside Debezium")
 	shadowTopic := "shadow." + s.topic
 	testkit.CleanUpTopic(t, s.kafka.Addr(), shadowTopic)
 
@@ -83,7 +83,7 @@ func newShopWithDebezium(t *testing.T) *shop {
 	keys["transforms.outbox.route.topic.replacement"] = s.prefix + "${routedByValue}"
 	delete(keys, "table.include.list")
 	keys["table.exclude.list"] = "public.orders"
-	readers := manual.Read(t, "reference/other-readers.md", "A Debezium connector")
+	readers := manual.Read(t, "production.md", "A Debezium connector")
 	keys[readers.Inline("exclude.list")] = readers.Inline("walpost")
 	connect, err := debezium.Start(testkit.Context(t), debezium.Options{
 		Connector: keys,

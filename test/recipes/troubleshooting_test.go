@@ -38,7 +38,7 @@ func TestRecoverSlotAutomatically(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	s := newShop(t, options{env: map[string]string{"WALPOST_RETENTION_ONLY_WALPOST_DELETES": ""}})
-	s.writeFile("walpost.yaml", manual.Read(t, "reference/lost-slot.md", "Automatic recovery of a lost slot").Block("on_lost_slot"))
+	s.writeFile("walpost.yaml", manual.Read(t, "high-availability.md", "Automatic recovery of a lost slot").Block("on_lost_slot"))
 	s.dropSlotWithBacklog()
 	s.psql(adminRole, `select pg_stat_reset()`) // as a failover does
 	s.startRelay()

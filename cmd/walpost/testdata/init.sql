@@ -5,7 +5,7 @@
 -- This script upgrades outdated tables, and is safe to run again.
 
 -- Every publication FOR ALL TABLES also publishes walpost's tables, which can stop
--- another connector or a subscriber. Prepare those first: see docs/reference/other-readers.md
+-- another connector or a subscriber. Prepare those first: see docs/production.md#other-readers-of-the-database
 
 -- Avoid calling functions that other roles have created in schema public.
 set search_path = pg_catalog, pg_temp;

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-const shadowHint = "If the slot cannot be copied, use a shadow run: see docs/reference/shadow-run.md"
+const shadowHint = "If the slot cannot be copied, use a shadow run: see docs/reference/compare.md#a-shadow-run-beside-debezium"
 
 // debeziumRelay is a running connector. It publishes in commit order, and confirms its position in its slot.
 type debeziumRelay struct{ *comparison }
@@ -28,7 +28,7 @@ func (c debeziumRelay) prepare(ctx context.Context) error {
 			"set slot.name to the slot of the running connector, which pg_replication_slots lists")
 	case info.Plugin != "pgoutput":
 		return cli.UsageError(fmt.Sprintf("slot %q uses plugin %q, and walpost reads only pgoutput", name, info.Plugin),
-			"use a shadow run instead: see docs/reference/shadow-run.md")
+			"use a shadow run instead: see docs/reference/compare.md#a-shadow-run-beside-debezium")
 	}
 	if err := slot.CheckSlot(info, c.ConnConfig.Database); err != nil {
 		return err

@@ -55,7 +55,7 @@ which also upgrades walpost's tables.
 
 The role must own the outbox tables and have CREATE on the database; a new slot needs REPLICATION.
 Alternatively, give the output of --print to your DBA. With --source poll that script
-blocks writes while it builds indexes: see docs/reference/polling-migrations.md.`,
+blocks writes while it builds indexes: see docs/polling.md.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost init --grant-relay walpost_relay --grant-writer shop_app
   walpost init --create-table --payload json --print

@@ -176,7 +176,7 @@ func (f *Facts) storeFindings(l *list, reported []health.Finding) {
 	l.addErr(health.CheckpointDenied, f.GapsDenied)
 	if f.HadTables {
 		found := health.NewFinding(health.SchemaOutdated, "walpost's tables were dropped, and with them any quarantined events and recorded gaps",
-			problem.Do("stop the relay, run %q with --grant-relay, and follow docs/reference/rare-incidents.md#when-walposts-tables-were-dropped", walpost.Init))
+			problem.Do("stop the relay, run %q with --grant-relay, and follow docs/troubleshooting.md#when-walposts-tables-were-dropped", walpost.Init))
 		found.Cause = "walpost's tables were dropped"
 		l.add(found)
 	}

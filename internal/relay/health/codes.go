@@ -128,7 +128,7 @@ var (
 		"An outbox table is missing or lacks a required column.",
 		problem.Do("Fix the table or its mapping").Then("The relay resumes automatically")})
 	TableUnpublished = define("table_unpublished", Kind{Postgres, Delays, Page, false, ByOwner, "a selected table is not published",
-		"A [pattern](table-patterns.md) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
+		"A [pattern](../configuration.md#tables-created-later) or a connector's lists select a table that the relay cannot add to the publication, or that lacks a mapped column. Other tables are published.",
 		problem.Do("Follow the hint as the table's owner, or exclude the table")})
 	TableRefused = define("table_refused", Kind{Postgres, Attention, NoAlert, false, ByOwner, "walpost does not read a selected table",
 		"A published table that a pattern or a connector's lists select could run another role's code. Its new events are streamed, but backfills, cleanup, `verify` and `replay` leave it out. Only `status` and the page check this.",

@@ -10,11 +10,11 @@ import (
 
 func TestLabelsAreDocumented(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/reference/readiness.md")
+	page, err := os.ReadFile("../../../docs/monitoring.md")
 	must.OK(t, err)
 	for code, text := range labels {
 		if !regexp.MustCompile(`\| ` + text + ` \|.*` + "`" + code + "`").Match(page) {
-			t.Errorf("readiness.md lacks the label of %s", code)
+			t.Errorf("monitoring.md lacks the label of %s", code)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (c storedCursor) checkDatabase(ctx context.Context, conn *pgx.Conn, name st
 	}
 	afterDump := republishHint(c.done.At)
 	if c.markColumn != "" {
-		afterDump = `recreate the cursor, which resumes from the mark column: see "Another database" in docs/reference/polling-repairs.md`
+		afterDump = `recreate the cursor, which resumes from the mark column: see "Another database" in docs/polling.md`
 	}
 	differs := fmt.Sprintf("system identifier %s, this one is %s", c.systemID, systemID)
 	if c.systemID == systemID {
@@ -119,5 +119,5 @@ func foreignXIDsError(name string, at time.Time) error {
 
 // republishHint names the time up to which the cursor has published everything. The steps need it, and delete the cursor.
 func republishHint(at time.Time) string {
-	return fmt.Sprintf(`republish the events committed since %s: see "Another database" in docs/reference/polling-repairs.md`, at.UTC().Format(time.RFC3339))
+	return fmt.Sprintf(`republish the events committed since %s: see "Another database" in docs/polling.md`, at.UTC().Format(time.RFC3339))
 }

@@ -112,7 +112,7 @@ func (o *Outbox) checkTx() error {
 	case !o.tracking.notNull:
 		const fillSQL = "alter table {table} alter tx type xid8 using coalesce(tx, pg_current_xact_id()), alter tx set not null"
 		fix := problem.Do("to publish them: %s", o.SQL(fillSQL)).
-			Else(`if they are already published, see "Rows without a valid transaction id" in docs/reference/polling-repairs.md`)
+			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`)
 		return unpollable(o.Definition, "its column tx may be null, and such rows are never published", fix)
 	}
 	return nil

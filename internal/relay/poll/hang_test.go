@@ -233,7 +233,7 @@ func TestMarkedTime(t *testing.T) {
 }
 
 // TestPartitionIsBack: a partition was detached while its rows waited, and others were published since. The statements of
-// docs/reference/polling-repairs.md bring its rows.
+// docs/polling.md bring its rows.
 func TestPartitionIsBack(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)

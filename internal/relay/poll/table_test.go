@@ -207,7 +207,7 @@ func initAgain(t *testing.T, dsn string) error {
 
 // TestCursorOfAnotherServer: logical replication has brought the cursor to a copy of the server, where fewer transactions were made.
 // Its snapshots would hide what is written there. That is found also when the copy has made as many. The statements of
-// docs/reference/polling-repairs.md publish everything.
+// docs/polling.md publish everything.
 func TestCursorOfAnotherServer(t *testing.T) {
 	t.Parallel()
 	dsn := database(t, 0)
@@ -286,7 +286,7 @@ func TestRowsOfADump(t *testing.T) {
 	load()
 	testkit.ExecOn(t, db, "delete from walpost.poll_cursor")
 	hint(initAgain(t, dsn))
-	manual, readErr := os.ReadFile("../../../docs/reference/polling-repairs.md")
+	manual, readErr := os.ReadFile("../../../docs/polling.md")
 	must.OK(t, readErr)
 	testkit.ExecOn(t, db, regexp.MustCompile(`alter table outbox_events alter tx set not null[^;]*`).FindString(string(manual)))
 	must.OK(t, initAgain(t, dsn))

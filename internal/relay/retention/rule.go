@@ -201,7 +201,7 @@ const nobodyDecided = "an operator must decide whether to publish the rows that 
 func unpolled(p *checkpoint.Polled, undecided bool) (why string, hint *problem.Remedy) {
 	switch {
 	case p.PublishedBefore == "":
-		return "cursor " + p.Source + " was created in another database", problem.Do(`see "Another database" in docs/reference/polling-repairs.md`)
+		return "cursor " + p.Source + " was created in another database", problem.Do(`see "Another database" in docs/polling.md`)
 	case !p.Used: // the first relay decides whether the rows from before the cursor are events
 		return "no relay has polled with cursor " + p.Source + " yet, and the first one may publish older rows, too",
 			problem.Do("start %q", walpost.Run.For(checkpoint.RelayFlags(p.Source)))

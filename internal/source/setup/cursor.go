@@ -97,7 +97,7 @@ func polledColumns(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn
 	return poll.Columns(ctx, conn, def, markColumn)
 }
 
-const droppedTablesSection = `see "When walpost's tables were dropped" in docs/reference/rare-incidents.md`
+const droppedTablesSection = `see "When walpost's tables were dropped" in docs/troubleshooting.md`
 
 // touchedWarnings are for a table that may have been polled before.
 var touchedWarnings = map[Source]*slot.Error{

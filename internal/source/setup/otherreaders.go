@@ -26,7 +26,7 @@ select array(select quote_ident(pubname) from pg_publication where puballtables 
               order by 1)`
 
 const (
-	otherReadersPage    = "docs/reference/other-readers.md"
+	otherReadersPage    = "docs/production.md#other-readers-of-the-database"
 	otherReadersComment = `Every publication FOR ALL TABLES also publishes walpost's tables, which can stop
 another connector or a subscriber. Prepare those first: see ` + otherReadersPage
 )

@@ -96,7 +96,7 @@ func (t polledTable) addIndexesSQL() string {
 }
 
 // migrationsPage explains how to prepare a table for the script.
-const migrationsPage = "docs/reference/polling-migrations.md"
+const migrationsPage = "docs/polling.md#setting-up-polling-with-a-migration-tool"
 
 // concurrentSQL prepares an unpartitioned table by hand, without blocking its writers.
 const concurrentSQL = `

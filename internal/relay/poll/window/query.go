@@ -133,6 +133,6 @@ func AheadError(table slot.Table) error {
 		Kind: slot.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: cannot determine whether they were published",
 		Fix: problem.Do("to publish them: %sleast(tx, pg_current_xact_id())", change).
-			Else(`if they are already published, see "Rows without a valid transaction id" in docs/reference/polling-repairs.md`),
+			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),
 	}
 }
