@@ -14,7 +14,8 @@ import (
 )
 
 // The files of a folder of published configurations that are no configuration of
-// a connector.
+// a connector. Those in ./published come from public sources and have numbers for names;
+// their origins are not recorded.
 const (
 	publishedIndex  = "index.tsv"         // file, and what Debezium does with it
 	publishedWorker = "worker.properties" // of the Connect worker that all of them share

@@ -28,8 +28,8 @@
 //
 // # Scenarios
 //
-// Each scenario targets one mistake. The relay in ./wrong makes these mistakes on request,
-// which shows that every scenario can fail.
+// Each scenario targets one mistake. The relay in ./wrong makes mistakes on request, which shows that
+// the scenarios can fail. It has none for savepoint, publication, slot-back and update-delete.
 //
 //	copy-crash     resuming after the LSN of the last acknowledged row; rows of a COPY share LSNs
 //	savepoint      sending rows of rolled-back savepoints, or dropping the rows after them

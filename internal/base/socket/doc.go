@@ -4,8 +4,8 @@
 // Before a system call, package net tells Go's scheduler that the call may block.
 // At a thousand events a second, the process sleeps between any two of them. So
 // each call also wakes the scheduler's watchdog thread (sysmon). This thread then
-// runs every 20 µs until the process is idle again. Half of the relay's processor
-// time went there. But these sockets are non-blocking, so their calls never block,
+// runs every 20 µs until the process is idle again. That would double the relay's
+// CPU time. But these sockets are non-blocking, so their calls never block,
 // and this package makes them without telling the scheduler. To wait for data, it
 // uses the runtime's poller, as package net does.
 //

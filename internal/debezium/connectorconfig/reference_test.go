@@ -10,7 +10,7 @@ import (
 )
 
 // TestReferencePage keeps docs/reference/debezium.md current: testdata/reference.md,
-// followed by an index of the keys in the rule tables. "go generate ./cmd/walpost" rewrites it.
+// followed by the keys that the rule tables always ignore. "go generate ./cmd/walpost" rewrites it.
 func TestReferencePage(t *testing.T) {
 	t.Parallel()
 	prose, err := os.ReadFile("testdata/reference.md")
@@ -22,25 +22,17 @@ func TestReferencePage(t *testing.T) {
 
 	r := reading{alias: "ROUTER", server: true}
 	r.prepareTables()
-	var checked, unused []string
+	var ignored []string
 	for _, group := range r.tables {
 		for _, rule := range group.rules {
-			key, def := "`"+group.prefix+rule.key+"`", ""
-			if rule.def != "" {
-				def = " (default `" + rule.def + "`)"
-			}
 			// The rule of "predicates" applies only if no transform uses one.
 			if v, ok := fixedVerdict(rule); ok && v.decision == Ignored && rule.key != "predicates" {
-				unused = append(unused, key)
-			} else {
-				checked = append(checked, key+def)
+				ignored = append(ignored, "`"+group.prefix+rule.key+"`")
 			}
 		}
 	}
-	slices.Sort(checked)
-	slices.Sort(unused)
-	b.WriteString("\n### Keys that walpost checks\n\n" + strings.Join(slices.Compact(checked), ",\n") + ".\n")
-	b.WriteString("\n### Keys that are always ignored\n\n" + strings.Join(slices.Compact(unused), ",\n") + ".\n")
+	slices.Sort(ignored)
+	b.WriteString("\n" + strings.Join(slices.Compact(ignored), ",\n") + ".\n")
 	golden(t, "../../../docs/reference/debezium.md", []byte(b.String()))
 }
 
