@@ -2,6 +2,7 @@ package outboxkafka
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -67,13 +68,14 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 }
 
 // resumeAtBookmark moves the fetcher from Options.Start to the bookmark of a partition whose group has no offset. Kafka also
-// deletes a group's offsets with their topic, so the bookmark counts only if it has a sample, and that was not replaced.
+// deletes a group's offsets with their topic, so records below the bookmark are skipped only if the partition still has its sample.
+// If compaction has removed that, continuing could lose events and rewinding could repeat effects, so the error blocks the partition.
 func (f *fetcher) resumeAtBookmark(ctx context.Context, bookmark int64) error {
 	first, end, err := f.queryBounds(ctx)
 	if err != nil {
 		return err
 	}
-	replaced, err := f.isSampleReplaced(ctx, first, end)
+	found, err := f.querySample(ctx, f.sample.offset, first, end)
 	if err != nil {
 		return err
 	}
@@ -82,10 +84,16 @@ func (f *fetcher) resumeAtBookmark(ctx context.Context, bookmark int64) error {
 	case bookmark < first:
 		f.reportLoss(ctx, bookmark, first)
 		b = batch{next: first, sample: noSample}
-	case replaced || bookmark > end:
+	case bookmark > end, f.sample.offset >= end, found.offset == f.sample.offset && found != f.sample:
 		b, err = f.rewind(ctx, f.next, first, end)
-	case f.sample == noSample && bookmark > first:
+	case bookmark > first && f.sample == noSample:
 		b, err = f.restartAt(ctx, f.next, first, end)
+	case bookmark > first && found != f.sample:
+		err = &outbox.Error{
+			Text: "the group has no offset, and the last record that this consumer read is gone, so it cannot tell whether the topic was recreated",
+			HintText: fmt.Sprintf("stop the group, and reset the partition's offset to %d if the topic was not recreated, or else to the earliest: "+
+				"see docs/reference/go-runner.md#recreated-and-truncated-topics", bookmark),
+		}
 	}
 	if err != nil {
 		return err

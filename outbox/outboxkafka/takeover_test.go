@@ -1,8 +1,12 @@
 package outboxkafka
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/segmentio/kafka-go"
 
@@ -53,6 +57,63 @@ func TestExpiredGroupContinuesAtBookmark(t *testing.T) {
 			r.check(read + 2)
 		})
 	}
+}
+
+// TestCompactedSampleBlocksUntilReset gives a runner the same facts in a recreated topic and in its own, and follows the error's hint.
+// The bookmark has no origin, as after an upgrade, so a rewind would repeat the effects of the earlier client.
+func TestCompactedSampleBlocksUntilReset(t *testing.T) {
+	t.Parallel()
+	for name, recreated := range map[string]bool{"recreated topic": true, "expired group": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, _ := takeOver(t, 5)
+			r.exec("update consumer_starts set first_offset = null, first_checksum = null")
+			prefix, reset, unread := "old", int64(5), 1
+			if recreated {
+				prefix, reset, unread = "new", 0, 6
+				r.recreateTopic()
+				r.turnOnCompaction()
+				r.publish(firstEvents(prefix, 5)...)
+			} else {
+				r.turnOnCompaction()
+				r.expireGroup()
+			}
+			r.publish(event(0, prefix+"4", 1)) // replaces the record at offset 4
+			last := event(0, "last", 1)
+			last.Time = time.Now().Add(20 * time.Minute) // closes the segment
+			r.publish(last)
+			reader, _, _ := scripted(t, Options{}, nil)
+			reader.client = r.client
+			reader.topic = r.topic
+			testkit.Await(t, "compaction", func() bool {
+				found, err := (&fetcher{assignment: reader}).querySample(t.Context(), 4, 0, 7)
+				return err == nil && found.offset == 5
+			})
+
+			m := r.start(Options{})
+			m.awaitLog("#recreated-and-truncated-topics")
+			m.stop()
+			r.check(2)
+			r.setOffsets(reset)
+			r.consumeTo(7, Options{})
+			r.check(2 + unread)
+		})
+	}
+}
+
+// turnOnCompaction compacts the topic, in segments of ten minutes.
+func (r *rig) turnOnCompaction() {
+	r.Helper()
+	r.again("turn on compaction", func() error {
+		response, err := r.client.AlterConfigs(r.Context(), &kafka.AlterConfigsRequest{Resources: []kafka.AlterConfigRequestResource{{
+			ResourceType: kafka.ResourceTypeTopic, ResourceName: r.topic,
+			Configs: []kafka.AlterConfigRequestConfig{{Name: "cleanup.policy", Value: "compact"}, {Name: "segment.ms", Value: "600000"}},
+		}}})
+		if err != nil {
+			return err
+		}
+		return errors.Join(slices.Collect(maps.Values(response.Errors))...)
+	})
 }
 
 // TestTruncationRewindsToOrigin imitates a truncation by a new topic that has the old one's first records.
