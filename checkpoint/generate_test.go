@@ -81,7 +81,8 @@ The comments in [checkpoint/sql/schema](../../checkpoint/sql/schema) describe ea
 			if o.kind == "table" {
 				// A comment begins with its object's name.
 				purpose := strings.TrimPrefix(o.comment, strings.TrimPrefix(o.name, "walpost.")+" ")
-				text += fmt.Sprintf("| `%s` | It %s |\n", o.name, purpose)
+				sentence, _, _ := strings.Cut(purpose+" ", ". ")
+				text += fmt.Sprintf("| `%s` | It %s. |\n", o.name, sentence)
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 )
 
 // labels has the manual's words for the states, finding codes and gap reasons whose names use other words.
-// docs/monitoring.md lists them.
 var labels = map[string]string{
 	string(Holding):           "stalled",
 	string(WaitingForSlot):    "standby",
