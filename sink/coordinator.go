@@ -45,27 +45,22 @@ func (c coordinator) wentBack(ctx context.Context, id string, own producer) bool
 	return false
 }
 
-func (c coordinator) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
-	response, err := c.client.API.InitProducerID(ctx, request)
-	if err == nil {
-		err = response.Error
-	}
-	return response, err
-}
+// transactionTimeoutMs is required with a transactional id. The sink never begins a transaction, so it is short
+// enough for any transaction.max.timeout.ms.
+const transactionTimeoutMs = 1000
 
-// askProducer asks once, and again only where the broker allows less time.
+// askProducer sends one request for a producer.
 func (c coordinator) askProducer(ctx context.Context, id string, own producer) (producer, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed())
 	defer cancel()
 	request := &kafka.InitProducerIDRequest{ProducerID: int(own.id), ProducerEpoch: int(own.epoch)}
 	if id != "" {
 		request.TransactionalID = id
-		request.TransactionTimeoutMs = int(transactionTimeout.Milliseconds())
+		request.TransactionTimeoutMs = transactionTimeoutMs
 	}
-	response, err := c.initProducer(ctx, request)
-	for errors.Is(err, kafka.InvalidTransactionTimeout) && request.TransactionTimeoutMs > 1 {
-		request.TransactionTimeoutMs /= 2 // the broker's transaction.max.timeout.ms is lower
-		response, err = c.initProducer(ctx, request)
+	response, err := c.client.API.InitProducerID(ctx, request)
+	if err == nil {
+		err = response.Error
 	}
 	if err != nil {
 		if v := client.Classify(err); (v.Reason == client.ReasonConnection || v.Reason == client.ClassifyCode(kafka.UnsupportedVersion).Reason) && c.lacksProducers(ctx) {

@@ -18,9 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// transactionTimeout is required with a transactional id. The sink never begins a transaction.
-const transactionTimeout = 60 * time.Second
-
 // fence takes the transactional id over from the relay that had it.
 //
 // That gives this relay the same producer id with a higher epoch. A broker compares epochs per partition, so it
@@ -42,11 +39,10 @@ type fence struct {
 func (f *fence) raise(ctx context.Context) (producer, error) {
 	if f.id == "" {
 		f.off = cmp.Or(f.off, "no transactional id")
-		return f.plain(ctx)
 	}
 	session, err := f.take(ctx)
 	if f.giveUp(err) {
-		return f.plain(ctx)
+		return f.take(ctx)
 	}
 	return session, err
 }
@@ -64,8 +60,8 @@ func (f *fence) giveUp(err error) bool {
 	return true
 }
 
-// take returns a producer with the transactional id and a higher epoch than any predecessor's. Its error is a
-// noFenceError if the cluster does not give one.
+// take returns a new producer. With a transactional id, it has a higher epoch than any predecessor's, and the error is
+// a noFenceError if the cluster does not give one.
 func (f *fence) take(ctx context.Context) (producer, error) {
 	return f.init(ctx, producer{id: -1, epoch: -1})
 }
@@ -74,11 +70,6 @@ func (f *fence) take(ctx context.Context) (producer, error) {
 // One that reads the tables has no stream, so Holds says nothing of it.
 func (r *Recovery) stillClaimed(ctx context.Context) bool {
 	return r.Register != nil && (r.Rows || r.Holds == nil || r.Holds()) && r.Register(ctx, nil) == nil
-}
-
-// plain is an idempotent producer without an id of its own.
-func (f *fence) plain(ctx context.Context) (producer, error) {
-	return f.init(ctx, producer{id: -1, epoch: -1})
 }
 
 // init asks for a producer session until it gets one.
@@ -115,7 +106,6 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 // the transactional id is refused, or the budget is exceeded; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		began := time.Now()
 		routed := ctx
 		if f.id != "" || f.inVain { // after a silent coordinator, a bootstrap connection would hide unreachable advertised addresses
 			routed = f.coordinator.Pin(ctx)
@@ -132,9 +122,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !errors.Is(err, kafka.ConcurrentTransactions) {
-			f.coordinator.Forget()
-		}
+		f.coordinator.Forget()
 		v := client.Classify(err)
 		if v.Class == client.Fenced {
 			return &FencedError{f.id, err}
@@ -158,9 +146,6 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		wait := f.session.timing.Backoff(v.Class, attempt)
 		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
 			wait = min(wait, max(f.budget.Left(), f.session.timing.RetryMin))
-		}
-		if errors.Is(err, kafka.ConcurrentTransactions) { // the cluster is aborting a transaction that an older build left open
-			wait = min(wait, max(20*time.Millisecond-time.Since(began), 0)) // the round trip counts as a pause
 		}
 		if retry.Wait(ctx, wait) != nil {
 			return context.Cause(ctx)
@@ -222,12 +207,8 @@ func (e *noFenceError) explain() (cause string, hint *problem.Remedy) {
 		return "the cluster has no transaction coordinator", problem.Plain(e.hint)
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
 		return client.ErrorText(e.err), problem.Do("grant WRITE on the TransactionalId %s to walpost's principal", e.id)
-	case errors.Is(e.err, kafka.ConcurrentTransactions):
-		return "the last transaction of walpost's transactional id cannot complete: one of its partitions has no leader or too few replicas",
-			problem.Do("start the brokers that host the partition, or lower min.insync.replicas of the topic to the number of remaining replicas").
-				Or("If no replica is missing, check the broker logs for a topic that refuses the transaction marker (as with " +
-					"max.message.bytes=0), fix the topic, and restart that broker")
-	case !answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
+	case errors.Is(e.err, kafka.ConcurrentTransactions),
+		!answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
 		return client.ErrorText(e.err), client.Classify(e.err).Hint
 	}
 	return client.ErrorText(e.err), problem.Do("walpost retries automatically").

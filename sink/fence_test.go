@@ -39,7 +39,7 @@ func testStartWritesNothing(t *testing.T) {
 	}
 }
 
-// TestFenceWaitsForAnOpenTransaction: the coordinator first aborts what an older build has left open.
+// TestFenceWaitsForAnOpenTransaction: the coordinator first aborts a transaction that is open under the id.
 func TestFenceWaitsForAnOpenTransaction(t *testing.T) {
 	virtual(t, testFenceWaitsForAnOpenTransaction)
 }

@@ -132,7 +132,7 @@ func testWaitForTheFenceIsSaid(t *testing.T) {
 	<-ended
 }
 
-// TestShortTransactions: the brokers allow less time for a transaction than is asked for first.
+// TestShortTransactions: brokers that allow only short transactions give a fence.
 func TestShortTransactions(t *testing.T) { virtual(t, testShortTransactions) }
 func testShortTransactions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "5000"}))

@@ -55,7 +55,7 @@ type session struct {
 // id alive, and retries a missing fence.
 func (k *Kafka) maintainSession(ctx context.Context) error {
 	if !k.opt.AwaitRecovery {
-		first, err := (&fence{session: &k.session}).plain(ctx)
+		first, err := (&fence{session: &k.session}).take(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -147,7 +147,7 @@ func (s *session) update(ctx context.Context) error {
 		// No other relay has it. The cluster would give the same producer again for this id.
 		f.off, f.id = forged, ""
 		s.log.Error("cannot fence earlier relays: "+forged, zap.String("transactional_id", id), zap.Int64("producer_id", own.id))
-		next, err = f.plain(ctx)
+		next, err = f.take(ctx)
 	case id != "":
 		// First whether the id is ours: see stillOurs.
 		if err = f.try(ctx, func(call context.Context) error { return s.maybeOurs(call, id, own) }); err == nil {
@@ -167,10 +167,10 @@ func (s *session) update(ctx context.Context) error {
 			}
 		}
 		if f.giveUp(err) {
-			next, err = f.plain(ctx)
+			next, err = f.take(ctx)
 		}
 	case writing.epoch == math.MaxInt16, forgotten:
-		next, err = f.plain(ctx)
+		next, err = f.take(ctx)
 	default:
 		next = writing
 		next.epoch++ // without a transactional id it is the producer's own affair
