@@ -11,8 +11,10 @@ import (
 // InTransaction. So if its role or database changes how SQL is parsed or printed, the tracer gives each query a
 // transaction with the pinned values. That costs two round trips, which default settings do not pay.
 
-// untracked lists the pinned settings of SQL's syntax and of values' text that a pooler does not set for each client.
-var untracked = []string{"IntervalStyle", "extra_float_digits", "bytea_output", "array_nulls", "transform_null_equals", "quote_all_identifiers", "xmloption"}
+// untracked lists the pinned settings of SQL's syntax and of values' text that a pooler may not set for each client.
+var untracked = []string{
+	"DateStyle", "IntervalStyle", "extra_float_digits", "bytea_output", "array_nulls", "transform_null_equals", "quote_all_identifiers", "xmloption",
+}
 
 // defaultSyntaxSQL is true if the untracked settings have their pinned values, and no schema can shadow
 // pg_catalog. localSyntaxSQL makes it true for a transaction, and takes no snapshot.

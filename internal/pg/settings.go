@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // writable lets walpost keep its notes where a role or a database is set to read-only
@@ -39,16 +41,14 @@ func begin(cfg *pgconn.Config, shared, expires bool) {
 		// A configuration taken from another connection still has that connection's hook, which must not undo this one.
 		if conn.CustomData()[applied] == nil {
 			conn.CustomData()[applied] = true
-			statements := sessionSettings(cfg.RuntimeParams)
+			var err error
 			if shared {
-				statements = pooledSettings(conn)
-			} else if expires {
-				statements = append(statements, expireSQL)
+				err = checkPooledSyntax(conn, cfg.User)
+			} else {
+				err = applySettings(ctx, conn, sessionSettings(cfg.RuntimeParams, expires))
 			}
-			if len(statements) > 0 {
-				if err := applySettings(ctx, conn, statements); err != nil {
-					return err
-				}
+			if err != nil {
+				return err
 			}
 		}
 		if wanted == nil {
@@ -63,7 +63,7 @@ const setIfPossible = `select set_config(n, v, false) from (values (%s, %s)) p (
  where (current_setting(n, true) is not null or strpos(n, '.') > 0) and not exists (select from pg_settings where lower(name) = lower(n) and context <> 'user')`
 
 // sessionSettings repeats the startup parameters as statements, for a session that no other client shares.
-func sessionSettings(parameters map[string]string) []string {
+func sessionSettings(parameters map[string]string, expires bool) []string {
 	own, others := []string{SafePath}, []string(nil)
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		value := QuoteLiteral(parameters[name])
@@ -75,16 +75,27 @@ func sessionSettings(parameters map[string]string) []string {
 			others = append(others, fmt.Sprintf(setIfPossible, QuoteLiteral(name), value))
 		}
 	}
-	return slices.Concat(own, others, []string{writable, committed, patient, requireOwnSession})
-}
-
-// pooledSettings restores the parameters without which no statement or result can be parsed, if the server reports that they
-// were dropped. PgBouncer tracks them for each client. All other settings are in LocalSettings.
-func pooledSettings(conn *pgconn.PgConn) (statements []string) {
-	for name, usable := range map[string]string{"client_encoding": "UTF8", "DateStyle": "ISO", "standard_conforming_strings": "on"} {
-		if reported := conn.ParameterStatus(name); reported != "" && !strings.HasPrefix(reported, usable) {
-			statements = append(statements, "set "+name+" = "+QuoteLiteral(pinned[name]))
-		}
+	statements := slices.Concat(own, others, []string{writable, committed, patient, requireOwnSession})
+	if expires {
+		return append(statements, expireSQL)
 	}
 	return statements
+}
+
+// checkPooledSyntax refuses a Pooled connection on which texts or statements would be misread, because a proxy has dropped
+// its startup parameters. Setting them could change a session that the application shares.
+func checkPooledSyntax(conn *pgconn.PgConn, role string) error {
+	for _, name := range []string{"client_encoding", "standard_conforming_strings"} {
+		reported := conn.ParameterStatus(name)
+		if reported == "" || reported == pinned[name] || reported == noEncoding && AnyBytes(conn) {
+			continue
+		}
+		return &Error{
+			Text: fmt.Sprintf("a pooler or proxy has dropped the startup parameter %s, which is %s in this session", name, reported),
+			Fix: problem.If("only walpost uses this role", "run alter role %s set %s = %s, and restart the pooler", QuoteIdent(role), name, QuoteLiteral(pinned[name])).
+				Or("Otherwise give walpost a role of its own, or use the direct endpoint of the server in --dsn"),
+			permanent: true,
+		}
+	}
+	return nil
 }

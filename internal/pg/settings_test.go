@@ -4,7 +4,9 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -89,12 +91,19 @@ func TestSettingsSurviveAProxy(t *testing.T) {
 		expect("replication", repl, pinned)
 		expect("replication", repl, map[string]string{"statement_timeout": "0", "wal_sender_timeout": "7s", "client_min_messages": "warning"})
 
+		_, err = Connect(ctx, proxied(Pooled(dsn)), "test")
+		if err == nil || IsPassing(err) || !strings.Contains(Describe(err).Hint(), "set client_encoding = 'UTF8'") {
+			t.Errorf("PostgreSQL %d, pooled connection in LATIN1: got %v, want a permanent error that names the setting", major, err)
+		}
+		testkit.ExecOn(t, admin, "alter role current_user in database "+QuoteIdent(admin.Config().Database)+" set client_encoding = 'UTF8'")
 		shared := connect(proxied(Pooled(dsn)))
 		must.OK(t, InTransaction(ctx, shared, func() error {
 			expect("pooled", shared.PgConn(), pinned)
 			return nil
 		}))
-		expect("idle pooled", shared.PgConn(), map[string]string{"DateStyle": "ISO, MDY", "TimeZone": "Europe/Berlin", "bytea_output": "escape", "statement_timeout": "1min"})
+		var now time.Time
+		must.OK(t, shared.QueryRow(ctx, "select now()").Scan(&now))
+		expect("idle pooled", shared.PgConn(), map[string]string{"DateStyle": "SQL, DMY", "TimeZone": "Europe/Berlin", "bytea_output": "escape", "statement_timeout": "1min"})
 	}
 }
 
