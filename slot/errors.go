@@ -19,6 +19,7 @@ var (
 	ErrInUse       = errors.New("slot in use") // passing: another instance streams
 	ErrOnlyPrinted = fmt.Errorf("%w by a relay that only prints", ErrInUse)
 	ErrStranger    = fmt.Errorf("%w by another program", ErrInUse)
+	ErrOwnSender   = fmt.Errorf("%w by this relay's previous session", ErrInUse)
 	ErrLost        = errors.New("slot lost") // invalidated: WAL it needed is gone
 	ErrForeign     = errors.New("foreign history")
 	ErrUnfit       = errors.New("unsuitable slot")           // two_phase, plugin, database, physical

@@ -102,6 +102,9 @@ func TestOpenWhileInUse(t *testing.T) {
 		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) || !IsPassing(err) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
+		if _, err := Open(t.Context(), streamOptions(t, srv.DSN("app"))); !errors.Is(err, ErrOwnSender) || !IsPassing(err) {
+			t.Errorf("under the holder's name: %v", err)
+		}
 		// A connector's standby previews the slot before it opens a stream.
 		_, err = FirstUnconfirmed(t.Context(), connect(t, srv.DSN("app")), "orders", waiting.Publication)
 		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) {

@@ -35,7 +35,12 @@ func (s *Stream) preflight(ctx context.Context, conn *pgx.Conn) (*Info, error) {
 		return nil, err
 	}
 	if info.Active {
-		held = heldBy(info)
+		refusal := heldBy(info)
+		if info.HolderApplication == s.opt.Application { // the server has not noticed that the connection broke
+			refusal.Kind = ErrOwnSender
+			refusal.HintText = "no action is needed: PostgreSQL ends this relay's previous session within wal_sender_timeout"
+		}
+		held = refusal
 	}
 	if held == nil {
 		return info, nil

@@ -246,7 +246,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		cause = cmp.Or(r.findClone(ctx), cause)
 	}
 	kind := classify(cause)
-	if kind.action == waitForSlot && t.hasSuspendedEvents() {
+	if kind.action == waitForSlot && !errors.Is(cause, slot.ErrOwnSender) && t.hasSuspendedEvents() {
 		return 0, ErrReplaced
 	}
 	if kind.reason != health.Clone {
