@@ -104,7 +104,7 @@ func TakeAnyBytes(cfg *pgconn.Config) { set(cfg.RuntimeParams, "client_encoding"
 // connection. wal_sender_timeout is left to the caller.
 func ReplicationConfig(cfg *pgx.ConnConfig, application string) *pgconn.Config {
 	repl := cfg.Config.Copy()
-	prepare(repl, application, IsPooled(cfg))
+	prepare(repl, application, false) // no pooler shares a replication session
 	repl.RuntimeParams["replication"] = "database"
 	// A role's statement_timeout must not end what is meant to run for ever.
 	repl.RuntimeParams["statement_timeout"] = "0"

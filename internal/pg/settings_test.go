@@ -91,6 +91,11 @@ func TestSettingsSurviveAProxy(t *testing.T) {
 		expect("replication", repl, pinned)
 		expect("replication", repl, map[string]string{"statement_timeout": "0", "wal_sender_timeout": "7s", "client_min_messages": "warning"})
 
+		polling, err := ConnectReplication(ctx, ReplicationConfig(proxied(Pooled(dsn)), "test"))
+		must.OK(t, err)
+		t.Cleanup(func() { _ = polling.Close(ctx) })
+		expect("polling relay's replication", polling, pinned)
+
 		_, err = Connect(ctx, proxied(Pooled(dsn)), "test")
 		if err == nil || IsPassing(err) || !strings.Contains(Describe(err).Hint(), "set client_encoding = 'UTF8'") {
 			t.Errorf("PostgreSQL %d, pooled connection in LATIN1: got %v, want a permanent error that names the setting", major, err)
