@@ -51,6 +51,7 @@ func testFenceWaitsForAnOpenTransaction(t *testing.T) {
 	}
 }
 
+// TestNoFenceWithoutEndTxn: with such a broker, the sink sends only what ordinary clients send.
 func TestNoFenceWithoutEndTxn(t *testing.T) { virtual(t, testNoFenceWithoutEndTxn) }
 func testNoFenceWithoutEndTxn(t *testing.T) {
 	versions := kversion.Stable()
@@ -59,6 +60,12 @@ func testNoFenceWithoutEndTxn(t *testing.T) {
 	c.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		if req.(*kmsg.InitProducerIDRequest).TransactionalID != nil {
 			t.Error("the sink uses its transactional id")
+		}
+		return nil, nil, false
+	})
+	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if id := req.(*kmsg.ListOffsetsRequest).ReplicaID; id != -1 {
+			t.Errorf("the sink lists offsets as replica %d", id)
 		}
 		return nil, nil, false
 	})

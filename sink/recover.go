@@ -140,7 +140,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: r.Inherited,
 		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs, VaryingIDs: r.VaryingIDs,
-		Own: own, Takeover: true, OnOwnEvent: replaced.collect, Skip: r.Skip,
+		Own: own, Takeover: true, AwaitReplicas: noFence == "", OnOwnEvent: replaced.collect, Skip: r.Skip,
 	})
 	if err != nil {
 		return err

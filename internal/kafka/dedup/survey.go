@@ -24,7 +24,7 @@ type Survey struct {
 	reader     *Reader
 	budget     *Budget // nil gives each operation and partition a full budget of its own
 	background bool
-	takeover   bool           // see TailOptions.Takeover
+	awaitEnds  bool           // see TailOptions.AwaitReplicas
 	leaders    client.Leaders // found by AwaitLeaders, for the ScanTail that follows
 	leadersAt  time.Time      // zero if there are none
 
@@ -109,7 +109,7 @@ func (r *retries) allow(err error) bool {
 var errEndsEarly = fmt.Errorf("either the partition has lost records or %w", kafka.OffsetNotAvailable)
 
 // bounds returns the partitions' current bounds. It retries during MetadataGrace if one ends below its offset in expected.
-// At a takeover it also waits, within the budget, until the records that the leaders have stored are visible.
+// With awaitEnds it also waits, within the budget, until the records that the leaders have stored are visible.
 func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[Partition]client.Bounds, error) {
 	found := make(map[Partition]client.Bounds)
 	if len(expected) == 0 {
@@ -184,7 +184,7 @@ func (s *Survey) listBounds(ctx context.Context, partitions []Partition) (first,
 		}
 	}
 	s.leadersAt = time.Time{}
-	first, last, ends = s.reader.BoundsAt(ctx, leaders, s.takeover)
+	first, last, ends = s.reader.BoundsAt(ctx, leaders, s.awaitEnds)
 	return first, last, ends, nil
 }
 

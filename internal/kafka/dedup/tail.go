@@ -29,9 +29,11 @@ type TailOptions struct {
 	Trusted   map[int64]bool     // the producers whose events count; if empty, all do
 	Inherited map[Partition]bool // partitions that another tool wrote before, in which all producers count
 	Own       map[int64]bool     // the producers that certainly belong to this installation
-	// Takeover marks the scan of a starting relay. It waits for the records that are not yet replicated, because
-	// they may be a predecessor's, and finds an anchor for each partition.
+	// Takeover marks the scan of a starting relay. It finds an anchor for each partition.
 	Takeover bool
+	// AwaitReplicas waits for the records that are not yet replicated, because they may be a predecessor's. It queries
+	// client.LogEnd, which ordinary clients do not.
+	AwaitReplicas bool
 	// IgnoreTraces matches the records of other producers than Own without their trace headers.
 	IgnoreTraces bool
 	// SchemaIDs lets an event match a copy that differs only in these ids.
@@ -111,7 +113,7 @@ func (t *Tail) Incomplete() string {
 // ScanTail reads the partitions from these offsets to the ends that they have now. A predecessor can still
 // write after those ends, until this relay has written to the partition.
 func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt TailOptions) (*Tail, error) {
-	s.takeover = opt.Takeover
+	s.awaitEnds = opt.AwaitReplicas
 	bounds, err := s.bounds(ctx, offsets)
 	if err != nil {
 		return nil, err
