@@ -107,6 +107,17 @@ func (s *Store) Borrow(ctx context.Context, do func(context.Context, *pgx.Conn) 
 	return do(ctx, s.conn)
 }
 
+// Lend is Borrow for a caller that needs an answer: it waits for the connection, and opens it if it is closed.
+func (s *Store) Lend(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	return do(ctx, s.conn)
+}
+
 func (s *Store) disconnect(ctx context.Context) {
 	if s.conn != nil {
 		_ = s.conn.Close(ctx)

@@ -108,7 +108,10 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return err
 	}
-	t.expectReuse(ctx, from)
+	err = t.expectReuse(ctx, from)
+	if err != nil {
+		return err
+	}
 	t.noteRestorePoint(ctx, from, stored, cluster, plan.Producers)
 	t.topicIDs.NoteProgress()
 	t.topicIDs.ReportRecreated(keptIDs, ids)

@@ -53,6 +53,23 @@ func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]de
 	return layout, nil
 }
 
+// uniqueIDs implements relay.Options.UniqueIDs. A polling relay has no monitor, so it uses the checkpoint's connection.
+func (w *wiring) uniqueIDs(ctx context.Context) (map[uint32]bool, error) {
+	lend := w.queryCatalog
+	if w.slotMonitor == nil {
+		lend = w.store.Lend
+	}
+	var unique map[uint32]bool
+	err := lend(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		unique, err = w.outbox.UniqueSources(ctx, conn, w.translator)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return unique, nil
+}
+
 // presentColumns implements relay.Options.PresentColumns.
 func (w *wiring) presentColumns(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
 	var def *slot.Definition

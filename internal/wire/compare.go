@@ -168,16 +168,6 @@ func (w *wiring) inDatabase(ctx context.Context, events []dedup.OwnEvent) (there
 	return w.outbox.InDatabase(ctx, conn, events)
 }
 
-// uniqueIDs implements relay.Options.UniqueIDs.
-func (w *wiring) uniqueIDs(ctx context.Context) (map[uint32]bool, error) {
-	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return w.outbox.UniqueSources(ctx, conn, w.translator)
-}
-
 // backgroundReader implements audit.NewerTopics.Reader.
 func (w *wiring) backgroundReader(ctx context.Context) (*dedup.Reader, error) {
 	reader, err := KafkaToCompare(ctx, w.opt.Config, w.opt.ReadFile)

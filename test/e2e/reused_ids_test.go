@@ -1,9 +1,13 @@
 package e2e
 
 import (
+	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -46,6 +50,40 @@ func TestI11RecurringEvent(t *testing.T) {
 			}
 			if stdout, _, _ := o.runPlain("check", "--debezium", connector, "--worker", worker); !strings.Contains(stdout, "unique index") {
 				t.Errorf("check does not warn:\n%s", stdout)
+			}
+		})
+	}
+}
+
+// TestUniqueIDsNeedNoLogin checks that a killed relay's successor repeats nothing, although the server refuses new
+// logins from its deduplication scan on. The events are late, so only their unique ids identify them.
+func TestUniqueIDsNeedNoLogin(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for name, in := range map[string]installation{"slot": {}, "polling": {polling: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStage(t, in)
+			s.startRelay()
+			s.r.stop()
+			armed := func(spec string) *relay {
+				args := append([]string{"run", "--admin-listen", "127.0.0.1:0", "--log-format", "json"}, s.relayFlags...)
+				return s.startCommand(failpoints(t), nil, []string{failpoint.Env + "=" + spec}, args...)
+			}
+			s.writeEvents()
+			time.Sleep(11 * time.Second) // a record that is sent later than 10 seconds after its commit gets the time of sending
+			armed("sink.after-send=crash").died("sink.after-send")
+
+			gate := newFile(t)
+			s.r = armed("dedup.in-tail=stall:" + gate)
+			s.r.awaitAt("dedup.in-tail")
+			limitConnections(s)
+			must.OK(t, os.Remove(gate))
+			s.writeEvents()
+			s.awaitConfirmed()
+			s.r.stop()
+			if records := s.read("order"); len(records) != s.events {
+				t.Errorf("Kafka has %d records of %d events", len(records), s.events)
 			}
 		})
 	}
