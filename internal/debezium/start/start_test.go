@@ -198,6 +198,10 @@ func TestTables(t *testing.T) {
 			before: []string{"create table business (id int primary key)"},
 			change: func(s *connectorconfig.Spec) { s.TableInclude = []string{"public.*"} }, fault: "captures non-outbox tables: public.business",
 		},
+		"no outbox, in a publication of all inserts": {
+			before: []string{"create publication p for all tables with (publish = 'insert')", "create table business (id int primary key)"},
+			change: func(s *connectorconfig.Spec) { s.TableInclude = nil }, want: "public.out",
+		},
 		"columns missing": {
 			before: []string{"alter table out drop column aggregatetype"}, fault: "public.out has no column aggregatetype",
 		},

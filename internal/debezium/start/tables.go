@@ -177,7 +177,11 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 	if err != nil {
 		return found, err
 	}
-	within, extend, err := publishedOnly(ctx, conn, spec)
+	publication, err := slot.FindPublication(ctx, conn, spec.PublicationName)
+	if err != nil {
+		return found, err
+	}
+	within, extend, err := publishedOnly(ctx, conn, spec, publication)
 	if err != nil {
 		return found, err
 	}
@@ -225,14 +229,16 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			}
 		}
 	}
+	// The publication that widen creates includes every later table, and those must not stop a working outbox.
+	widened := publication != nil && publication.AllTables && !publication.Update && len(found.Outbox) > 0
 	for _, c := range unfit {
 		switch lacks := missing(c, spec); {
 		case isDamagedOutbox(c, lacks, found.Outbox):
 			found.damaged = append(found.damaged, c)
-		case !outside(c.Table):
+		case !outside(c.Table) && !widened:
 			others = append(others, c.String())
 			misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
-		case extend && len(s.tableInclude) > 0: // none of its rows reach the router
+		case (extend || widened) && len(s.tableInclude) > 0: // none of its rows reach the router
 			found.unfit = &slot.Error{
 				Kind: slot.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
 				HintText: "add the columns, or remove the table from table.include.list",
@@ -375,13 +381,12 @@ select n.nspname::text, c.relname::text from family f join pg_class c on c.oid =
 
 // publishedOnly returns the tables of an existing publication, or nil where the lists alone decide. extend says that
 // walpost adds selected tables to it.
-func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (within map[slot.Table]bool, extend bool, err error) {
+func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, p *slot.Publication) (within map[slot.Table]bool, extend bool, err error) {
 	if spec.PublicationAutocreate == "filtered" {
 		return nil, true, nil
 	}
-	p, err := slot.FindPublication(ctx, conn, spec.PublicationName)
-	if err != nil || p == nil || p.AllTables {
-		return nil, false, err
+	if p == nil || p.AllTables {
+		return nil, false, nil
 	}
 	if extend, err = mayExtend(ctx, conn, spec, p); err != nil {
 		return nil, false, err
