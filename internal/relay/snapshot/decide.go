@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
@@ -172,8 +174,8 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 // this process, and walpost's tables cannot be read.
 func (r *Reader) refuseSlot(ctx context.Context, conn *pgx.Conn, left left) error {
 	name := r.Config.Postgres.Slot
-	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+name); holder != "" {
-		return r.inUse() // the instance that created the publication creates the slot after its snapshot
+	if err := r.awaitCreator(ctx, conn); err != nil {
+		return err
 	}
 	command := walpost.Init
 	if left.forbidden {
@@ -187,6 +189,29 @@ func (r *Reader) refuseSlot(ctx context.Context, conn *pgx.Conn, left left) erro
 		Fix: problem.Do("%q creates walpost's tables and the slot", command).
 			Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
 	}
+}
+
+// creatorPatience is how long another replica may take from creating the publication to its snapshot or slot.
+const creatorPatience = 5 * time.Second
+
+// awaitCreator returns the error of inUse if another instance creates the slot, or takes the snapshot that precedes it.
+// Replicas start together, and only one of them has created the publication.
+func (r *Reader) awaitCreator(ctx context.Context, conn *pgx.Conn) error {
+	name := r.Config.Postgres.Slot
+	for began := time.Now(); time.Since(began) < creatorPatience; {
+		holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+name) // Inspect reports a failure
+		info, err := slot.Inspect(ctx, conn, name)
+		if err != nil {
+			return err
+		}
+		if holder != "" || info.Exists {
+			return r.inUse()
+		}
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // endFirstStart notes that the slot exists, so that this process does not create it again after a loss.
