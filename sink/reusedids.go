@@ -20,6 +20,9 @@ type Reuse struct {
 	ReadUpTo uint64
 }
 
+// Affects reports whether other events of a record's table can have the same id and content.
+func (r *Reuse) Affects(tag Tag) bool { return r.Unique != nil && !r.Unique[tag.Source] }
+
 // HasCopies reports whether the deduplication scan has found events that may come again.
 func (k *Kafka) HasCopies() bool {
 	k.mu.Lock()
@@ -39,7 +42,7 @@ func (k *Kafka) ExpectReuse(r Reuse) {
 
 // restrict marks a candidate whose table reuses ids, and sets the time from which its copies count.
 func (r *Reuse) restrict(c *dedup.Candidate, tag Tag, fromTables bool) {
-	c.ReusedID = r.Unique != nil && !r.Unique[tag.Source]
+	c.ReusedID = r.Affects(tag)
 	if !c.ReusedID {
 		return
 	}

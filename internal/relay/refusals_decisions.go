@@ -15,10 +15,9 @@ type handling struct {
 	refusal error // the record is a stand-in, and is quarantined for this reason
 }
 
-// applyStreamDecision calls applyDecision for a streamed row that may have come before. A polled row can, as when an operator
-// removes its mark. The quarantine recognizes a slot's rows by their position, unless a backfill brought them first.
+// applyStreamDecision calls applyDecision for a streamed row that may have come before.
 func (r *refusals) applyStreamDecision(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, refusal error) (handling, error) {
-	if !r.opt.Source.Polls && !r.quarantine.DecidedFromTable(r.record, refusal != nil) {
+	if !r.quarantine.MayBeDecided(r.record, refusal != nil) {
 		return handling{refusal: refusal}, nil
 	}
 	return r.applyDecision(ctx, c, placed, refusal)

@@ -5,13 +5,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/sink"
 )
 
-// expectReuse tells the sink in which tables equal content does not prove the same event (I11). It queries the catalog
-// only if the deduplication scan has found events, which it does not after a clean shutdown.
-func (t *term) expectReuse(ctx context.Context, from origin) error {
-	if t.opt.UniqueIDs == nil || t.opt.Source.Messages || !t.kafka.HasCopies() {
+// expectReuse tells the sink and the quarantine in which tables equal content does not prove the same event (I11). It
+// queries the catalog only if events will be compared, which they usually are not after a clean shutdown.
+func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint.InQuarantine) error {
+	hasEntries := entries != nil && (!entries.Empty || len(entries.Decided) > 0)
+	if t.opt.UniqueIDs == nil || t.opt.Source.Messages || !from.tables && !hasEntries && !t.kafka.HasCopies() {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
@@ -24,9 +26,11 @@ func (t *term) expectReuse(ctx context.Context, from origin) error {
 		t.log.Warn("cannot determine whether event ids are unique; events that Kafka has may be duplicated", zap.Error(err))
 		unique = map[uint32]bool{0: false} // the tables without an entry count alike
 	}
-	t.kafka.ExpectReuse(sink.Reuse{
+	reuse := sink.Reuse{
 		Unique: unique, Polled: t.opt.Source.Polls, Began: from.scan.Began,
 		ReadUpTo: uint64(max(t.inherited.overlapEnd, t.inherited.backfilledTo)),
-	})
+	}
+	t.kafka.ExpectReuse(reuse)
+	t.quarantine.ExpectReuse(reuse)
 	return nil
 }

@@ -108,7 +108,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err != nil {
 		return err
 	}
-	err = t.expectReuse(ctx, from)
+	err = t.expectReuse(ctx, from, aside)
 	if err != nil {
 		return err
 	}

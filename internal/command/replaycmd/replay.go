@@ -267,6 +267,10 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions, r.source.Translator); err != nil {
 		return pg.Describe(err)
 	}
+	r.source.Reuse.Unique, err = r.Outbox.UniqueSources(ctx, r.Conn, r.source.Translator)
+	if err != nil {
+		return err
+	}
 	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow
 	r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, slotName)
 	if err := command.OptionalStore(err); err != nil {

@@ -28,6 +28,7 @@ type Source struct {
 	Selection  Selection
 	Withheld   *checkpoint.Withheld // nil: there is no quarantine
 	Decisions  quarantine.Decisions
+	Reuse      sink.Reuse
 	Store      quarantine.DecisionStore // on another connection than Conn
 	Allow      []string                 // topics.allow, which also holds for replacements
 
@@ -256,6 +257,7 @@ func (s *Source) decided(ctx context.Context, name checkpoint.EventName, state c
 	if c != nil {
 		row = s.Decisions.Row(name, c, rec)
 	}
+	row.ReusedID = s.Reuse.Affects(rec.Tag)
 	decision, err := s.Decisions.LookupOrDrop(ctx, s.Store, row)
 	switch {
 	case err != nil:

@@ -29,7 +29,7 @@ import (
 //   - a record was discarded, and the row has its payload, whatever topic and key it gets now. A schema id that
 //     says nothing about the event may differ too;
 //   - a row that made no record was discarded, and this one has its values; or
-//   - the event was replaced, and its id is a UUID. A sequence may give a number to another event.
+//   - the event was replaced, and its id is a unique UUID. A sequence may give a number to another event.
 type Decisions struct {
 	byDigest  map[[16]byte]int64             // the entry with the replacement, or 0 if nothing is to be published
 	discarded map[checkpoint.EventName]int64 // records
@@ -82,6 +82,8 @@ func (d Decisions) otherFormOf(name checkpoint.EventName) int64 {
 type Row struct {
 	// MayBeNew says that the row can be a correction written since, as with polling. Its id then proves nothing.
 	MayBeNew bool
+	// ReusedID says that other events of the table can have the row's id, even if that is a UUID.
+	ReusedID bool
 
 	name       checkpoint.EventName
 	digest     [16]byte        // zero: not known
@@ -187,6 +189,16 @@ func schemaIDDoubt(row Row) *event.Reject {
 	}
 }
 
+// reusedIDDoubt asks the operator about a row that equals a discarded event, in a table whose events can recur.
+func reusedIDDoubt(name checkpoint.EventName) *event.Reject {
+	return &event.Reject{
+		EventID: name.ID, Table: name.Table,
+		Text: "an operator has discarded an event with this id and content; the id has no unique index, so this may be another event",
+		Fix: problem.If("the earlier decision is about this row too", "run %q", walpost.Discard).
+			Else("Otherwise publish it with %q", walpost.RetryEvent),
+	}
+}
+
 // lookupEntry is Lookup by the row's digest, and then by the entries that do not hold its record.
 func (d Decisions) lookupEntry(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
 	id, found := d.byDigest[row.digest]
@@ -211,7 +223,7 @@ func (d Decisions) lookupEntry(ctx context.Context, store DecisionStore, row Row
 			}
 		}
 		if compare {
-			same, err := sameEvent(entry, row.change)
+			same, err := sameEvent(entry, row)
 			if !same && entry != nil && !entry.Row && row.ignored != (codec.SchemaIDs{}) { // the digest may differ in an id alone
 				err = schemaIDDoubt(row)
 			}
@@ -240,15 +252,16 @@ func (d Decisions) LookupOrDrop(ctx context.Context, store DecisionStore, row Ro
 
 // sameEvent reports whether a row is the event of a decided entry with its table and id. The entry may be nil. If it
 // holds a row, the values are compared, because the application may have written the event again, corrected. Of a
-// replaced event only the id is left: a UUID is proof, but a sequence may give its number to another event.
+// replaced event only the id is left: a unique UUID is proof, but a sequence may give its number to another event.
 // An error means that the entry holds too little of the row to tell.
-func sameEvent(entry *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
+func sameEvent(entry *checkpoint.Quarantined, row Row) (bool, error) {
 	if entry == nil {
 		return false, nil
 	}
 	if !entry.Row {
-		return uuid.Validate(entry.EventID) == nil, nil
+		return !row.ReusedID && uuid.Validate(entry.EventID) == nil, nil
 	}
+	c := row.change
 	old, err := rowchange.ChangeOf(entry.Value)
 	if err != nil || old.Relation == nil || c.Relation == nil {
 		return false, nil

@@ -19,6 +19,7 @@ type Index struct {
 	sink       Sink
 	translator route.Translator
 	polls      bool
+	reuse      sink.Reuse
 	arrivals   *arrivals
 	tableRead  *atomic.Bool // see ExpectTableRows; it outlives the term
 
@@ -59,9 +60,13 @@ func (x *Index) Handled(t *decoder.Transaction, ordinal uint32) bool {
 	return false
 }
 
-// DecidedFromTable reports whether an operator may have decided on this event after a snapshot or backfill brought
-// it. The quarantine does not know such an event's position. isRow means that r is a row that yielded no record.
-func (x *Index) DecidedFromTable(r *sink.Record, isRow bool) bool {
+// MayBeDecided reports whether an operator may have decided on a streamed event whose position the quarantine does not
+// know. A snapshot or backfill may have brought it first, and a polled row comes again if its mark is removed. isRow
+// means that r is a row that yielded no record.
+func (x *Index) MayBeDecided(r *sink.Record, isRow bool) bool {
+	if x.polls && !x.reuse.Affects(r.Tag) {
+		return true
+	}
 	if len(x.fromTable) == 0 {
 		return false
 	}
@@ -83,7 +88,11 @@ func (x *Index) ApplyDecision(ctx context.Context, c *decoder.Change, r *sink.Re
 		subject = x.decisions.Row(name, c, r)
 	}
 	subject.MayBeNew = x.polls
+	subject.ReusedID = x.reuse.Affects(r.Tag)
 	decision, err := x.decisions.Lookup(ctx, timedStore{x.opt.Store}, subject)
+	if decision.Dropped && subject.ReusedID && !isRow {
+		err = reusedIDDoubt(name)
+	}
 	if err != nil || decision.Dropped {
 		return false, false, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/sink"
 )
 
 // Parts are what a Keeper works with.
@@ -71,4 +72,10 @@ func New(p Parts) *Keeper {
 		census: reader, index: &k.Index, writer: &k.Writer,
 	}
 	return k
+}
+
+// ExpectReuse names the tables whose events cannot be recognized by their id and content. It is called before Begin.
+func (k *Keeper) ExpectReuse(r sink.Reuse) {
+	k.Index.reuse = r
+	k.Writer.reuse = r
 }

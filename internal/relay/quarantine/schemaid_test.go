@@ -81,7 +81,7 @@ func TestDecidedFromTableWithAnotherSchemaID(t *testing.T) {
 			FromTable:      map[[16]byte]bool{{1}: true},
 			NamedFromTable: map[checkpoint.KeyName]bool{checkpoint.NameOf(eventName(x.translator, r, false).Table, []byte("7")): true},
 		})
-		if got := x.DecidedFromTable(r, false); got != varies {
+		if got := x.MayBeDecided(r, false); got != varies {
 			t.Errorf("ids vary: %t, looked up: %t", varies, got)
 		}
 	}

@@ -29,6 +29,7 @@ type Writer struct {
 	tracker    *checkpoint.Tracker
 	translator route.Translator
 	polls      bool
+	reuse      sink.Reuse
 	census     *Census
 	unasked    *unaskedFilter
 	inFlight   *atomic.Pointer[release]
@@ -134,11 +135,10 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 			entry.Committed = w.tracker.CommitTime(e.Tag.Tx)
 			b.order.place(&entry, positionOf(e.Record))
 		}
-		if entry.EventID != "" {
-			entry.There = b.order.openAtStart[entry.Digest]
-		}
-		if entry.There == 0 && !e.Row && w.idsVary() {
-			entry.There = b.order.openAtStart[w.stableDigest(e.Record)]
+		if !w.reuse.Affects(e.Tag) {
+			entry.There = w.findOpen(b, &entry, e)
+		} else if w.isFromTable(e.Record) { // the store would take equal events without a position for one
+			entry.Ordinal = stored.UnplacedOrdinal(e.Tag.Commit, e.Tag.Ordinal)
 		}
 		b.hasNew = true
 		b.size.add(len(e.Value))
@@ -151,6 +151,17 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 		b.unasked.add(len(e.Value))
 	}
 	b.entries = append(b.entries, entry)
+}
+
+// findOpen returns the ID of the entry that held an event when the term began, or 0.
+func (w *Writer) findOpen(b *batch, entry *checkpoint.Quarantined, e *sink.Quarantined) (id int64) {
+	if entry.EventID != "" {
+		id = b.order.openAtStart[entry.Digest]
+	}
+	if id == 0 && !e.Row && w.idsVary() {
+		id = b.order.openAtStart[w.stableDigest(e.Record)]
+	}
+	return id
 }
 
 // encodeTimes makes an entry's Time and Committed differ only if the application chose the record's time, which is how
