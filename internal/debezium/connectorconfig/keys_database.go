@@ -65,7 +65,6 @@ func databaseRules() []rule {
 			if hint != "" {
 				return malformed(s, hint)
 			}
-			r.spec.Database.KeepAlive = v
 			if !v {
 				return differs(Ignored, "walpost always enables TCP keep-alives", "Debezium sends no keep-alive probes", "")
 			}

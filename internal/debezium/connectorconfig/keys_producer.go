@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/walpost/walpost/internal/config"
 )
@@ -26,12 +25,11 @@ func producerRules(server bool) []rule {
 		{key: "bootstrap.servers", own: true, decide: decideBrokers},
 		{key: "client.id", own: true, decide: func(r *reading, s *setting) verdict {
 			r.over("kafka.client_id", strings.TrimSpace(s.value), s)
-			return r.honour("client.id", s, "client id shown by the brokers")
+			return same("client id shown by the brokers")
 		}},
 		{key: "compression.type", own: true, decide: func(r *reading, s *setting) verdict {
 			return oneOf([]string{"none", "gzip", "snappy", "lz4", "zstd"}, "compression of record batches", func(r *reading, v string) {
 				r.over("kafka.compression", v, s)
-				r.honour("compression.type", s, "")
 			})(r, s)
 		}},
 		{key: "compression.*", decide: ignore("walpost uses the codec's default compression level")},
@@ -42,7 +40,7 @@ func producerRules(server bool) []rule {
 				return malformed(s, "use a positive number of milliseconds")
 			}
 			r.over("kafka.request_timeout", d.String(), s)
-			return r.honour("request.timeout.ms", s, "timeout of one request")
+			return same("timeout of one request")
 		}},
 		{key: "linger.ms", decide: ignore(pace)},
 		{key: "batch.size", decide: ignore(pace + "; kafka.max_batch_bytes limits their size")},
@@ -102,7 +100,7 @@ func decideMaxInFlight(r *reading, s *setting) verdict {
 		return ignored("walpost has at most 5 requests in flight on a connection, which keeps their order")
 	}
 	r.over("kafka.max_in_flight", strconv.Itoa(n), s)
-	return r.honour("max.in.flight.requests.per.connection", s, "maximum number of unacknowledged requests per connection")
+	return same("maximum number of unacknowledged requests per connection")
 }
 
 // decideInterceptors accepts interceptors that only collect metrics.
@@ -113,15 +111,6 @@ func decideInterceptors(_ *reading, s *setting) verdict {
 		}
 	}
 	return ignored("the interceptor only monitors records; walpost exports its own metrics")
-}
-
-// honour keeps a producer's setting in the Spec.
-func (r *reading) honour(key string, s *setting, does string) verdict {
-	if r.spec.Kafka.Producer == nil {
-		r.spec.Kafka.Producer = map[string]string{}
-	}
-	r.spec.Kafka.Producer[key] = strings.TrimSpace(s.value)
-	return same(does)
 }
 
 // producer finds a setting of the producer: the connector's, else the worker's.
@@ -180,14 +169,8 @@ func topicRules() []rule {
 			if why := r.creationOff(); why != "" {
 				return ignored(why)
 			}
-			r.spec.Kafka.CreateTopics = true
 			r.over("topics.create", "true", s)
 			r.over(config, strconv.Itoa(n), s)
-			if name == "replication.factor" {
-				r.spec.Kafka.TopicReplicas = n
-			} else {
-				r.spec.Kafka.TopicPartitions = n
-			}
 			return same(name + " of newly created topics")
 		}
 	}
@@ -230,6 +213,3 @@ func (r *reading) creationOff() string {
 	}
 	return ""
 }
-
-// defaultRetryDelay is Debezium's slot.retry.delay.ms.
-const defaultRetryDelay = 10 * time.Second

@@ -29,8 +29,8 @@ func replicationRules() []rule {
 		{key: "slot.drop.on.stop", def: "false", decide: decideDropOnStop},
 		{key: "slot.failover", def: "false", decide: boolean("a new slot is created with FAILOVER on PostgreSQL 17 and later", "a new slot is created without FAILOVER", func(r *reading, v bool) { r.spec.SlotFailover = v })},
 		{key: "slot.stream.params", decide: refuseUnless([]string{""}, "walpost sets the parameters of the stream itself", "remove it")},
-		{key: "slot.max.retries", decide: retries(number(0, "", func(r *reading, v int) { r.spec.SlotRetries = v }))},
-		{key: "slot.retry.delay.ms", decide: retries(millis("", func(r *reading, v time.Duration) { r.spec.SlotRetryDelay = v }))},
+		{key: "slot.max.retries", decide: retries(number(0, "", func(*reading, int) {}))},
+		{key: "slot.retry.delay.ms", decide: retries(millis("", func(*reading, time.Duration) {}))},
 		{key: "replica.identity.autoset.values", decide: func(_ *reading, s *setting) verdict {
 			if strings.TrimSpace(s.value) == "" {
 				return moot("nothing to set")

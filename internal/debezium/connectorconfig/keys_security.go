@@ -39,7 +39,7 @@ func securityRules() []rule {
 				return refused("the value contains no PEM certificate", "start the value with -----BEGIN CERTIFICATE-----, or set ssl.truststore.location to a file")
 			}
 			r.over("kafka.tls.ca_file", text, s)
-			return r.honour("ssl.truststore.certificates", s, "certificate authorities")
+			return same("certificate authorities")
 		}},
 		{key: "ssl.keystore.location", own: true, decide: decideKeystore},
 		{key: "ssl.keystore.type", own: true, decide: decideStoreType},
@@ -60,9 +60,7 @@ func securityRules() []rule {
 }
 
 func decideProtocol(r *reading, s *setting) verdict {
-	v := oneOf([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, "TLS and SASL to the brokers", func(r *reading, v string) {
-		r.honour("security.protocol", s, "")
-	})(r, s)
+	v := oneOf([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, "TLS and SASL to the brokers", func(*reading, string) {})(r, s)
 	if v.severity == SeverityRefused {
 		return v
 	}
@@ -118,7 +116,7 @@ func decideMechanism(r *reading, s *setting) verdict {
 		return decideTokenMechanism(r, s)
 	}
 	r.over("kafka.sasl.mechanism", v, s)
-	return r.honour("sasl.mechanism", s, "SASL mechanism")
+	return same("SASL mechanism")
 }
 
 func decideJAAS(r *reading, s *setting) verdict {
@@ -182,7 +180,7 @@ func decideTruststore(r *reading, s *setting) verdict {
 	}
 	file := strings.TrimSpace(s.value)
 	r.over("kafka.tls.ca_file", file, s)
-	return r.honour("ssl.truststore.location", s, "certificate authorities")
+	return same("certificate authorities")
 }
 
 // decideHostnames follows an empty algorithm only with a truststore: the system's CAs issue certificates to anyone.
@@ -211,7 +209,7 @@ func decideKeystore(r *reading, s *setting) verdict {
 	file := strings.TrimSpace(s.value)
 	r.over("kafka.tls.cert_file", file, s)
 	r.over("kafka.tls.key_file", file, s)
-	return r.honour("ssl.keystore.location", s, "client certificate and key")
+	return same("client certificate and key")
 }
 
 // decideKeystoreText takes a client's certificate, or its key, where it stands in the configuration itself.

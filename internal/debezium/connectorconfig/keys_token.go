@@ -160,7 +160,7 @@ func decideTokenMechanism(r *reading, s *setting) verdict {
 	if r.mechanism() == mskMechanism {
 		return noted("IAM login to MSK", "walpost sends it as OAUTHBEARER, which MSK accepts on the same port and with the same policy")
 	}
-	return r.honour("sasl.mechanism", s, "SASL mechanism")
+	return same("SASL mechanism")
 }
 
 // decideHandler decides about both the login and the client callback handler.

@@ -100,12 +100,6 @@ func (r *reading) finish() {
 	if r.tolerates() && !r.writesStructs() {
 		spec.Router.TransactionTopic, spec.Router.HeartbeatTopic, spec.Tolerant = "", "", true // see takesStructs
 	}
-	if spec.SlotRetryDelay == 0 && !r.set("slot.retry.delay.ms") {
-		spec.SlotRetryDelay = defaultRetryDelay
-	}
-	if !r.set("slot.max.retries") {
-		spec.SlotRetries = 6
-	}
 	r.setSecurity()
 	if host := r.connector.byKey["database.hostname"]; host != nil && spec.Database.Hostname != "" {
 		r.over("postgres.dsn", spec.Database.dsn(true), host).Secret = true

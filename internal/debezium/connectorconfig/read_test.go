@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -20,11 +21,9 @@ func TestDefaults(t *testing.T) {
 	must.OK(t, err)
 	modes := column.Modes{Binary: "bytes", Decimal: "precise", Time: "adaptive", HStore: "json", Interval: "numeric", MoneyDigits: 2, Failure: "warn"}
 	want := &Spec{
-		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5432, Security: url.Values{}, KeepAlive: true},
+		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5432, Security: url.Values{}},
 		SlotName:              "debezium",
-		SlotRetries:           6,
-		SlotRetryDelay:        defaultRetryDelay,
-		StatusInterval:        defaultRetryDelay,
+		StatusInterval:        10 * time.Second,
 		PublicationName:       "dbz_publication",
 		PublicationAutocreate: "all_tables",
 		SkippedOperations:     "t",
@@ -77,13 +76,11 @@ func TestEverythingSet(t *testing.T) {
 	modes := column.Modes{Binary: "hex", Decimal: "string", Time: "connect", HStore: "map", Interval: "string", MoneyDigits: 3, IncludeUnknown: true, Failure: "fail"}
 	want := &Spec{
 		Name:                  "orders",
-		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5433, Security: url.Values{"sslmode": {"verify-full"}}, SSLRootCert: "/ca.pem", KeepAlive: true},
+		Database:              Database{Hostname: "db", User: "debezium", Password: "hunter2", Name: "shop", Port: 5433, Security: url.Values{"sslmode": {"verify-full"}}, SSLRootCert: "/ca.pem"},
 		SlotName:              "s",
 		SlotDropOnStop:        true,
 		SlotFailover:          true,
-		SlotRetries:           6,
-		SlotRetryDelay:        defaultRetryDelay,
-		StatusInterval:        defaultRetryDelay / 2,
+		StatusInterval:        5 * time.Second,
 		PublicationName:       "p",
 		PublicationAutocreate: "filtered",
 		PublishViaRoot:        true,
@@ -91,12 +88,11 @@ func TestEverythingSet(t *testing.T) {
 		HasSkipped:            true,
 		TableInclude:          []string{"public.outbox"},
 		SnapshotMode:          "no_data",
-		HeartbeatInterval:     defaultRetryDelay / 10,
+		HeartbeatInterval:     time.Second,
 		HeartbeatQuery:        "select 1",
 		FlushManual:           true,
 		Kafka: Kafka{
-			Brokers: []string{"k:9092"}, Producer: map[string]string{"compression.type": "lz4"},
-			CreateTopics: true, TopicPartitions: 6, TopicReplicas: 3, TopicConfigs: map[string]string{"retention.ms": "1"},
+			Brokers: []string{"k:9092"}, TopicConfigs: map[string]string{"retention.ms": "1"},
 		},
 		Key:     ConverterSpec{classString, map[string]string{}},
 		Value:   ConverterSpec{classBinary, map[string]string{delegateOption: classJSON, delegateOption + ".schemas.enable": "false"}},

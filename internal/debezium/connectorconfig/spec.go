@@ -24,21 +24,15 @@ type Database struct {
 	Security                       url.Values // sslmode, channel_binding and the like
 	SSLRootCert, SSLCert, SSLKey   string
 	SSLPassword                    string
-	KeepAlive                      bool
-	InitialStatements              string
 
 	VerifyFull bool // a token is sent, and Security would not verify the server
 }
 
 // Kafka is what the file, or the worker's, says about the producer.
 type Kafka struct {
-	Brokers         []string
-	Producer        map[string]string // producer settings of Kafka's Java client that are honoured, prefix removed
-	CreateTopics    bool
-	TopicPartitions int
-	TopicReplicas   int
-	TopicConfigs    map[string]string
-	TopicGroups     []sink.TopicGroup
+	Brokers      []string
+	TopicConfigs map[string]string
+	TopicGroups  []sink.TopicGroup
 }
 
 // Spec is a connector's configuration as walpost understands it.
@@ -53,8 +47,6 @@ type Spec struct {
 	SlotName              string
 	SlotDropOnStop        bool
 	SlotFailover          bool
-	SlotRetries           int
-	SlotRetryDelay        time.Duration
 	StatusInterval        time.Duration
 	PublicationName       string
 	PublicationAutocreate string // disabled, all_tables, filtered, no_tables
