@@ -48,7 +48,7 @@ type Recovery struct {
 	// records as this sink will, in the same order.
 	InFlightBytes int64
 	// MaxIDs bounds the events that are remembered of what lies after those
-	// offsets. Default 2,000,000, which take about 100 MB.
+	// offsets. Default 2,000,000, which take about 70 MB.
 	MaxIDs int
 	// Register must make a partition's offset durable before the first record is
 	// sent to it. A nil Register leaves the successor without that knowledge.

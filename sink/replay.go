@@ -2,7 +2,6 @@ package sink
 
 import (
 	"cmp"
-	"context"
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -23,7 +22,6 @@ func (r *Record) content() dedup.Content {
 // delivered. Kafka.mu guards it.
 type replay struct {
 	matcher    *dedup.Matcher // nil if the deduplication scan found nothing, and when the replay is over
-	scanned    *dedup.Tail    // for Superseded, until the first record; nil if the scan found nothing
 	comparison *dedup.Tail    // nil unless Recovery.Compare asked for one
 	end        uint64         // events from this Tag.Commit on are new; 0 until ReplayOver
 	frontier   frontier
@@ -40,7 +38,6 @@ func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced)
 	p := replay{frontier: newFrontier(r, tail, compare), fromTables: r.Rows, replaced: replaced}
 	if tail.Index.Len() > 0 {
 		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[uint64]time.Time)
-		p.scanned = tail
 		if compare {
 			p.comparison = tail
 		}
@@ -59,7 +56,6 @@ func (p *replay) isSettled(settled uint64) bool {
 
 // onSubmit is called with the Tag.Commit of each record, before it is matched.
 func (p *replay) onSubmit(commit uint64) {
-	p.scanned = nil
 	if p.frontier.seeking && p.end == 0 {
 		p.frontier.seek(p.matcher, commit)
 	}
@@ -116,7 +112,6 @@ func (p *replay) release(topics map[string]*topic) {
 		}
 	}
 	p.matcher, p.mustSend, p.committed = nil, nil, nil
-	p.scanned = nil
 }
 
 // isDelivered reports whether a predecessor has delivered a record, and notes how far it had come. The mutex is held.
@@ -191,15 +186,10 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 
 // Superseded returns those of some events whose copy in Kafka is followed by a later session's record of the same key.
 // It must be called after Recover, and before Delivered and Submit.
-func (k *Kafka) Superseded(ctx context.Context, events []dedup.Digest) (map[dedup.Digest]bool, error) {
+func (k *Kafka) Superseded(events []dedup.Digest) map[dedup.Digest]bool {
 	k.mu.Lock()
-	tail := k.replay.scanned
-	k.mu.Unlock()
-	if tail == nil {
-		return nil, nil
-	}
-	defer k.disconnect()
-	return k.dedup.Superseded(ctx, tail, events)
+	defer k.mu.Unlock()
+	return k.replay.matcher.Index().Superseded(events)
 }
 
 // HasDigest is DeliveredDigest for an event that may still be submitted: it leaves the record for that to find.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -49,6 +50,8 @@ func (tenRefused) Forget(context.Context) error { return nil }
 type nothingDelivered struct{ quarantine.Sink }
 
 func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
+
+func (nothingDelivered) Superseded([]dedup.Digest) map[dedup.Digest]bool { return nil }
 
 func (nothingDelivered) SetAside() {}
 

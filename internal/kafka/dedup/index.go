@@ -10,11 +10,12 @@ import (
 
 // Index counts the copies of events by their digest. Len and Has treat a nil Index as empty.
 type Index struct {
-	newest  map[Digest]newestCopy
+	newest  copyTable
 	extra   map[Digest]int      // copies beyond the first, which are rare
 	matched map[Digest]struct{} // events that had several copies, of which one was taken
 	stamps  map[Digest][]stamp  // of the unused copies of those events
 	copies  int
+	full    bool // the scan has found more than TailOptions.MaxEvents
 	runs    runs
 	epoch   int64 // of the stamps, in Unix milliseconds
 	// untraced reports that some copies were added by their digest without trace headers.
@@ -22,41 +23,36 @@ type Index struct {
 	// aliases has the digests of copies by their digests without schemaIDs. A copy is counted under the former alone.
 	aliases   map[Digest]Digest
 	schemaIDs codec.SchemaIDs
-	// repeated are the keys of which this installation has written an event twice; see repeats.go.
-	repeated map[keyHash]struct{}
+	// repeated are the keys of which this installation has written an event twice; see order.go.
+	repeated map[keyHash]bool
 	seed     maphash.Seed
-}
-
-// newestCopy says when and where an event was written last, and under which key.
-type newestCopy struct {
-	written stamp
-	run     runID
-	key     keyHash
 }
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
 	return &Index{
-		newest: make(map[Digest]newestCopy), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
+		newest: make(copyTable), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
 		stamps: make(map[Digest][]stamp), aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
-		repeated: make(map[keyHash]struct{}), seed: maphash.MakeSeed(),
+		repeated: make(map[keyHash]bool), seed: maphash.MakeSeed(),
 	}
 }
 
 // Add adds a copy that this installation wrote, at an unknown place.
-func (x *Index) Add(d Digest) { x.add(d, newestCopy{}) }
+func (x *Index) Add(d Digest) { x.add(newestCopy{digest: d}) }
 
-func (x *Index) add(d Digest, c newestCopy) {
+func (x *Index) add(c newestCopy) {
 	x.copies++
-	newest, known := x.newest[d]
-	if known {
-		x.extra[d]++
-		x.addStamp(d, c.written)
+	known := x.newest.find(c.digest)
+	if known == nil {
+		x.newest.insert(c)
+		return
 	}
-	newest.written = c.written
-	newest.key = c.key
-	newest.run = x.runs.later(newest.run, c.run)
-	x.newest[d] = newest
+	x.extra[c.digest]++
+	x.addStamp(*known, c.written)
+	if x.runs.precedes(c.run, known.run) {
+		c.run = known.run
+	}
+	*known = c
 }
 
 // Len returns the number of copies.
@@ -85,13 +81,7 @@ func (x *Index) find(h *Hasher, c Content, ignoreTraces bool) Digest {
 }
 
 // Has reports whether there is a copy of the event.
-func (x *Index) Has(d Digest) bool {
-	if x == nil {
-		return false
-	}
-	_, known := x.newest[d]
-	return known
-}
+func (x *Index) Has(d Digest) bool { return x != nil && x.newest.find(d) != nil }
 
 // Take removes one copy of the event, and reports whether there was one.
 func (x *Index) Take(d Digest) bool {
@@ -101,7 +91,7 @@ func (x *Index) Take(d Digest) bool {
 	x.copies--
 	extra := x.extra[d]
 	if extra == 0 {
-		delete(x.newest, d)
+		x.newest.remove(d)
 		return true
 	}
 	x.matched[d] = struct{}{}

@@ -27,9 +27,7 @@ type Candidate struct {
 // Once a record of a key is sent, all later records of that key are sent too, even those that Kafka
 // has. Otherwise an old value would follow the newest one. This only costs duplicates if the older
 // record was compacted, expired or unreadable, because a key's records are written in order.
-//
-// An interrupted predecessor may have sent the older record and not yet the later ones. So a copy only
-// counts if it does not precede the copy of its key's previous record.
+// A copy must also be in order; see order.go.
 type Matcher struct {
 	index    *Index
 	hasher   *Hasher
@@ -71,9 +69,9 @@ func (m *Matcher) Match(c *Candidate) bool {
 		}
 		return false
 	}
-	if in, found := m.takeCopy(c); found && !m.index.runs.precedes(in, m.previous[key]) {
+	if taken, found := m.takeCopy(c); found && m.index.inOrder(taken, m.previous[key]) {
 		if m.index.runs.mixed {
-			m.previous[key] = in
+			m.previous[key] = taken.run
 		}
 		return true
 	}
@@ -89,14 +87,17 @@ func (m *Matcher) Match(c *Candidate) bool {
 	return false
 }
 
-// takeCopy removes one copy of a record from the index, and returns the run of the newest one.
-func (m *Matcher) takeCopy(c *Candidate) (in runID, found bool) {
+// takeCopy removes one copy of a record from the index, and returns the newest one.
+func (m *Matcher) takeCopy(c *Candidate) (newest newestCopy, found bool) {
 	if !c.HasID() {
-		return 0, false
+		return newestCopy{}, false
 	}
 	d := m.index.DigestOf(m.hasher, c.Content)
-	in = m.index.newest[d].run
-	return in, m.index.useStamp(d, c) && m.index.Claim(d)
+	if !m.index.useStamp(d, c) {
+		return newestCopy{}, false
+	}
+	newest = *m.index.newest.find(d)
+	return newest, m.index.Take(d)
 }
 
 // orderKey hashes what records are ordered by. A collision costs a duplicate at most.

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
-// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 100 MB, and up to three times
+// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 70 MB, and up to three times
 // as much with SchemaIDs.
 const DefaultMaxEvents = 2_000_000
 
@@ -88,8 +88,7 @@ type Tail struct {
 
 	opt    TailOptions
 	ranges map[Partition]client.Bounds // the offsets that were to be read
-	mu     sync.Mutex                  // guards Index, Anchors, OldestOwn, NewestOwn and full during the scan
-	full   bool                        // there were more than MaxEvents
+	mu     sync.Mutex                  // guards Index, Anchors, OldestOwn and NewestOwn during the scan
 	shared map[string]bool             // if not nil, rereadPartition adds the topics with records of other producers than Own
 }
 
@@ -104,7 +103,7 @@ func newTail(opt TailOptions) *Tail {
 
 // Incomplete explains why events may be missing from the index and be delivered twice. It is empty if none are.
 func (t *Tail) Incomplete() string {
-	if t.full {
+	if t.Index.full {
 		return fmt.Sprintf("more than %d events after the checkpoint", t.opt.MaxEvents)
 	}
 	return t.Skipped.Summary()
@@ -258,7 +257,7 @@ func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) 
 			t.addEvent(p, e, own)
 		}
 	}
-	return !t.full
+	return !t.Index.full
 }
 
 func (t *Tail) addEvent(p Partition, e entry, own bool) {
@@ -266,11 +265,11 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
 		return
 	}
-	if own {
-		t.Index.noteIfRepeat(e.digest, e.alias, e.key)
+	if _, otherForm := t.Index.aliases[e.alias]; own && (otherForm || t.Index.Has(e.digest)) {
+		t.Index.repeated[e.key] = true
 	}
 	if t.Index.Len() == t.opt.MaxEvents {
-		t.full = true
+		t.Index.full = true
 		return
 	}
 	written := t.Index.stampOf(e.time)
@@ -278,11 +277,8 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
 	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
-	if !t.opt.selects(p, e.ProducerID) { // any session may have written it, so it gets one of its own (I2)
-		session.ID = unknownProducer - e.Offset
-	}
-	in := t.Index.runs.add(run{partition: p, producer: session, own: own})
-	t.Index.add(e.digest, newestCopy{written: written, run: in, key: e.key})
+	in := t.Index.runs.add(run{partition: p, producer: session, own: own, anonymous: !t.opt.selects(p, e.ProducerID)})
+	t.Index.add(newestCopy{digest: e.digest, written: written, run: in, key: e.key})
 	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest
 	}

@@ -23,19 +23,19 @@ func (x *Index) stampOf(t time.Time) stamp {
 }
 
 // addStamp adds the stamp of a further copy of an event.
-func (x *Index) addStamp(d Digest, written stamp) {
-	list, several := x.stamps[d]
+func (x *Index) addStamp(known newestCopy, written stamp) {
+	list, several := x.stamps[known.digest]
 	if !several {
-		list = []stamp{x.newest[d].written}
+		list = []stamp{known.written}
 	}
-	x.stamps[d] = append(list, written)
+	x.stamps[known.digest] = append(list, written)
 }
 
 // useStamp reports whether one of the copies with a digest is the candidate's, rather than that of another row with
 // the same content. Each stamp serves one candidate.
 func (x *Index) useStamp(d Digest, c *Candidate) bool {
-	newest, known := x.newest[d]
-	if !known {
+	newest := x.newest.find(d)
+	if newest == nil {
 		return false
 	}
 	own := x.runs.isOwn(newest.run)

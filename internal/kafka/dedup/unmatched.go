@@ -24,12 +24,12 @@ const maxEventsPerCall = 1000
 // Unmatched reads the tail again and yields, in each partition's order, the own events of which a Matcher with
 // trackAll has taken no copy: the database may not have them. If the index was full, it yields all own events.
 func (r *Reader) Unmatched(ctx context.Context, t *Tail, each func([]OwnEvent) error) error {
-	if t.Index.Len() == 0 && !t.full {
+	if t.Index.Len() == 0 && !t.Index.full {
 		return nil
 	}
 	s := r.BackgroundSurvey(nil)
 	for p := range t.ranges {
-		if err := s.rereadPartition(ctx, t, p, !t.full, each); err != nil {
+		if err := s.rereadPartition(ctx, t, p, !t.Index.full, each); err != nil {
 			return err
 		}
 	}

@@ -34,9 +34,7 @@ func (f kafkaFacts) restored() bool { return f.wentBackAt > 0 || len(f.replaced)
 // because open entries must be compared in their replaced form.
 func (s *Starter) gatherFacts(ctx context.Context, entries *checkpoint.InQuarantine) (f kafkaFacts, err error) {
 	f = kafkaFacts{delivered: map[int64]bool{}, obsolete: map[int64]bool{}, wentBackAt: s.term.WentBackAt(), messages: s.messages}
-	if f.superseded, err = s.findSuperseded(ctx, entries, f); err != nil {
-		return f, err
-	}
+	f.superseded = s.findSuperseded(entries, f)
 	for i := range entries.Releasing {
 		if err := s.findByRecord(ctx, &f, &entries.Releasing[i]); err != nil {
 			return f, err
@@ -61,7 +59,7 @@ func (s *Starter) gatherFacts(ctx context.Context, entries *checkpoint.InQuarant
 
 // findSuperseded returns the digests of the entries whose copy in Kafka may precede an older event of their key. A backfill
 // quarantines events that it has to repeat, and it publishes those that wait for a topic before the ones whose rows are deleted.
-func (s *Starter) findSuperseded(ctx context.Context, entries *checkpoint.InQuarantine, f kafkaFacts) (map[dedup.Digest]bool, error) {
+func (s *Starter) findSuperseded(entries *checkpoint.InQuarantine, f kafkaFacts) map[dedup.Digest]bool {
 	var digests []dedup.Digest
 	topicWaits := hasWaitingTopic(entries)
 	for _, e := range f.orderedEntries(entries) {
@@ -69,10 +67,7 @@ func (s *Starter) findSuperseded(ctx context.Context, entries *checkpoint.InQuar
 			digests = append(digests, e.Digest)
 		}
 	}
-	if len(digests) == 0 {
-		return nil, nil
-	}
-	return s.sink.Superseded(ctx, digests)
+	return s.sink.Superseded(digests)
 }
 
 // findOpen adds the facts of an open entry. It reads the whole entry only if a forgotten release may have sent it in

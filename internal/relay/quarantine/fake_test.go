@@ -86,9 +86,7 @@ type nothingDelivered struct{ Sink }
 
 func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
 
-func (nothingDelivered) Superseded(context.Context, []dedup.Digest) (map[dedup.Digest]bool, error) {
-	return nil, nil
-}
+func (nothingDelivered) Superseded([]dedup.Digest) map[dedup.Digest]bool { return nil }
 
 func (nothingDelivered) TakeReplaced() []sink.Replaced { return nil }
 

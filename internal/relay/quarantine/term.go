@@ -56,7 +56,7 @@ type Sink interface {
 	Delivered([]*sink.Record) []bool
 	DeliveredDigest(digest [16]byte) bool
 	HasDigest(digest [16]byte) bool
-	Superseded(context.Context, []dedup.Digest) (map[dedup.Digest]bool, error)
+	Superseded([]dedup.Digest) map[dedup.Digest]bool
 	SendBehind(func(*sink.Record) bool)
 	Reserve(context.Context)
 	Unreserve()
