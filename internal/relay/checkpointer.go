@@ -359,7 +359,7 @@ func (c *checkpointer) limit() pglogrepl.LSN {
 // durable is where the next relay would begin, at least.
 func (c *checkpointer) durable() pglogrepl.LSN {
 	if c.disabled() {
-		return c.current().tracker.Mark()
+		return c.current().confirmable()
 	}
 	return pglogrepl.LSN(c.saved.Load())
 }

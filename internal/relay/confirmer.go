@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 )
 
@@ -19,12 +18,12 @@ type confirmer struct {
 	progress chan struct{} // a token when something was acked or a transaction ended
 
 	mu             sync.Mutex
-	stream         Stream              // nil between sessions
-	tracker        *checkpoint.Tracker // of the stream's term
-	confirmed      pglogrepl.LSN       // by the last session
-	maxConfirmed   pglogrepl.LSN       // the newest position that was given to a stream to confirm
-	unproven       bool                // the server has not shown yet that it has the WAL which was read
-	publicationErr error               // the publication is not what it was: nothing is confirmed
+	stream         Stream        // nil between sessions
+	term           *term         // of the stream
+	confirmed      pglogrepl.LSN // by the last session
+	maxConfirmed   pglogrepl.LSN // the newest position that was given to a stream to confirm
+	unproven       bool          // the server has not shown yet that it has the WAL which was read
+	publicationErr error         // the publication is not what it was: nothing is confirmed
 	standbys       standbys
 }
 
@@ -36,7 +35,7 @@ func (c *confirmer) confirm() {
 	if c.stream == nil { // between two sessions
 		return
 	}
-	mark := c.tracker.Mark()
+	mark := c.term.confirmable()
 	switch {
 	case c.opt.ConfirmNothing: // events are only printed, and another relay is to get them again
 		return
@@ -58,10 +57,10 @@ func (c *confirmer) confirm() {
 }
 
 // attach begins to confirm to the stream of a new session.
-func (c *confirmer) attach(stream Stream, tracker *checkpoint.Tracker, session *resume) {
+func (c *confirmer) attach(stream Stream, session *resume) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stream, c.tracker, c.unproven = stream, tracker, session.answer.Proof
+	c.stream, c.term, c.unproven = stream, session.term, session.answer.Proof
 	if session.fresh {
 		c.maxConfirmed = 0 // it was told to a server that is no more, or that another relay has told more since
 	}

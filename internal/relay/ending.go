@@ -32,7 +32,7 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	}
 	c.confirmLimit.Store(confirmNone) // from here on only this function confirms
 	c.ending = true
-	mark := t.tracker.Mark()
+	mark := t.confirmable()
 	c.noteLost(mark) // before offsets are written that would hide it
 	err := c.writeLocked(ctx, mark, r.kafka.Progress(uint64(mark)))
 	c.writeLock.Unlock()
@@ -54,7 +54,7 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 			return err
 		}
 	}
-	if now := t.tracker.Mark(); now > mark && r.confirmer.passedStandbyRows(stream) {
+	if now := t.confirmable(); now > mark && r.confirmer.passedStandbyRows(stream) {
 		stream.Confirm(continuity.Parked(now))
 	}
 	return nil

@@ -1,7 +1,9 @@
 package relay
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
@@ -14,6 +16,34 @@ import (
 
 // A slot that is older than the initial snapshot brings the events committed in between again: the overlap. The
 // deduplication scan of the stream's term finds those that the snapshot has delivered. It skips the chunks without one.
+
+// overlap is a range of the WAL whose events a snapshot or backfill has published, except those with deleted rows.
+type overlap struct{ from, to pglogrepl.LSN }
+
+// holdOverlap makes confirmable wait for the end of the overlap. A backfill can only have passed deleted rows if its gap stays
+// open. Its overlap lasts until a stream has reached the WAL's end, which gives the checkpoint its InFlightBytes again.
+func (t *term) holdOverlap(left *checkpoint.Checkpoint, walEnd pglogrepl.LSN) {
+	if left == nil {
+		return
+	}
+	to := t.inherited.overlapEnd
+	backfilled := func(g checkpoint.Gap) bool { return stored.ParseGapProblem(g.Problem).Backfilled }
+	if left.InFlightBytes == 0 && slices.ContainsFunc(left.Gaps, backfilled) {
+		to = walEnd
+	}
+	_, confirmed := t.confirmer.current()
+	t.overlap.Store(&overlap{from: cmp.Or(t.tracker.Mark(), max(confirmed, left.LSN)), to: to})
+}
+
+// confirmable returns the position at which a successor may begin: the mark, but none inside an overlap. The stream sends
+// the event of a deleted row after the newer ones of its key, and a successor repeats those only if it gets that event too (I2).
+func (t *term) confirmable() pglogrepl.LSN {
+	mark := t.tracker.Mark()
+	if o := t.overlap.Load(); o != nil && mark < min(o.to, pglogrepl.LSN(t.replayEnd.Load())) {
+		return min(mark, o.from)
+	}
+	return mark
+}
 
 // skipChunks leaves the snapshot's chunks out of a scan if their events cannot come again in this term. It clears a
 // progress that no later term may use.

@@ -30,7 +30,7 @@ func (c *checkpointer) save(ctx context.Context) error {
 		return nil // the sink keeps its progress until it can be written
 	}
 	c.followLocked()
-	mark := t.tracker.Mark()
+	mark := t.confirmable()
 	grown := c.kafka.Progress(uint64(mark))
 	if !t.claim.held || len(t.claim.unsaved) == 0 && !c.changed(mark, grown) {
 		return nil
@@ -80,7 +80,7 @@ func (c *checkpointer) write(ctx context.Context, t *term, mark pglogrepl.LSN, o
 // writeProgress saves the term's mark, and the offsets up to it.
 func (c *checkpointer) writeProgress(ctx context.Context, t *term) error {
 	return c.locked(ctx, t, func() error {
-		mark := t.tracker.Mark()
+		mark := t.confirmable()
 		return c.writeLocked(ctx, mark, c.kafka.Progress(uint64(mark)))
 	})
 }
@@ -230,7 +230,7 @@ func (t *term) register(ctx context.Context, offsets map[sink.Partition]int64) e
 	// mark is zero, and the stored one stays.
 	var mark pglogrepl.LSN
 	if t.confirmer.onProvenStream() {
-		mark = t.tracker.Mark()
+		mark = t.confirmable()
 	}
 	err := c.write(ctx, t, mark, offsets)
 	if errors.Is(err, checkpoint.ErrNoStore) {

@@ -103,7 +103,7 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 		r.checkpointer.timelineChanged()
 	}
 	compares := r.beganAdvanced(session, h.LSN)
-	r.confirmer.attach(stream, t.tracker, session)
+	r.confirmer.attach(stream, session)
 	r.status.connected(r.now(), h)
 	r.status.began(r.now(), session.stored)
 	if compares { // after the status shows that we have the slot

@@ -46,6 +46,9 @@ func (t *term) begin(ctx context.Context, from origin) error {
 		return err
 	}
 	failpoint.Hit("relay.recovered")
+	if !from.tables {
+		t.holdOverlap(from.stored, from.walEnd)
+	}
 	t.replayEnd.Store(uint64(from.walEnd))
 	t.started.Store(true)
 	return nil

@@ -33,6 +33,7 @@ type term struct {
 	compare    audit.Comparison
 
 	attachedAt atomic.Pointer[time.Time] // of its newest stream; nil: it has had none
+	overlap    atomic.Pointer[overlap]   // see holdOverlap; may be nil
 
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable

@@ -29,6 +29,16 @@ func TestI2NewestEventLast(t *testing.T) {
 			{At: 10 * s, For: s, Kind: "slot-drop", N: 2},
 			{At: 14 * s, Kind: "delete-rows", Flag: true},
 		}, 6*s)),
+		"a stop just after the deleted rows that a backfill has passed": oneByOne(script([]step{
+			{At: 5 * s, For: 12 * s, Kind: "outage"},
+			{At: 6 * s, For: s, Kind: "slot-drop", N: 2},
+			{At: 10 * s, Kind: "delete-rows", Flag: true},
+			{At: 22*s + 750*ms, Kind: "stop"},
+		}), 0),
+		"a stop just after the deleted rows that a snapshot has passed": changed(oneByOne(script([]step{
+			{At: 10 * s, Kind: "delete-early", Flag: true},
+			{At: 22*s + 130*ms, Kind: "stop"},
+		}), 24), func(p *plan) { p.SlotAt, p.Snapshot = 7*s, 17*s }),
 		"deleted rows wait for their topic": script([]step{
 			{At: 6 * s, Kind: "topic-lost"},
 			{At: 18 * s, Kind: "delete-rows", Flag: true},
@@ -51,6 +61,14 @@ func TestI2NewestEventLast(t *testing.T) {
 			}
 		})
 	}
+}
+
+// oneByOne limits a script to the events from the given one up to the 54th, and lets the relay send one every 100 ms.
+func oneByOne(p *plan, first int) *plan {
+	p.Transactions = p.Transactions[first:54]
+	p.LimitBytes = 1
+	p.Steps = append(p.Steps, step{At: 16 * time.Second, For: 20 * time.Second, Kind: "slow", N: 1, Delay: 100 * time.Millisecond})
+	return p
 }
 
 // sameKey gives a script's large events the key of the others.

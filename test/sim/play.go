@@ -149,6 +149,8 @@ func (w *world) play(s step) {
 		during(&rule{keys: []int16{keyProduce}, broker: -1, number: -1, topic: w.plan.Topics[s.N%len(w.plan.Topics)], code: codeTopicDenied})
 	case "retry":
 		pg.with(pg.retry)
+	case "delete-early": // unlike an incident, it does not wait for the initial snapshot
+		w.deleteRows(s)
 	case "loss-noted":
 		w.noteLossElsewhere(s)
 	case "gap-trap":
