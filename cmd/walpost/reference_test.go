@@ -53,7 +53,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 			fmt.Fprintf(&sections, "\n## %s\n\n%s\n", path, text)
 			name = fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(path, " ", "-"))
 		}
-		if c.HasParent() {
+		if c.HasParent() && c.Parent().Name() != "completion" {
 			fmt.Fprintf(&index, "| %s | %s |\n", name, markdown(c.Short))
 		}
 		delete(details, path)

@@ -375,7 +375,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "relay.max_event_bytes", Flag: "max-event-bytes", Group: groupRelay, Default: "12MiB",
-			Help: "maximum row size, from 1MiB to 95MiB; larger rows are quarantined; allow 96MiB of memory, plus five times any increase over the default",
+			Help: "maximum row size, from 1MiB to 95MiB; larger rows are quarantined; an increase needs more memory, see docs/configuration.md#size-and-memory",
 			at:   func(c *Config) any { return &c.Relay.MaxEventBytes },
 		},
 		{
