@@ -179,7 +179,7 @@ type Options struct {
 	Selects func(slot.Table) bool
 	// Connector reports that a connector's lists select the tables, and so leave other published ones out on purpose.
 	Connector bool
-	// PresentColumns returns the current columns of a relation's table, or nil if it is dropped. It is required with listed headers.
+	// PresentColumns returns the current columns of a relation's table, or nil if it is dropped. A slot needs it with listed headers.
 	PresentColumns func(context.Context, *decoder.Relation) ([]decoder.Column, error)
 	// FittingLayout is tables.Outbox.FittingLayout. It is required with Selects.
 	FittingLayout func(context.Context, *decoder.Relation) ([]decoder.Column, error)

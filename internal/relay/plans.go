@@ -161,7 +161,7 @@ func (p *tablePlans) findInCatalog(ctx context.Context, c *decoder.Change) (rout
 func (p *tablePlans) findByColumns(ctx context.Context, c *decoder.Change, exists bool) (route.Plan, error) {
 	for table := range p.opt.Translator.Tables() {
 		plan, err := p.compile(ctx, c.Relation, table)
-		if _, differs := errors.AsType[*event.Reject](err); !differs {
+		if _, differs := errors.AsType[*event.Reject](err); !differs || event.LacksHeader(err) {
 			return plan, err
 		}
 	}
@@ -207,7 +207,7 @@ func (p *tablePlans) compileOutbox(ctx context.Context, rel *decoder.Relation, t
 func (p *tablePlans) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
 	defer p.wait.Store(p.wait.Swap(forCatalog))
 	plan, err := p.opt.Translator.Compile(ctx, rel, table)
-	if p.streams && event.LacksHeader(err) {
+	if p.streams && !p.opt.Source.Polls && event.LacksHeader(err) { // a polled row has the current columns
 		plan, err = p.compileOlder(ctx, rel, table)
 	}
 	if err == nil {

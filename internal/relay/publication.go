@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -254,7 +255,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	looks := false
 	for i := range p.opt.Translator.Tables() {
 		_, err := p.opt.Translator.Compile(ctx, rel, i)
-		looks = looks || err == nil
+		looks = looks || err == nil || event.LacksHeader(err)
 	}
 	if !looks {
 		return

@@ -43,6 +43,11 @@ func compile(rel *decoder.Relation, t *Table, source uint32) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, h := range t.Headers {
+		if !has(at, h.Column) {
+			return nil, missingHeader(t, h)
+		}
+	}
 	place := func(name string) int {
 		if i, there := at[name]; there && name != "" {
 			return i

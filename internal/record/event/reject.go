@@ -31,7 +31,7 @@ type Reject struct {
 	Unmapped bool
 	// Unfit marks a row that waits in quarantine because its table does not fit the mapping.
 	Unfit bool
-	// LacksHeader says that the relation lacks the column of an optional header, so Mapper.CompileOlder may accept it.
+	// LacksHeader says that the relation has an event's columns but lacks that of an optional header, so Mapper.CompileOlder may accept it.
 	LacksHeader bool
 }
 

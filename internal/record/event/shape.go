@@ -83,11 +83,6 @@ func resolve(at map[string]int, t *Table) (shape, error) {
 			return shape{}, missing(t, used)
 		}
 	}
-	for _, h := range t.Headers {
-		if !has(at, h.Column) {
-			return shape{}, missingHeader(t, h)
-		}
-	}
 	if c.ID != "" && c.AggregateType != "" && c.AggregateID != "" && c.Payload != "" {
 		return byUsualNames(at, c), nil
 	}
