@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -45,6 +46,10 @@ func PeekTopics(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, app
 func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t route.Translator, messages bool, topicsOnly bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
 	defer route.BindRegistry(ctx, t, nil)()
 	p := peeking{translator: t, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled), topicsOnly: topicsOnly}
+	p.stored = Remaking{Translator: t, Connect: func(ctx context.Context) (*pgx.Conn, func(), error) {
+		conn, err := pg.Connect(ctx, at, application)
+		return conn, func() { _ = conn.Close(ctx) }, err
+	}}
 	return slot.Preview(ctx, slot.PreviewOptions{
 		Config: at, Application: application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: messages,
 		LongMessage: int(cfg.Relay.MaxEventBytes),
@@ -66,6 +71,7 @@ func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, applicati
 
 type peeking struct {
 	translator route.Translator
+	stored     Remaking // compiles rows that may be older than a column
 	decoder    *decoder.Decoder
 	plans      map[*decoder.Relation]compiled
 	topicsOnly bool
@@ -88,7 +94,7 @@ func Decode(d *decoder.Decoder, m *slot.Message) (*decoder.Change, error) {
 func (p *peeking) compile(ctx context.Context, rel *decoder.Relation) compiled {
 	c, known := p.plans[rel]
 	if !known {
-		c.plan, c.err = Compile(ctx, p.translator, rel)
+		c.plan, c.err = p.stored.compileStored(ctx, rel)
 		if _, outbox := p.translator.Lookup(rel.Namespace, rel.Name); !outbox {
 			c.err = nil
 		}

@@ -50,6 +50,20 @@ func TestPeekLargeRow(t *testing.T) {
 	if user.bound != t.Context() {
 		t.Error("the context does not cancel requests to a schema registry")
 	}
+
+	testkit.ExecOn(t, conn, "alter table outbox add org text")
+	cfg.Postgres.Tables[0].Headers = []config.Header{{Column: "org", Name: "org"}}
+	own, err = tables.Own(cfg).NewTranslator()
+	must.OK(t, err)
+	var last rows.Coming
+	_, err = rows.Peek(t.Context(), cfg, at, "walpost/test", own, false, func(c *rows.Coming) (bool, error) {
+		last = *c
+		return true, nil
+	})
+	must.OK(t, err)
+	if last.Err != nil || last.Record.Topic != "order" {
+		t.Errorf("a row that is older than a header's column: topic %q, %v", last.Record.Topic, last.Err)
+	}
 }
 
 // registryUser notes the context that cancels its requests to a schema registry.
