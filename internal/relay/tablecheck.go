@@ -144,6 +144,9 @@ func (c *tableCheck) published() (list []tableFacts) {
 			skipped := c.before.Incomplete && c.last.NextXID != "" && !isSince(t.Made, c.last.NextXID, c.server) && !t.Unwritten
 			f.OlderRows = (late[t.OID] != nil || skipped) && !c.streamHasAll(t, f.Young)
 		}
+		if f.Young && (f.Known == tables.Namesake || f.Known == tables.Reported && replacement(c.streamed, t)) {
+			f.entries = append(f.entries, stored.Table{Name: t.String(), Replaced: true}.String()) // it may have been recreated more than once
+		}
 		list = append(list, f)
 	}
 	return list

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -28,6 +29,7 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 	}
 	b, putBack := table(20, "b", 100), table(20, "b", 100)
 	putBack.Membership++
+	doubtB := stored.Table{Name: "public.b", Replaced: true}.String()
 	away, stalled := flowing(), flowing(b)
 	away.Retired = []uint32{b.Membership}
 	stalled.Unpublished = []slot.Unpublished{{Table: slot.Table{Schema: "public", Name: "c"}, OID: 30}}
@@ -43,7 +45,8 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 		"reset, and reported":         {flowing(b), waiting(30, "b", nil), nil},
 		"reported, and renamed":       {waiting(30, "b", nil), waiting(30, "c", nil), nil},
 		"reported, and then excluded": {waiting(30, "excluded", nil), flowing(), nil},
-		"reset":                       {flowing(b), flowing(table(30, "b", 600)), []string{"[30 public.b] all"}},
+		"reset":                       {flowing(b), flowing(table(30, "b", 600)), []string{"[30 public.b " + doubtB + "] all"}},
+		"reset, and published later":  {waiting(30, "b", nil), flowing(table(30, "b", 600)), []string{"[30 public.b " + doubtB + "] all"}},
 		"put back":                    {flowing(b), flowing(putBack), []string{"[20 public.b] since 500"}},
 		"put back days later":         {waiting(20, "b", &slot.Looked{OldestXID: "300"}), flowing(putBack), []string{"[20 public.b] since 300"}},
 		"reported, and renamed away":  {waiting(30, "b", nil), flowing(), []string{"[30 public.b] ask"}},

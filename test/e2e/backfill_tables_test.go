@@ -21,7 +21,7 @@ func (o *tenants) awaitFailedGaps(tables ...string) {
 	o.t.Helper()
 	testkit.Await(o.t, "a gap for each unread table", func() bool {
 		return slices.Equal(tables, query[[]string](o.outbox, `select array(
-			select case when problem <> '' and cardinality(tables) = 1 then split_part(tables[1], ' ', 2) else '' end
+			select case when problem <> '' and cardinality(array(select t from unnest(tables) t where t ~ '^[1-9]')) = 1 then split_part(tables[1], ' ', 2) else '' end
 			  from walpost.gap where closed_at is null order by 1)`))
 	})
 }
@@ -123,7 +123,8 @@ func TestRestoredTenantIsSearchedInKafka(t *testing.T) {
 		r = o.relay(flags)
 	}
 	restore()
-	r.awaitSaid("gap backfilled")
+	o.awaitFailedGaps("tenant_b.outbox")
+	o.command(0, flags, "recover", "--give-up", "it was recreated only once")
 	o.arrived(r)
 
 	o.expire("order")
@@ -135,7 +136,7 @@ func TestRestoredTenantIsSearchedInKafka(t *testing.T) {
 	o.exec("commit")
 	r.awaitSaid("gap backfilled")
 	o.noneTwice("order", 3)
-	o.command(0, flags, "recover", "--from", "all")
+	o.command(3, flags, "recover", "--from", "all")
 	o.noneTwice("order", 6)
 	r.stop()
 }

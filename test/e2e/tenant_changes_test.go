@@ -67,7 +67,7 @@ func TestTenantRenamedBeforeRestart(t *testing.T) {
 func TestI9TenantLeavesThePublication(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	withTwoTenants(t, func(o *tenants, r *relay, flags []string, grant func()) {
-		for _, change := range []string{
+		for i, change := range []string{
 			"alter publication PUB drop table tenant_b.outbox",
 			"begin; drop schema tenant_b cascade; create schema tenant_b; create table tenant_b.outbox (like tenant_a.outbox including all); commit",
 		} {
@@ -80,6 +80,10 @@ func TestI9TenantLeavesThePublication(t *testing.T) {
 			r = o.relay(flags)
 			grant()
 			o.write("tenant_b")
+			if recreated := i == 1; recreated {
+				o.awaitFailedGaps("tenant_b.outbox")
+				o.command(0, flags, "recover", "--give-up", "it was recreated only once")
+			}
 			o.arrived(r)
 		}
 		if n := query[int](o.outbox, `select count(*) from walpost.gap where tables::text like '%tenant_a%'`); n != 0 {
