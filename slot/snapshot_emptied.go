@@ -15,11 +15,11 @@ import (
 const filledComment = "walpost: filled"
 
 // addedSQL gives the transaction that has changed a column last, if the column may have been added to its table, the
-// value that older rows got in it, and whether it may replace a dropped column and lacks filledComment. The column is
-// as old as the table where it, or one behind it, is as "create table" has left it.
+// value that older rows got in it, and whether it may replace a dropped column of variable length and lacks filledComment.
+// The column is as old as the table where it, or one behind it, is as "create table" has left it.
 const addedSQL = `
 select a.xmin::text, case when a.atthasmissing then (a.attmissingval::text::text[])[1] end,
-       exists (select from pg_attribute d where d.attrelid = a.attrelid and d.attisdropped and d.attnum < a.attnum and age(d.xmin) >= age(a.xmin))
+       exists (select from pg_attribute d where d.attrelid = a.attrelid and d.attisdropped and d.attlen = -1 and d.attnum < a.attnum and age(d.xmin) >= age(a.xmin))
        and strpos(coalesce(col_description(a.attrelid, a.attnum), ''), '` + filledComment + `') = 0
   from pg_attribute a join pg_attribute made on made.attrelid = a.attrelid and made.attname = 'ctid'
  where a.attrelid = $1::bigint::oid and a.attname = $2 and age(a.xmin) >= 0
