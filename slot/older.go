@@ -11,16 +11,12 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-const (
-	// mostOlderBytes is the size up to which MayHaveOlderRows reads the tables.
-	mostOlderBytes = 64 << 20
-	// peekOlderFor bounds how long it reads the slot.
-	peekOlderFor = 5 * time.Second
-)
+// peekOlderFor bounds how long MayHaveOlderRows reads the slot.
+const peekOlderFor = 5 * time.Second
 
-// usedTablesSQL returns the size of each of the tables $1 that has had a row, and whether the role can read it all.
+// usedTablesSQL returns each of the tables $1 that may have had a row, and whether the role can read it all.
 var usedTablesSQL = `
-select t.name, size.bytes, has_table_privilege(root.oid, 'select') and not row_security_active(root.oid)
+select t.name, has_table_privilege(root.oid, 'select') and not row_security_active(root.oid)
   from unnest($1::text[]) t (name), parse_ident(t.name) part
   join pg_namespace n on n.nspname = part[1]::name join pg_class root on root.relnamespace = n.oid and root.relname = part[2]::name,
        lateral (select sum(pg_relation_size(relid))::bigint from (select root.oid union all select relid from ` + pg.Partitions("root.oid") + ` below) tree (relid)) size (bytes)
@@ -29,7 +25,6 @@ select t.name, size.bytes, has_table_privilege(root.oid, 'select') and not row_s
 // usedTable is a row of usedTablesSQL.
 type usedTable struct {
 	Quoted   string
-	Bytes    *int64 // nil if the server refuses to show it
 	Readable bool
 }
 
@@ -39,8 +34,8 @@ select exists (select from pg_logical_slot_peek_binary_changes($1, null, 1000, '
                 where change.xid <> '0' and ` + pg.RowAge("change.xid") + ` >= ` + pg.RowAge("$3::text::xid") + `)`
 
 // MayHaveOlderRows reports whether the tables may have rows from before a slot whose beginning nobody has recorded. They
-// have none if they are empty, or if the slot begins with their oldest row or earlier. It is true if the tables are too
-// large, locked or unreadable. If it needs a slot that is in use, the error is an ErrInUse.
+// have none if they are empty, or if the slot begins with their oldest row or earlier. It is true if the tables are
+// locked, unreadable or too large to read briefly. If it needs a slot that is in use, the error is an ErrInUse.
 func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication string, tables []Table) (bool, error) {
 	oldest, known, err := oldestWriter(ctx, conn, tables)
 	if gaveUp(err) || pg.IsNotPlain(err) || pg.IsRefusal(err) {
@@ -79,20 +74,15 @@ func oldestWriter(ctx context.Context, conn *pgx.Conn, tables []Table) (xid stri
 	if err != nil || len(used) == 0 {
 		return "", err == nil, err
 	}
-	var bytes int64
 	var scans []string
 	for _, t := range used {
-		if t.Bytes == nil || !t.Readable {
+		if !t.Readable {
 			return "", false, nil
 		}
 		if err := pg.MayRead(ctx, conn, t.Quoted); err != nil {
 			return "", false, err
 		}
-		bytes += *t.Bytes
 		scans = append(scans, "select xmin from "+t.Quoted)
-	}
-	if bytes > mostOlderBytes {
-		return "", false, nil
 	}
 	sql := "select coalesce((select xmin::text from (" + strings.Join(scans, " union all ") + ") r order by " + pg.RowAge("r.xmin") + " desc limit 1), '')"
 	err = briefly(ctx, conn, func() error { return conn.QueryRow(ctx, sql).Scan(&xid) })
