@@ -13,7 +13,7 @@
 //
 // A predecessor can write to a partition until its successor has. The judge allows and counts the repeats that follow
 // from that, by each record's producer epoch and the scanned offsets in the relays' logs (late.go). It still demands
-// that the key's newest event is its last record.
+// that such repeats run up to the key's newest event, before any new one follows.
 //
 // A restore or a promotion begins an era: positions of two eras cannot be compared,
 // and events can be gone from the database that Kafka has. The judge reads its slot

@@ -186,6 +186,9 @@ func (j *judge) record(aggregateType string, r *topic.Record) {
 	}
 	spot := keyInPartition{e.key, int32(r.Partition)}
 	if e.version >= j.firsts[spot] {
+		if j.endsOld[spot] && e.version > j.firsts[spot] { // without this event, an old one would have stayed last
+			j.misordered = append(j.misordered, here)
+		}
 		delete(j.endsOld, spot)
 	}
 	if e.partition >= 0 && j.followsLateCopy(e, r) {

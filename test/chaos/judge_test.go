@@ -85,6 +85,21 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+// TestUnfinishedRepeat: a successor repeats the first of two late events, and a new event follows instead of the second.
+func TestUnfinishedRepeat(t *testing.T) {
+	t.Parallel()
+	j := judged(t)
+	must.OK(t, j.bench.scans.watch(`{"msg":"scanned offset ranges","producer_epoch":1,"ranges":{"chaos.order/0":[0,0]}}`))
+	for offset, version := range []byte{1, 2, 1, 3} {
+		r := record(version, 0, int64(offset))
+		r.Producer.Epoch = int16(offset / 2)
+		j.record("order", r)
+	}
+	if j.afterLate != 1 || len(j.misordered) != 1 {
+		t.Error(j)
+	}
+}
+
 // TestLateCopies: the relay with epoch 0 has written the offsets 0 to 2. Its successors repeat events.
 func TestLateCopies(t *testing.T) {
 	t.Parallel()
