@@ -33,17 +33,20 @@ type Attachments struct {
 // all later ones, even after that table was attached to a published one.
 func (i *Info) OmitsAttached() bool { return i != nil && i.ServerVersion/10000 == 14 }
 
+// notDetachingSQL is a condition on the link i. Polling runs on PostgreSQL 13, which lacks the column.
+const notDetachingSQL = `to_jsonb(i) ->> 'inhdetachpending' is distinct from 'true'`
+
 // attachedSQL lists the partitions of the tables $1 that were not created in their place. It locks no table.
 //
 // The latest link between a partition and the outbox table is its attachment. ATTACH PARTITION rewrites the entry of every
 // column, whereas PARTITION OF writes them before the link. The entry of a system column is written only by CREATE TABLE.
 var attachedSQL = `
 with recursive tree (root, relid, link, xid, command) as (
-  select inhparent, inhrelid, xmin::text::bigint, xmin, cmin::text::bigint from pg_inherits where inhparent = any ($1::oid[]) and not inhdetachpending
+  select inhparent, inhrelid, xmin::text::bigint, xmin, cmin::text::bigint from pg_inherits i where inhparent = any ($1::oid[]) and ` + notDetachingSQL + `
   union all
   select t.root, i.inhrelid, t.link + i.xmin::text::bigint, case when later then i.xmin else t.xid end,
          case when later then i.cmin::text::bigint else t.command end
-    from tree t join pg_inherits i on i.inhparent = t.relid and not i.inhdetachpending,
+    from tree t join pg_inherits i on i.inhparent = t.relid and ` + notDetachingSQL + `,
          lateral (select ` + pg.RowAge("i.xmin") + ` < ` + pg.RowAge("t.xid") + ` or i.xmin = t.xid and i.cmin::text::bigint > t.command) link (later))
 select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, t.command, made.xmin = t.xid,
        ` + pg.RowAge("t.xid") + ` <= since.age, ` + pg.RowAge("root.xmin") + ` <= since.age,
@@ -150,6 +153,27 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 	return nil
 }
 
+// CheckPolledAttachments returns a copy of p, which describes a polled table with partitions, with its current attachments.
+func (p *Published) CheckPolledAttachments(ctx context.Context, conn *pgx.Conn) (*Published, error) {
+	c, table := coverage{before: p}, p.Tables[0]
+	table.Partitioned = true
+	tables := tableSet{table.OID: &table}
+	var b pg.Batch
+	var list []attachment
+	c.addAttachedQuery(&b, tables, &list)
+	err := b.Run(ctx, conn)
+	if err == nil {
+		err = c.checkAttached(ctx, conn, tables, list)
+	}
+	if err != nil {
+		return nil, describe("check the attached partitions of the outbox", err)
+	}
+	now := *p
+	now.Tables = slices.Clone(p.Tables)
+	now.Tables[0].Attached = table.Attached
+	return &now, nil
+}
+
 // add decides what follows from a partition's rows.
 func (a *Attachments) add(p *partitionRows, server *Info) {
 	switch {
@@ -158,7 +182,7 @@ func (a *Attachments) add(p *partitionRows, server *Info) {
 	case p.found == postponedRows, p.found == unreadableRows: // partition managers create and attach empty tables in one transaction
 		a.Unchecked = append(a.Unchecked, p.OID)
 	}
-	if !p.isNew || !server.OmitsAttached() {
+	if !p.isNew || !server.OmitsAttached() || p.root.Tx != 0 {
 		return
 	}
 	omitted := !p.Created || p.emptied || p.found == olderRows || p.found == postponedRows
@@ -168,7 +192,33 @@ func (a *Attachments) add(p *partitionRows, server *Info) {
 	a.NeedsSession = a.NeedsSession || omitted || p.found == unreadableRows
 }
 
-// unsettled reports whether the table may have rows that neither the stream brings nor a recorded gap covers.
-func (a *Attachments) unsettled() bool {
-	return a != nil && len(a.Filled)+len(a.Omitted)+len(a.Unchecked) > 0
+// checkSettled refuses a table that may have rows which neither the relay reads nor a recorded gap covers.
+func (t *PublishedTable) checkSettled() error {
+	if a := t.Attached; a == nil || len(a.Filled)+len(a.Omitted)+len(a.Unchecked) == 0 {
+		return nil
+	}
+	return &Error{
+		Kind: ErrTable, Text: "a partition that was attached to " + t.String() + " may have unpublished rows, and no relay has checked them",
+		HintText: "start the relay, which needs SELECT on the table to check them",
+	}
+}
+
+// CheckPolledSince is checkSettled for the polled table of a Mark, if its relay checks the attachments.
+func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
+	before := marked(mark)
+	if before == nil || len(before.Tables) != 1 || before.Tables[0].Attached == nil {
+		return nil
+	}
+	now, err := before.CheckPolledAttachments(ctx, conn)
+	if err != nil {
+		return err
+	}
+	return now.Tables[0].checkSettled()
+}
+
+// KeepAttachments copies the attachments of a polled table from a Mark, as the basis of the next check.
+func (t *PublishedTable) KeepAttachments(mark string) {
+	if before := marked(mark); before != nil && len(before.Tables) == 1 && before.Tables[0].OID == t.OID {
+		t.Attached = before.Tables[0].Attached
+	}
 }

@@ -14,9 +14,9 @@ import (
 const (
 	// readPartitionsFor is how long one check of a relay reads attached partitions. The next check reads the rest.
 	readPartitionsFor = 2 * time.Second
-	// samplePages is how many pages of a partition are read at most. They are spread evenly, because new rows reuse the
-	// pages that vacuum has freed.
-	samplePages = 1024
+	// createdPages is how many pages are read of a partition that was created and attached in one transaction. That
+	// transaction's rows are the first.
+	createdPages = 1024
 )
 
 // rowsFound is what an attached partition is known to hold.
@@ -25,7 +25,7 @@ type rowsFound uint8
 const (
 	postponedRows  rowsFound = iota // the partition was locked, or time ran out
 	noOlderRows                     // it has no row from before the attachment
-	olderRows                       // it has such rows
+	olderRows                       // it has such rows, or is too large to rule them out
 	unreadableRows                  // it has had rows, which the role cannot read
 )
 
@@ -43,7 +43,7 @@ type partitionRows struct {
 // partitionSizesSQL measures the partitions $1. Pages is -1 if the server refuses to show it.
 const partitionSizesSQL = `
 select coalesce(pages, -1), case when pages > 0 then coalesce(pg_get_partition_constraintdef(p.oid), 'true') else '' end,
-       coalesce(pg_stat_get_live_tuples(p.oid) > 0, true), coalesce(pg_stat_get_tuples_deleted(p.oid) > 0, false)
+       coalesce(pg_stat_get_tuples_deleted(p.oid) > 0, false)
   from unnest($1::oid[]) with ordinality p (oid, place),
        lateral (select case when exists (select from pg_class c where c.oid = p.oid)
                             then pg_relation_size(p.oid) / current_setting('block_size')::int else 0 end) size (pages)
@@ -51,9 +51,9 @@ select coalesce(pages, -1), case when pages > 0 then coalesce(pg_get_partition_c
 
 // partitionSize is a row of partitionSizesSQL.
 type partitionSize struct {
-	Pages            int64
-	Bounds           string // the partition's constraint, as SQL
-	HasLive, HasDead bool   // according to the statistics
+	Pages   int64
+	Bounds  string // the partition's constraint, as SQL
+	HasDead bool   // according to the statistics
 }
 
 // readPartitions finds out which partitions have rows from before their attachment. It does not wait for a lock.
@@ -92,7 +92,7 @@ func readPartitions(ctx context.Context, conn *pgx.Conn, list []*partitionRows, 
 			access[p.Root] = err
 		}
 		if err == nil {
-			err = briefly(ctx, conn, func() error { return p.sample(ctx, conn) })
+			err = briefly(ctx, conn, func() error { return p.read(ctx, conn) })
 		}
 		switch {
 		case gaveUp(err):
@@ -105,36 +105,39 @@ func readPartitions(ctx context.Context, conn *pgx.Conn, list []*partitionRows, 
 	return nil
 }
 
-// sampleSQL reads some pages of a partition through the outbox table, on which the role has its privileges. The
-// partition's constraint lets the planner leave out the other partitions, and their locks.
-const sampleSQL = `
-select count(*) > 0, coalesce(bool_or(%[1]s), false), coalesce(bool_or(r.ctid = '(0,1)'), false)
-  from (select generate_series(0, $1::bigint, $2::bigint) union select $1::bigint) page (number),
-       lateral (select ctid, xmin, cmin from %[2]s outbox
-                 where ctid >= ('(' || page.number || ',0)')::tid and ctid < ('(' || page.number + 1 || ',0)')::tid
-                   and tableoid = $3::bigint::oid and (%[3]s) offset 0) r`
+// olderRowsSQL reads the first $1 pages of a partition through the outbox table, on which the role has its privileges.
+// The partition's constraint lets the planner leave out the other partitions, and their locks.
+const olderRowsSQL = `
+with r as not materialized (
+  select ctid, cmin, %[1]s as writer from %[2]s outbox where ctid < ('(' || $1::bigint || ',0)')::tid and tableoid = $2::bigint::oid and (%[3]s))
+select exists (select from r where %[4]s), not exists (select from r where ctid = '(0,1)')`
 
-// sample sets found and emptied from the partition's rows.
-func (p *partitionRows) sample(ctx context.Context, conn *pgx.Conn) error {
+// read sets found and emptied from the partition's rows.
+func (p *partitionRows) read(ctx context.Context, conn *pgx.Conn) error {
 	attached := pg.QuoteLiteral(p.XID) + "::xid"
-	older := fmt.Sprintf("r.xmin = %s and r.cmin::text::bigint < %d", attached, p.Command)
-	if !p.Created { // otherwise an older transaction can only have written to the table after the attachment
-		older += " or " + pg.RowAge("r.xmin") + " > " + pg.RowAge(attached)
+	writer := "xmin"
+	earlier := pg.RowAge("r.writer") + " > " + pg.RowAge(attached)
+	older := fmt.Sprintf("r.writer = %s and r.cmin::text::bigint < %d", attached, p.Command)
+	switch {
+	case p.root.Tx != 0: // polling finds the rows of the attaching transaction
+		writer, older = "tx::xid", earlier
+	case !p.Created: // otherwise an older transaction can only have written to the table after the attachment
+		older += " or " + earlier
 	}
-	step := (p.size.Pages + samplePages - 1) / samplePages
-	var hasRows, hasOlder, hasFirst bool
-	sql := fmt.Sprintf(sampleSQL, older, p.root.quoted(), p.size.Bounds)
-	err := conn.QueryRow(ctx, sql, pgx.QueryExecModeExec, p.size.Pages-1, step, int64(p.OID)).Scan(&hasRows, &hasOlder, &hasFirst)
-	if err != nil {
-		return err
+	pages := p.size.Pages
+	if p.Created {
+		pages = min(pages, createdPages)
 	}
-	p.emptied = !hasFirst
-	p.found = noOlderRows
-	missedAll := step > 1 && !hasRows && p.size.HasLive
-	if hasOlder || missedAll && !p.Created {
+	var hasOlder bool
+	sql := fmt.Sprintf(olderRowsSQL, writer, p.root.quoted(), p.size.Bounds, older)
+	err := conn.QueryRow(ctx, sql, pgx.QueryExecModeExec, pages, int64(p.OID)).Scan(&hasOlder, &p.emptied)
+	switch {
+	case hasOlder, pg.SQLState(err) == pgerrcode.QueryCanceled && !p.Created:
 		p.found = olderRows
+	case err == nil:
+		p.found = noOlderRows
 	}
-	return nil
+	return err
 }
 
 // briefSettingsSQL keeps a read of an outbox table from delaying the stream. It leaves the planner only scans by position.

@@ -62,6 +62,10 @@ func TestI9AttachedPartitions(t *testing.T) {
 				sql:    []string{createPart, fillMany, `delete from part where id <= 5000`, `vacuum part`, attachPart, `insert into box (day) select 1 from generate_series(1, 1000)`},
 				filled: true, omittedOn14: true,
 			},
+			"one row among many pages": {
+				sql:    []string{createPart, fillMany, `delete from part where id <> 8`, attachPart, writeEvent},
+				filled: true, omittedOn14: true,
+			},
 			"with its own partitions": {
 				sql:    []string{createPart + ` partition by hash (id)`, `create table leaf partition of part for values with (modulus 1, remainder 0)`, fillPart, attachPart},
 				filled: true, omittedOn14: true,

@@ -79,7 +79,7 @@ type PublishedTable struct {
 	// them for which no change of a column explains it.
 	Rewritten []string `json:",omitzero"`
 	Suspect   []string `json:"-"`
-	// Attached is nil unless the table is partitioned, and in the mark of an older release.
+	// Attached is nil if the table has no partitions, or if a stored mark lacks the field.
 	Attached *Attachments `json:",omitempty"`
 	// Columns is the publication's column list; nil when all are published.
 	Columns []string

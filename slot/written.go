@@ -103,11 +103,8 @@ func (p *Published) Unchanged(mark string) error {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
 			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"}
 		}
-		if t.Attached.unsettled() {
-			return &Error{
-				Kind: ErrTable, Text: "a partition that was attached to " + t.String() + " may have unpublished rows, and no relay has checked them",
-				HintText: "start the relay, which needs SELECT on the table to check them",
-			}
+		if err := t.checkSettled(); err != nil {
+			return err
 		}
 	}
 	return p.ChangedSince(mark)

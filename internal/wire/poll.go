@@ -25,7 +25,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
 			Table: w.outbox.Named[0], Marks: cfg.Postgres.MarkColumn, Key: source.KeyOf(cfg), ID: source.IDOf(cfg), Payload: source.PayloadOf(cfg),
-			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline,
+			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline, Changed: watcher.Changed, CheckInterval: cfg.Postgres.PollInterval,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})

@@ -109,3 +109,62 @@ func TestI9AttachedRows(t *testing.T) {
 		}
 	})
 }
+
+// TestI9AttachedRowsWithPolling attaches an empty table, which asks nothing, and one whose rows the cursor has passed.
+func TestI9AttachedRowsWithPolling(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for major, stopped := range map[int]bool{13: true, 14: false} {
+		t.Run(fmt.Sprintf("%d, stopped %t", major, stopped), func(t *testing.T) {
+			t.Parallel()
+			o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
+			o.polled = true
+			o.exec(`create table outbox_events (seq bigserial, event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb,
+				occurred_at timestamptz, created_at timestamptz default now()) partition by range (created_at)`)
+			o.must("init")
+			o.createTopic("order")
+			r := o.start("--poll-interval", "1s")
+			r.awaitReady()
+			o.exec(`create table recent (like outbox_events including all); create table import (like outbox_events including all)`)
+			o.exec(`insert into import (event_id, aggregate_type, aggregate_id, event_type, payload, created_at)
+				values (gen_random_uuid(), 'order', 'attached', 'Made', '{}', now() - interval '10 days')`)
+			o.exec(`alter table outbox_events attach partition recent for values from (now() - interval '1 day') to (maxvalue)`)
+			o.insertMany("order", 1, 3, 1)
+			r.awaitPublished(3)
+			o.awaitPolled()
+			testkit.Await(t, "the check of the empty table", func() bool {
+				return query[bool](o, `select publication like '%"Links"%' from walpost.checkpoint`)
+			})
+			if gaps := query[int](o, `select count(*)::int from walpost.gap`); gaps > 0 {
+				t.Fatal("an empty table has opened a gap")
+			}
+			if stopped {
+				r.stop()
+			}
+			o.exec(`alter table outbox_events attach partition import for values from (minvalue) to (now() - interval '2 days')`)
+			cleanUp := func(want int) {
+				t.Helper()
+				o.run("cleanup", "--retention-published", "24h")
+				if rows := query[int](o, `select count(*)::int from outbox_events where aggregate_id = 'attached'`); rows != want {
+					t.Fatalf("cleanup has left %d imported rows, want %d", rows, want)
+				}
+			}
+			cleanUp(1)
+			if stopped {
+				r = o.start("--poll-interval", "1s")
+			}
+			o.wantGapOf(r, "public.import")
+			cleanUp(1)
+			o.must("replay", "--from", "300h", "--to", "48h")
+			o.must("recover", "--give-up", "replayed")
+			r.awaitReady()
+			r.stop()
+			r = o.start("--poll-interval", "1s")
+			o.insertMany("order", 4, 1, 1)
+			r.awaitPublished(1)
+			r.awaitReady()
+			cleanUp(0)
+			r.stop()
+		})
+	}
+}

@@ -3,12 +3,14 @@ package poll
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
@@ -29,6 +31,9 @@ type Options struct {
 	Fits func(*slot.Definition) error
 	// Begin decides where the session begins. Nil: where the cursor is.
 	Begin slot.Begin
+	// Changed receives the result of a check for attached partitions that differs from the last. If it is nil, there are no such checks.
+	Changed       func(slot.PublicationChange)
+	CheckInterval time.Duration
 	// Timeline is that of the server; may be nil.
 	Timeline func() int32
 	// Initial takes also the rows that were there before the cursor, if no relay has polled yet.
@@ -142,8 +147,19 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 	if err != nil {
 		return err
 	}
+	checksAttached := s.opt.Changed != nil && t.Partitioned && pinned.Tx != 0 // marks find every row
+	if checksAttached {
+		mark, err := checkpoint.Publication(ctx, conn, s.opt.Cursor)
+		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+			return pg.Describe(err)
+		}
+		pinned.KeepAttachments(mark)
+	}
 	s.published = &slot.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
 		Publication: slot.Publication{Name: "poll", Insert: true}, Tables: []slot.PublishedTable{pinned}, SystemID: s.history.SystemID,
+	}
+	if checksAttached {
+		s.attached = &attachedCheck{conn: conn, last: s.published}
 	}
 	s.startEnd, err = s.reader.Resume(ctx, scan.Session{
 		Scanner: s.scanner, Cursor: s.cursor, Start: s.chooseStart, Confirmed: s.confirmed.Load, AwaitConfirmation: s.awaitConfirmation,

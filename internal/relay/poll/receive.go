@@ -37,6 +37,9 @@ func (s *Stream) receive() (slot.Message, error) {
 		if rows := s.output.page.Rows; len(rows) > 0 {
 			return s.nextMessage(&rows[0])
 		}
+		if err := s.checkAttached(); err != nil {
+			return slot.Message{}, err
+		}
 		page, err := s.reader.Next(s.ctx)
 		if err != nil {
 			return slot.Message{}, err

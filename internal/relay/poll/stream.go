@@ -28,6 +28,7 @@ type Stream struct {
 
 	history   slot.History
 	published *slot.Published
+	attached  *attachedCheck // nil unless an attached partition can hide rows
 	startEnd  int64
 	tookOver  bool
 

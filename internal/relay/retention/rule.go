@@ -116,7 +116,14 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	for i := range list {
 		p := &list[i]
 		if p.InDoubt == "" && slices.ContainsFunc(pollers, func(polled checkpoint.Polled) bool { return polled.Source == p.Slot }) {
-			continue // its cursor tells it
+			err := slot.CheckPolledSince(ctx, s.Conn, p.Publication)
+			if unchecked, definite := errors.AsType[*slot.Error](err); definite {
+				r.blocked, r.hint = unchecked.Text, unchecked.Remedy()
+				return r, nil
+			} else if err != nil {
+				return r, err
+			}
+			continue // its cursor tells the rest
 		}
 		if p.Gone {
 			ages := []string{full(p.PublishedBefore)}
