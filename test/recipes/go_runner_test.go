@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -122,4 +124,38 @@ func TestMovingAConsumer(t *testing.T) {
 	s.awaitEffects()
 	s.app.start()
 	s.finish(outcome{repeats: true})
+}
+
+// TestResettingAfterRecreatedTopic recreates the topic of a consumer that began after another client.
+func TestResettingAfterRecreatedTopic(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	reset := manual.Read(t, "recipes.md", "Resetting a group's offsets").Block("--reset-offsets")
+	s := newShopAfterAnotherClient(t)
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstAny
+	s.consumer.start()
+	s.awaitEffectOf(s.app.write("42", `{}`))
+	s.consumer.stop()
+	testkit.DeleteTopic(t, s.kafka.Addr(), s.topic)
+	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
+	event := s.app.write("42", `{}`)
+	s.awaitRecordOf(s.topic, event)
+
+	var blocked atomic.Bool
+	s.consumer.options.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{
+		Level: slog.LevelWarn,
+		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if strings.HasSuffix(a.Value.String(), "#recreated-and-truncated-topics") {
+				blocked.Store(true)
+			}
+			return a
+		},
+	}))
+	s.consumer.start()
+	testkit.Await(t, "the hint of the blocked partition", blocked.Load)
+	s.consumer.stop()
+	s.sh(ownerRole, manual.Fill(t, reset, "OPTIONS", "--group billing --topic outbox.event.order --to-earliest"))
+	s.consumer.start()
+	s.awaitEffectOf(event)
+	s.wantSingleEffects()
 }

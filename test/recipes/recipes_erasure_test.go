@@ -92,7 +92,7 @@ func (s *shop) repeatUntilErased(as role, command string) {
 	})
 }
 
-// TestErasingWithConnector erases from two of Debezium's usual tables, which a pattern selects and which have no time column.
+// TestErasingWithConnector erases from one of two of Debezium's usual tables, which a pattern selects and which have no time column.
 func TestErasingWithConnector(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
@@ -121,15 +121,19 @@ transforms.outbox.route.topic.replacement=outbox.event.${routedByValue}
 	s.sh(adminRole, "walpost init --grant-relay walpost_relay")
 	s.startRelay()
 	s.awaitReady()
-	for _, id := range []string{"42", "43"} {
-		for _, table := range []string{"outbox_a", "outbox_b"} {
+	for _, table := range []string{"outbox_a", "outbox_b"} {
+		for _, id := range []string{"42", "43"} {
 			s.psql(adminRole, fmt.Sprintf(`insert into %s values (gen_random_uuid(), 'order', '%s', 'Placed', '{}')`, table, id))
 		}
 	}
 	s.sh(relayRole, "walpost drain")
-	s.repeatUntilErased(relayRole, manual.Fill(t, manual.Read(t, "recipes.md", erasing).Block("walpost cleanup"), "customer", "order"))
-	if left := s.psql(adminRole, `select aggregateid from outbox_a union all select aggregateid from outbox_b`); left != "43\n43" {
-		t.Errorf("the tables have the rows %q, want only those of order 43", left)
+	page := manual.Read(t, "recipes.md", erasing).Step(3)
+	erase := strings.TrimSpace(manual.Fill(t, page.Block("walpost cleanup"), "customer", "order"))
+	s.shExit(2, relayRole, erase)
+	s.repeatUntilErased(relayRole, erase+" "+manual.Fill(t, page.Inline("--in-table"), "SCHEMA.TABLE", "public.outbox_b"))
+	const leftSQL = `select 'a' || aggregateid from outbox_a union all select 'b' || aggregateid from outbox_b order by 1`
+	if left := s.psql(adminRole, leftSQL); left != "a42\na43\nb43" {
+		t.Errorf("the tables have the rows %q, want all but order 42 of outbox_b", left)
 	}
 	s.sh(relayRole, "walpost verify --settle 0s")
 }

@@ -32,6 +32,7 @@ type Options struct {
 	Reason    string
 
 	Aggregates []string // the values of --aggregate; at most one is valid
+	InTable    string
 }
 
 var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
@@ -85,7 +86,10 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, erase *comma
 	if erase == nil {
 		noteRowTimes(s, tables)
 	} else {
-		retention.LimitToAggregate(tables, erase.Type, erase.ID)
+		if tables, err = tableToErase(tables, f.InTable); err != nil {
+			return err
+		}
+		tables[0].LimitToAggregate(erase.Type, erase.ID)
 		findings = incompleteErasure
 	}
 	ask := askingRelayOrKafka(ctx, s, f.Plan)
@@ -113,12 +117,11 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, erase *comma
 		return err
 	}
 	for _, r := range planned {
-		if warning := r.ConditionWarning(); warning != nil && erase == nil {
+		if erase != nil {
+			warnIfNotFound(s, r)
+		} else if warning := r.ConditionWarning(); warning != nil {
 			s.Warn(warning.Text, warning.Remedy())
 		}
-	}
-	if erase != nil {
-		warnIfNotFound(s, planned)
 	}
 	steps := cleanupSteps(planned, s.Config.Retention.Published)
 	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)

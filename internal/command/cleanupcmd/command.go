@@ -41,6 +41,7 @@ at once unless you pass --plan.`,
 	flags.BoolVar(&f.Yes, "yes", false, "delete rows even when run on a terminal")
 	flags.DurationVar(&f.Wait, "wait", 10*time.Second, "how long to wait for the database's other slots to confirm current commits")
 	flags.StringArrayVar(&f.Aggregates, "aggregate", nil, "erase the rows of this aggregate, given as `TYPE/ID`; write a slash in TYPE as \\/")
+	flags.StringVar(&f.InTable, "in-table", "", "with --aggregate and several outbox tables: the `SCHEMA.TABLE` to erase from")
 	flags.StringVar(&f.Forget, "forget-topic", "", "retire this `topic`, which was deleted on purpose or which topics.allow excludes")
 	flags.StringVar(&f.Reason, "reason", "", "reason for the operator log; required with --forget-topic")
 	config.AddFlags(flags, func(o *config.Option) bool {

@@ -20,6 +20,7 @@ func TestAggregateToErase(t *testing.T) {
 		}
 	}
 	for _, f := range []Options{
+		{InTable: "public.outbox"},
 		{Aggregates: []string{""}},
 		{Aggregates: []string{"customer"}},
 		{Aggregates: []string{"customer/"}},

@@ -13,29 +13,19 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// LimitToAggregate makes a sweep of the tables an erasure: it sees only one aggregate's rows, and ignores their age.
-// A table is refused if its columns do not identify these rows.
-func LimitToAggregate(tables []Table, aggregateType, id string) {
-	for i := range tables {
-		t := &tables[i]
-		if t.LacksOnlyTime {
-			t.Refused = nil
-			t.Written = "now()"
-		}
-		switch {
-		case t.Refused != nil:
-		case t.AggregateID == "":
-			t.Refused = &pg.Error{Text: "no column has the aggregate's id", HintText: "set the column aggregate_id in postgres.tables"}
-		case t.AggregateType != "":
-			t.aggregate = t.hasText(t.AggregateType, aggregateType) + " and " + t.hasText(t.AggregateID, id)
-		case len(tables) == 1:
-			t.aggregate = t.hasText(t.AggregateID, id)
-		default:
-			t.Refused = &pg.Error{
-				Text:     "no column has the aggregate's type, so the id could be that of another type",
-				HintText: "if this table has events of that type, repeat the command with only this table in postgres.tables",
-			}
-		}
+// LimitToAggregate makes a sweep of the table an erasure: it sees only one aggregate's rows, and ignores their age.
+// A table without a column for the type is taken to have only that type.
+func (t *Table) LimitToAggregate(aggregateType, id string) {
+	if t.LacksOnlyTime {
+		t.Refused = nil
+		t.Written = "now()"
+	}
+	if t.Refused == nil && t.AggregateID == "" {
+		t.Refused = &pg.Error{Text: "no column has the aggregate's id", HintText: "set the column aggregate_id in postgres.tables"}
+	}
+	t.aggregate = t.hasText(t.AggregateID, id)
+	if t.AggregateType != "" {
+		t.aggregate += " and " + t.hasText(t.AggregateType, aggregateType)
 	}
 }
 

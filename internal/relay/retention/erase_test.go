@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
 )
 
 // write writes rows of one aggregate in one transaction.
@@ -66,7 +67,7 @@ func TestErasure(t *testing.T) {
 			var before, after, inLedger int64
 			must.OK(t, p.conn.QueryRow(t.Context(), totalSQL).Scan(&before, &inLedger))
 			tables := p.tables()
-			LimitToAggregate(tables, kind, id)
+			tables[0].LimitToAggregate(kind, id)
 			for _, plan := range []bool{true, false} {
 				results, err := p.sweeper(plan).Sweep(t.Context(), tables)
 				must.OK(t, err)
@@ -92,7 +93,7 @@ func TestErasureComparesText(t *testing.T) {
 	for id, want := range map[string]int64{"2": 1, "02": 0, "two": 0} {
 		tables := p.tables()
 		tables[0].AggregateID = "seq"
-		LimitToAggregate(tables, "order", id)
+		tables[0].LimitToAggregate("order", id)
 		results, err := p.sweeper(true).Sweep(t.Context(), tables)
 		must.OK(t, err)
 		if results[0].Deleted.Rows != want {
@@ -101,15 +102,11 @@ func TestErasureComparesText(t *testing.T) {
 	}
 }
 
-func TestErasureRefusesAmbiguousTables(t *testing.T) {
+func TestErasureNeedsAnIDColumn(t *testing.T) {
 	t.Parallel()
-	for name, tables := range map[string][]Table{
-		"no id":                     {{AggregateType: "type"}},
-		"no type in several tables": {{AggregateID: "key"}, {AggregateID: "key"}},
-	} {
-		LimitToAggregate(tables, "order", "42")
-		if tables[0].Refused == nil {
-			t.Errorf("%s: the table is not refused", name)
-		}
+	table := Table{Def: &slot.Definition{}, AggregateType: "type"}
+	table.LimitToAggregate("order", "42")
+	if table.Refused == nil {
+		t.Error("the table is not refused")
 	}
 }
