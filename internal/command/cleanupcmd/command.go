@@ -47,7 +47,9 @@ at once unless you pass --plan.`,
 	config.AddFlags(flags, func(o *config.Option) bool {
 		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen" || o.Name == "topics.allow"
 	})
-	flags.Lookup("topics-allow").Hidden = true // only --forget-topic uses it, so the short help omits it
+	for _, rare := range []string{"topics-allow", "retention-partitions-ahead", "admin-listen", "retention-only-walpost-deletes"} {
+		flags.Lookup(rare).Hidden = true // the short help omits it
+	}
 	return cmd
 }
 
