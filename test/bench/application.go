@@ -117,11 +117,15 @@ func applicationFloors(trips, copies, durable *Sheet) []Floor {
 		{Name: "round trips that 100 events add to a transaction", Limit: 1, Value: added(tripsWriteMany)},
 		{Name: "Copy against single inserts, events per second", Least: true, Limit: 5, Value: copies.relate("", "Write", "Copy", colEventMicros, colRatio)},
 	}
-	for _, name := range []string{workID, workBoth, workVersion, workBatch} {
-		floors = append(floors, Floor{Name: name + ", against the side effect alone", Limit: 1.9, Goal: 1.5, Rule: bestFifth, Value: stat(durable.ratios("", name, workPlain, colEventMicros))})
+	add := func(name, against string, limit, goal float64) {
+		floors = append(floors, Floor{Name: name + ", against " + against, Limit: limit, Goal: goal, Value: stat(durable.ratios("", name, compared[name], colEventMicros))})
 	}
+	for _, name := range []string{workID, workBoth, workVersion} {
+		add(name, "the side effect alone", 1.9, 1.5)
+	}
+	add(workBatch, "the side effects alone in batches", 2.4, 1.3)
 	for _, name := range []string{workIDAgain, workBothAgain, workVersionAgain, workBatchAgain} {
-		floors = append(floors, Floor{Name: name + ", against an applied message", Limit: 0.3, Rule: bestFifth, Value: stat(durable.ratios("", name, compared[name], colEventMicros))})
+		add(name, "an applied message", 0.3, 0)
 	}
 	return floors
 }

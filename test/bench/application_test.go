@@ -8,15 +8,15 @@ func TestApplicationFloors(t *testing.T) {
 	t.Parallel()
 	atBounds := map[string]float64{
 		tripsPlain: 3, tripsWrite: 4, tripsWriteMany: 4, "Write": 50, "Copy": 10,
-		workPlain: 400, workID: 760, workBoth: 760, workVersion: 760, workBatch: 760,
-		workIDAgain: 228, workBothAgain: 228, workVersionAgain: 228, workBatchAgain: 228,
+		workPlain: 400, workID: 760, workBoth: 760, workVersion: 760, workPlainBatch: 100, workBatch: 240,
+		workIDAgain: 228, workBothAgain: 228, workVersionAgain: 228, workBatchAgain: 72,
 	}
 	for slower, missed := range map[string]string{
 		tripsWrite:       "round trips that an event adds to a transaction",
 		tripsWriteMany:   "round trips that 100 events add to a transaction",
 		"Copy":           "Copy against single inserts, events per second",
 		workBoth:         workBoth + ", against the side effect alone",
-		workBatch:        workBatch + ", against the side effect alone",
+		workBatch:        workBatch + ", against the side effects alone in batches",
 		workVersionAgain: workVersionAgain + ", against an applied message",
 		workBatchAgain:   workBatchAgain + ", against an applied message",
 	} {

@@ -110,7 +110,7 @@ func (r *rig) drainCopy(ctx context.Context, j job) (Drain, error) {
 // backlog writes the rows, and lets the consumers drain them in turns. After an error, the sheet has the complete rounds.
 func (r *rig) backlog(ctx context.Context, p phase) (*Sheet, error) {
 	sheet := newSheet(fmt.Sprintf("%s: %s rows, %d per transaction", p.name, number(float64(p.rows), 0), p.perTx),
-		colWholeRate, colOfLimit, colCPU, colMemory, colAnonymous, colFirst, colRate, colLead, colOfOther, colCPUOfOther, colCPURatio, colSenderMicros, colAllocs, colPerRequest, colSegments)
+		colWholeRate, colOfLimit, colCPU, colMemory, colAnonymous, colFirst, colRate, colLead, colOfOther, colCPUOfOther, colOfOwn, colCPURatio, colSenderMicros, colAllocs, colPerRequest, colSegments)
 	end, err := r.writeBacklog(ctx, p.rows, p.perTx)
 	if err != nil {
 		return sheet, err

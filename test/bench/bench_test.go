@@ -54,14 +54,14 @@ func TestStat(t *testing.T) {
 	}{
 		{nil, nil},
 		{[]float64{nan()}, nil},
-		{[]float64{3}, &Stat{3, 3, 3, 3, 3}},
-		{[]float64{math.Inf(1), 3}, &Stat{3, 3, 3, 3, 3}},
-		{[]float64{3, 1}, &Stat{1, 2, 3, 1, 3}},
-		{[]float64{9, 1, 2}, &Stat{1, 2, 9, 1, 9}},
-		{[]float64{9, nan(), 2}, &Stat{2, 5.5, 9, 2, 9}},
-		{[]float64{6, 5, 4, 3, 2, 1}, &Stat{1, 3.5, 6, 2, 5}},
+		{[]float64{3}, &Stat{3, 3, 3}},
+		{[]float64{math.Inf(1), 3}, &Stat{3, 3, 3}},
+		{[]float64{3, 1}, &Stat{1, 2, 3}},
+		{[]float64{9, 1, 2}, &Stat{1, 2, 9}},
+		{[]float64{9, nan(), 2}, &Stat{2, 5.5, 9}},
+		{[]float64{6, 5, 4, 3, 2, 1}, &Stat{1, 3.5, 6}},
 	} {
-		if diff := cmp.Diff(tt.want, stat(tt.values), cmp.AllowUnexported(Stat{})); diff != "" {
+		if diff := cmp.Diff(tt.want, stat(tt.values)); diff != "" {
 			t.Errorf("stat of %v:\n%s", tt.values, diff)
 		}
 	}
@@ -106,8 +106,9 @@ func TestPrintedResultHasRangesRoundsAndOnlyItsFloors(t *testing.T) {
 	t.Parallel()
 	sheet := sheetOf(drainOf(byReader, 1), drainOf(byKafka, 2))
 	sheet.addDrains([]Drain{drainOf(byTuned, 10), drainOf(byKafka, 1), drainOf(byReader, 1)})
+	floors := append(drainFloors(phase{name: phaseSingle, consumers: []string{byKafka}}, sheet), Floor{Name: "wait", Goal: 1, GoalOnly: true, Value: once(2)})
 	var out strings.Builder
-	must.OK(t, Result{Scenario: phaseSingle, Sheets: []*Sheet{sheet}, Floors: drainFloors(phase{name: phaseSingle, consumers: []string{byKafka}}, sheet)}.print(&out))
+	must.OK(t, Result{Scenario: phaseSingle, Sheets: []*Sheet{sheet}, Floors: floors}.print(&out))
 	const want = `## single
 
 title
@@ -118,10 +119,14 @@ title
 | walpost, Kafka  |                    750 | 0.75 (0.50–1.00) |          5.0 |      2 |
 | Debezium, tuned |                    100 |             0.10 |          5.0 |      1 |
 
-|                                  |            value |                       floor |   goal |                  |
-|----------------------------------|-----------------:|----------------------------:|-------:|-----------------:|
-| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 in a fifth of rounds | ≥ 0.95 | ok, goal not met |
-| walpost, Kafka: peak RSS MB      |            40.00 |                        ≤ 70 |   ≤ 50 |               ok |
+| floors                           |            value |  limit |   goal |                  |
+|----------------------------------|-----------------:|-------:|-------:|-----------------:|
+| walpost, Kafka: × fastest reader | 0.75 (0.50–1.00) | ≥ 0.65 | ≥ 0.95 | ok, goal not met |
+| walpost, Kafka: peak RSS MB      |            40.00 |   ≤ 70 |   ≤ 50 |               ok |
+
+| goals | value | goal |         |
+|-------|------:|-----:|--------:|
+| wait  |  2.00 |  ≤ 1 | not met |
 
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
@@ -150,10 +155,10 @@ func TestCompareLooksAtRatiosAndCounts(t *testing.T) {
 	}
 }
 
-func TestLeadOverDebeziumLeavesOutOnlyItsStart(t *testing.T) {
+func TestLeadOverDebeziumLeavesOutBothStarts(t *testing.T) {
 	t.Parallel()
-	if got := sheetOf(drainOf(byKafka, 1), drainOf(byTuned, 10)).stat("", byTuned, colLead); math.Abs(got.Median-9) > 1e-9 {
-		t.Errorf("got %v, want 9", got)
+	if got := sheetOf(drainOf(byKafka, 1), drainOf(byTuned, 10)).stat("", byTuned, colLead); math.Abs(got.Median-10) > 1e-9 {
+		t.Errorf("got %v, want 10", got)
 	}
 }
 

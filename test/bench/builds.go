@@ -65,7 +65,7 @@ func buildPrograms(ctx context.Context, dir string, opt options, entries []entry
 		p.walpost = filepath.Join(dir, "walpost")
 		err = testkit.BuildFor(ctx, p.walpost, "cmd/walpost", append(flags, "-ldflags=-s -w")...)
 	}
-	if err == nil && needs.has(needBaseline) && opt.other == "" && !opt.quick {
+	if err == nil && needs.has(needBaseline) && opt.other == "" && (opt.page || !opt.quick) {
 		p.baselineBinary, err = buildBaseline(ctx, dir)
 	}
 	if err == nil && needs.has(needReaders) {

@@ -69,7 +69,7 @@ func benchBusy(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	}
 	floors := append(b.largeFloors(), peakMemoryFloor(sheets))
 	if r.opt.wants(phaseBacklog) {
-		floors = append(floors, Floor{Name: "time to catch up against fastest reader", Goal: 1.1, Rule: goalOnly, Value: b.catchUps.stat(catchUpCase, byKafka, colOfLimit)})
+		floors = append(floors, Floor{Name: "time to catch up against fastest reader", Goal: 1.1, GoalOnly: true, Value: b.catchUps.stat(catchUpCase, byKafka, colOfLimit)})
 	}
 	return sheets, floors, nil
 }

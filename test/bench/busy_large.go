@@ -71,7 +71,7 @@ func (b *busyBench) runLargeTrial(ctx context.Context, trial largeTrial, name st
 	if err = errors.Join(err, b.offsets.create(ctx, timedTopic(name, partitions))); err != nil {
 		return err
 	}
-	worker, err := b.startDebezium(ctx, name, config)
+	worker, err := b.startDebezium(ctx, name, "", config)
 	if err != nil {
 		return err
 	}

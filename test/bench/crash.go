@@ -65,10 +65,10 @@ func benchCrash(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 func crashFloors(costs, starts *Sheet) []Floor {
 	duplicates := starts.stat("", behindCheckpoint, colDuplicates).Max + starts.stat("", inTransaction, colDuplicates).Max
 	return []Floor{
-		{Name: "CPU with crash protection against without, backlog", Limit: 1.03, Rule: bestFifth, Value: costs.relate(phaseBacklog, "on", "off", colCPU, colCPUOfOff)},
-		{Name: "CPU with crash protection against without, steady load", Limit: 1.03, Rule: bestFifth, Value: costs.relate(partSteady, "on", "off", colCPU, colCPUOfOff)},
-		{Name: "latency p99 with crash protection against without", Limit: 1.25, Rule: bestFifth, Value: costs.relate(partSteady, "on", "off", colP99, colP99OfOff)},
-		{Name: "slowest start after kill -9, small transactions", Goal: 2, Rule: goalOnly, Unit: " s", Value: highest(starts.stat("", behindCheckpoint, colSeconds))},
+		{Name: "CPU with crash protection against without, backlog", Limit: 1.06, Goal: 1.03, Value: costs.relate(phaseBacklog, "on", "off", colCPU, colCPUOfOff)},
+		{Name: "CPU with crash protection against without, steady load", Limit: 1.06, Goal: 1.03, Value: costs.relate(partSteady, "on", "off", colCPU, colCPUOfOff)},
+		{Name: "latency p99 with crash protection against without", Limit: 1.25, Value: costs.relate(partSteady, "on", "off", colP99, colP99OfOff)},
+		{Name: "slowest start after kill -9, small transactions", Goal: 2, GoalOnly: true, Unit: " s", Value: highest(starts.stat("", behindCheckpoint, colSeconds))},
 		{Name: "duplicates after kill -9", Limit: 0, Value: once(duplicates)},
 	}
 }

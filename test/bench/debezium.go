@@ -14,6 +14,9 @@ import (
 // debeziumVersion is the release that startDebezium runs.
 const debeziumVersion = "3.7.1.Final"
 
+// smallHeap is the JVM's limit for bySmallHeap. It is the size at which Kafka Connect's start script lets the heap begin.
+const smallHeap = "256m"
+
 // tuned is what raises Debezium's rate and lowers its latency.
 func tuned() map[string]string {
 	return map[string]string{
@@ -44,13 +47,15 @@ func (r *rig) connector(slotName, topicName string, more map[string]string) (map
 }
 
 // startDebezium starts a Connect worker with one connector, and notes the version for the report.
-func (r *rig) startDebezium(ctx context.Context, name string, config map[string]string) (*debezium.Process, error) {
+// An empty heap is Kafka Connect's default of 2 GB.
+func (r *rig) startDebezium(ctx context.Context, name, heap string, config map[string]string) (*debezium.Process, error) {
 	r.machine.Debezium = debeziumVersion
 	return debezium.Start(ctx, debezium.Options{
 		Name:      name,
 		Connector: config,
 		Brokers:   r.offsets.brokers,
 		Version:   debeziumVersion,
+		Heap:      heap,
 		Worker:    map[string]string{"connector.client.config.override.policy": "All"},
 		Log:       r.say,
 	})
@@ -69,7 +74,11 @@ func (r *rig) drainDebezium(ctx context.Context, j job, d *Drain, more map[strin
 	if err != nil {
 		return err
 	}
-	p, err := r.startDebezium(ctx, j.slot, config)
+	heap := ""
+	if j.consumer == bySmallHeap {
+		heap = smallHeap
+	}
+	p, err := r.startDebezium(ctx, j.slot, heap, config)
 	if err != nil {
 		return err
 	}

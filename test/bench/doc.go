@@ -10,13 +10,14 @@
 // a floor whose measurement is absent. Floors are for the full sizes, so they do not decide it when -quick is
 // combined with -page or -baseline. The goal that is printed beside each floor decides nothing.
 //
-// # Floors
+// # Floors and goals
 //
-// The headline's floor is paired: the baseline commit drains the same backlog in each round, and the median ratio of the
-// two rates must be at least 0.9. That commit is built from the Git history; -other replaces it, and -quick leaves it out.
-// Most other floors also judge the median. A limit that can lie within the rounds' spread need only be met by a
-// fifth of the rounds. Absolute times and rates depend on the machine, so they have only a goal. So do two noisy ratios
-// that are measured once: the catch-up of -busy, and the growth of time per event of -size.
+// A floor judges the median of the rounds, and its limit has room for their spread. The headline's rate, polling's rate
+// and the handover are paired: the baseline commit does the same work in each round, and the floor is for the ratio.
+// That commit is built from the Git history; -other replaces it, and -quick without -page leaves it out.
+//
+// Absolute times and rates depend on the machine, so they are goals, which no value fails. So is the catch-up of -busy,
+// a noisy ratio that is measured once.
 //
 // # Method
 //
@@ -37,10 +38,14 @@
 //   - a bulk reader that only counts rows (./discard -reader), with -tls=false also on a Unix socket
 //   - the relay into a sink that discards (./discard)
 //
-// The fastest reader of a round is the limit. pg_recvlogical alone would be too low: it keeps up with every message,
-// so each travels in its own TCP segment, which costs the walsender CPU time. Ratios include the start of the process,
-// because a relay has buffered many rows when its first record appears. Each drain is a first start, with a copy of
-// the slot, no checkpoints and an empty topic.
+// The limit is the round's fastest reader. All are clients of the replication protocol; SQL can read the WAL faster.
+// pg_recvlogical alone would be too low: it keeps up with every message, so each travels in its own TCP segment, which
+// costs the walsender CPU time. Ratios to the limit include the start of the process, because a relay has buffered
+// many rows when its first record appears. Each drain is a first start, with a copy of the slot, no checkpoints and
+// an empty topic.
+//
+// Debezium is compared by both relays' rates from the first record to the last, which leaves out Kafka Connect's start.
+// Its memory depends on its heap, so -page runs it with the default of 2 GB and with 256 MB, and shows both rates.
 //
 // # Other scenarios
 //
@@ -69,17 +74,9 @@
 //
 // -application and -workers measure the library, without a relay or TLS.
 //
-// # Optimizations that did not help
+// # Optimizations that do not help
 //
 //   - Profile-guided builds: most time goes to system calls, copies and checksums.
-//   - A soft memory limit: with 12,000 partitions the live heap exceeds it, and the
-//     cost per event grows fivefold.
-//   - Requests of 500 kB instead of 1 MB, or collecting at 15% heap growth instead of
-//     25%: each saves a megabyte at most.
-//   - A larger logical_decoding_work_mem: a 1 GB update costs the server the same CPU time
-//     with 4, 64 and 256 MB. It costs a third only when it fits, in 1.1 GB of memory.
-//   - Pausing between reads, with a Go timer or a timerfd: the kernel still wakes the
-//     poller for each packet. Raising SO_RCVLOWAT (internal/base/socket) avoids that.
-//   - A receive buffer that stays fixed during a backlog: the kernel drops small segments,
-//     and the walsender then waits 200 ms.
+//   - Smaller requests, or more frequent garbage collection: most of the resident memory is the binary.
+//   - Pausing between reads: the kernel still wakes the poller for each packet, unless SO_RCVLOWAT is raised.
 package main

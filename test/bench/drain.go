@@ -66,7 +66,7 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		err = r.drainKafka(ctx, j, &d, func(name string) (*walpost, error) { return r.otherBuild().startWalpost(ctx, j.slot, name) })
 	case byDefault:
 		err = r.drainDebezium(ctx, j, &d, nil)
-	case byTuned:
+	case byTuned, bySmallHeap:
 		err = r.drainDebezium(ctx, j, &d, tuned())
 	default:
 		err = errors.New("unknown consumer")

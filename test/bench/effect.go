@@ -151,7 +151,7 @@ func (b *effectBench) withConnector(ctx context.Context, name string, load step)
 	config["poll.interval.ms"] = "1"
 	config["producer.override.linger.ms"] = "0"
 	if b.worker == nil {
-		b.worker, err = b.startDebezium(ctx, name, config)
+		b.worker, err = b.startDebezium(ctx, name, "", config)
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func addEffectRound(sheet *Sheet, own, theirs values) {
 func effectFloors(sheet *Sheet, faults int) []Floor {
 	return []Floor{
 		{Name: effectCase + ": p50 against tuned Debezium", Limit: 1, Value: sheet.stat(effectCase, byKafka, colP50Ratio)},
-		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Rule: bestFifth, Value: sheet.stat(effectCase, byKafka, colP99Ratio)},
+		{Name: effectCase + ": p99 against tuned Debezium", Limit: 1, Value: sheet.stat(effectCase, byKafka, colP99Ratio)},
 		{Name: "events without exactly one effect", Limit: 0, Value: once(float64(faults))},
 	}
 }

@@ -104,7 +104,7 @@ func (f *farBench) floors() (floors []Floor) {
 		atLeast("backlog at "+l.String()+" against fastest reader", 0.6, l, colOfLimit)
 	}
 	for _, l := range f.links(phaseLatency) {
-		floors = append(floors, Floor{Name: "median wait at " + l.String(), Goal: float64(l.rtt)/5 + 2, Rule: goalOnly, Unit: " ms", Value: f.latencies.stat(l.String(), byKafka, colP50)})
+		floors = append(floors, Floor{Name: "median wait at " + l.String(), Goal: float64(l.rtt)/5 + 2, GoalOnly: true, Unit: " ms", Value: f.latencies.stat(l.String(), byKafka, colP50)})
 	}
 	if f.opt.wants(partStart) {
 		for _, name := range []string{firstStart, afterKill} {
@@ -223,6 +223,6 @@ func (f *farBench) startConnector(ctx context.Context, l link, name string) erro
 	if f.worker != nil {
 		return f.worker.CreateConnector(ctx, name, config)
 	}
-	f.worker, err = f.startDebezium(ctx, name, config)
+	f.worker, err = f.startDebezium(ctx, name, "", config)
 	return err
 }

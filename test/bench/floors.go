@@ -12,40 +12,23 @@ const (
 	memoryGoal  = 50
 )
 
-// Floor is a bound that the product holds with a margin for noise. Missing it is a regression.
+// Floor is a limit for a value's median, with room for the spread of its rounds. Missing it is a regression.
 type Floor struct {
 	Name  string  `json:"name"`
 	Limit float64 `json:"limit"`
-	Goal  float64 `json:"goal,omitzero"` // the bound that we aim at for the median, which is only printed; 0 means the same as Limit
+	Goal  float64 `json:"goal,omitzero"` // the bound that we aim at, which is only printed; 0 means the same as Limit
 	Least bool    `json:"least"`         // the value must be at least Limit, otherwise at most
 	Unit  string  `json:"unit"`
-	Rule  rule    `json:"rule,omitempty"`
 	Value *Stat   `json:"value"`
+
+	// GoalOnly makes this a goal without a limit. It is for an absolute time or rate, which depends on the machine,
+	// and for a noisy value of a single round.
+	GoalOnly bool `json:"goal_only,omitempty"`
 }
 
-// rule says which part of a value must meet the limit. Without a rule, that is the median.
-type rule string
-
-const (
-	// bestFifth is for a limit that can lie within the rounds' spread, where the median would fail by chance.
-	// A fifth of the rounds must meet it.
-	bestFifth rule = "best fifth"
-	// goalOnly is for an absolute time or rate, which depends on the machine, and for a noisy value of a single round.
-	// Such a floor has no limit.
-	goalOnly rule = "goal only"
-)
-
-// missed reports whether the value is absent or on the wrong side of the limit.
+// missed reports whether the value is absent or its median is on the wrong side of the limit.
 func (f *Floor) missed() bool {
-	switch {
-	case f.Value == nil:
-		return true
-	case f.Rule == goalOnly:
-		return false
-	case f.Rule == bestFifth:
-		return !f.meets(f.Value.low, f.Limit) && !f.meets(f.Value.high, f.Limit)
-	}
-	return !f.meets(f.Value.Median, f.Limit)
+	return f.Value == nil || !f.GoalOnly && !f.meets(f.Value.Median, f.Limit)
 }
 
 func (f *Floor) goal() float64 { return cmp.Or(f.Goal, f.Limit) }
@@ -55,18 +38,6 @@ func (f *Floor) meets(value, bound float64) bool {
 		return value >= bound
 	}
 	return value <= bound
-}
-
-// limitInWords formats the limit with its rule.
-func (f *Floor) limitInWords() string {
-	switch f.Rule {
-	case goalOnly:
-		return "none"
-	case bestFifth:
-		return f.inWords(f.Limit) + " in a fifth of rounds"
-	default:
-		return f.inWords(f.Limit)
-	}
 }
 
 // inWords formats a bound with its direction and unit.
@@ -82,10 +53,12 @@ func (f *Floor) verdict() string {
 	switch {
 	case f.missed():
 		return "MISSED"
-	case !f.meets(f.Value.Median, f.goal()):
-		return "ok, goal not met"
+	case f.meets(f.Value.Median, f.goal()):
+		return "ok"
+	case f.GoalOnly:
+		return "not met"
 	}
-	return "ok"
+	return "ok, goal not met"
 }
 
 // peakMemoryFloor bounds walpost's memory in all rows of the sheets.

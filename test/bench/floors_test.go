@@ -29,11 +29,11 @@ func TestDrainFloors(t *testing.T) {
 		{phaseSingle, byKafka, colOfLimit, 0.65, 0.64},
 		{phaseSingle, byKafka, colMemory, 70, 71},
 		{phaseSingle, byKafka, colOfLimit, 1, nan()},
-		{phaseSingle, byText, colOfLimit, 0.55, 0.54},
-		{phaseSingle, byAvro, colOfLimit, 0.55, 0.54},
-		{phaseSingle, byExpandedJSON, colOfLimit, 0.55, 0.54},
-		{phaseSingle, byExpandedAvro, colOfLimit, 0.55, 0.54},
-		{phaseSingle, byCloudEvents, colOfLimit, 0.55, 0.54},
+		{phaseSingle, byText, colOfOwn, 0.8, 0.79},
+		{phaseSingle, byAvro, colOfOwn, 0.8, 0.79},
+		{phaseSingle, byExpandedJSON, colOfOwn, 0.75, 0.74},
+		{phaseSingle, byExpandedAvro, colOfOwn, 0.75, 0.74},
+		{phaseSingle, byCloudEvents, colOfOwn, 0.8, 0.79},
 		{phaseSingle, byText, colCPURatio, 1.3, 1.31},
 		{phaseSingle, byExpandedJSON, colAllocs, 3, 3.1},
 		{phaseBacklog, byExpandedAvro, colCPURatio, 2.5, 2.51},
@@ -45,7 +45,7 @@ func TestDrainFloors(t *testing.T) {
 		{phaseBig, byKafka, colMemory, 80, 80.1},
 	} {
 		floorsAt := func(value float64) []Floor {
-			sheet, v := newSheet(""), values{colOfLimit: 1, colCPURatio: 1, colCPU: 1, colAllocs: 0, colMemory: 40}
+			sheet, v := newSheet(""), values{colOfLimit: 1, colOfOwn: 1, colCPURatio: 1, colCPU: 1, colAllocs: 0, colMemory: 40}
 			v[c.column] = value
 			sheet.add("", c.consumer, v)
 			return drainFloors(phase{name: c.phase, consumers: []string{c.consumer}}, sheet)
@@ -61,7 +61,7 @@ func TestCrashFloorsTakeTheDuplicatesOfTheWorstStart(t *testing.T) {
 		sheet, more := newSheet(""), float64(excess)
 		for _, name := range []string{phaseBacklog, partSteady} {
 			sheet.add(name, "off", values{colCPU: 100, colP99: 100})
-			sheet.add(name, "on", values{colCPU: 103 + more, colP99: 125 + more})
+			sheet.add(name, "on", values{colCPU: 106 + more, colP99: 125 + more})
 		}
 		for _, worse := range []float64{0, more, 0} {
 			sheet.add("", behindCheckpoint, values{colSeconds: 2 + worse, colDuplicates: 0})
@@ -82,7 +82,7 @@ func TestMemoryIsJudgedWithAndWithoutStreaming(t *testing.T) {
 	}
 }
 
-func TestRulesOfFloors(t *testing.T) {
+func TestFloorsJudgeTheMedian(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		floor  Floor
@@ -90,13 +90,10 @@ func TestRulesOfFloors(t *testing.T) {
 	}{
 		{Floor{Limit: 2, Value: stat([]float64{1, 2, 9})}, false},
 		{Floor{Limit: 2, Value: stat([]float64{1, 3, 9})}, true},
-		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{2, 3, 9})}, false},
-		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{2.1, 3, 9})}, true},
-		{Floor{Limit: 9, Least: true, Rule: bestFifth, Value: stat([]float64{2, 3, 9})}, false},
-		{Floor{Limit: 9, Least: true, Rule: bestFifth, Value: stat([]float64{2, 3, 8.9})}, true},
-		{Floor{Goal: 1, Rule: goalOnly, Value: stat([]float64{2, 3, 9})}, false},
-		{Floor{Limit: 2, Rule: bestFifth, Value: stat([]float64{1, 3, 3, 3, 3, 3})}, true},
-		{Floor{Goal: 1, Rule: goalOnly}, true},
+		{Floor{Limit: 3, Least: true, Value: stat([]float64{2, 3, 9})}, false},
+		{Floor{Limit: 9, Least: true, Value: stat([]float64{2, 3, 9})}, true},
+		{Floor{Goal: 1, GoalOnly: true, Value: stat([]float64{2, 3, 9})}, false},
+		{Floor{Goal: 1, GoalOnly: true}, true},
 	} {
 		if got := c.floor.missed(); got != c.missed {
 			t.Errorf("%+v with %v: missed = %t", c.floor, c.floor.Value, got)
@@ -115,6 +112,32 @@ func TestHeadlineIsJudgedAgainstTheBaselineCommit(t *testing.T) {
 		compareBuilds(sheet, newMeansSheet(), phaseSingle, byKafka, byOther)
 		expectMissed(t, drainFloors(phase{name: phaseSingle, consumers: []string{byKafka, byOther}}, sheet), missed...)
 	}
+}
+
+func TestOneGoodRoundDoesNotExcuseTheTrips(t *testing.T) {
+	t.Parallel()
+	sheet := newSheet("")
+	for _, handover := range []float64{54, 30, 54} {
+		for _, relay := range []string{byKafka, byText} {
+			sheet.add(firstStart, relay, values{colTripsInTurn: 32})
+			sheet.add(afterKill, relay, values{colTripsInTurn: 35})
+		}
+		sheet.add(afterTerm, byKafka, values{colTripsInTurn: 35})
+		sheet.add(afterTerm, byText, values{colTripsInTurn: handover})
+	}
+	expectMissed(t, tripsFloors(sheet), byKafka+": round trips of the "+afterKill, byText+": round trips of the "+afterTerm)
+}
+
+func TestHandoverIsJudgedAgainstTheBaselineCommit(t *testing.T) {
+	t.Parallel()
+	sheet := newSheet("")
+	for _, wait := range []float64{1, 4, 2} {
+		for name, slowdown := range map[string]float64{caseTerm: 1.5, caseKill: 1.6} {
+			sheet.add(name, byOther, values{colPause: wait})
+			sheet.add(name, byKafka, values{colPause: wait * slowdown, colDuplicates: 0})
+		}
+	}
+	expectMissed(t, handoverFloors(sheet), "longest wait after SIGKILL against the other build")
 }
 
 func TestOnlyFloorsFailARun(t *testing.T) {

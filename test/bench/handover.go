@@ -24,18 +24,19 @@ const (
 )
 
 var (
-	colPause      = rangedCol("pause_s", "longest wait s")
-	colDuplicates = col("duplicates", "duplicates", 0)
+	colPause        = rangedCol("pause_s", "longest wait s")
+	colPauseOfOther = rangedCol("pause_against_other_build", "× other build")
+	colDuplicates   = col("duplicates", "duplicates", 0)
 )
 
 // benchHandover measures the longest wait of an event when a standby replaces the active relay, and when Debezium's task restarts.
 func benchHandover(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
-	sheet := newSheet(fmt.Sprintf("handover at %d events/s; %d rounds", handoverRate, r.opt.runs), colPause, colDuplicates)
+	sheet := newSheet(fmt.Sprintf("handover at %d events/s; %d rounds", handoverRate, r.opt.pairedRuns), colPause, colPauseOfOther, colDuplicates)
 	signals := map[string]syscall.Signal{caseTerm: syscall.SIGTERM, caseKill: syscall.SIGKILL}
-	for round := range r.opt.runs {
+	for round := range r.opt.pairedRuns {
 		for _, name := range []string{caseTerm, caseKill} {
 			for _, build := range turns(round, r.builds()) {
-				measured, err := r.replaceRelay(ctx, build, signals[name], interruptionDelay(round, r.opt.runs))
+				measured, err := r.replaceRelay(ctx, build, signals[name], interruptionDelay(round, r.opt.pairedRuns))
 				if err != nil {
 					return []*Sheet{sheet}, nil, fmt.Errorf("%s, %s: %w", name, build, err)
 				}
@@ -44,15 +45,27 @@ func benchHandover(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 			}
 		}
 	}
-	if err := r.restartTasks(ctx, r.opt.runs, sheet); err != nil {
+	if err := r.restartTasks(ctx, r.opt.pairedRuns, sheet); err != nil {
 		return []*Sheet{sheet}, nil, fmt.Errorf("%s: %w", caseRestart, err)
 	}
-	duplicates := func(name string) float64 { return sheet.row(name, byKafka).Values[colDuplicates.key].Max }
-	return []*Sheet{sheet}, []Floor{
-		{Name: "longest wait after SIGTERM", Goal: 0.5, Rule: goalOnly, Unit: " s", Value: sheet.stat(caseTerm, byKafka, colPause)},
-		{Name: "longest wait after SIGKILL", Goal: 1.5, Rule: goalOnly, Unit: " s", Value: sheet.stat(caseKill, byKafka, colPause)},
-		{Name: "duplicates in a handover", Limit: 0, Value: once(duplicates(caseTerm) + duplicates(caseKill))},
-	}, nil
+	return []*Sheet{sheet}, handoverFloors(sheet), nil
+}
+
+// handoverFloors judges the waits against those of the other build in the same rounds.
+func handoverFloors(sheet *Sheet) (floors []Floor) {
+	var duplicates float64
+	for _, c := range []struct {
+		name string
+		goal float64
+	}{{caseTerm, 0.5}, {caseKill, 1.5}} {
+		name := "longest wait after " + c.name
+		floors = append(floors, Floor{Name: name, Goal: c.goal, GoalOnly: true, Unit: " s", Value: sheet.stat(c.name, byKafka, colPause)})
+		if sheet.row(c.name, byOther) != nil {
+			floors = append(floors, Floor{Name: name + " against the other build", Limit: 1.5, Goal: 1, Value: sheet.relate(c.name, byKafka, byOther, colPause, colPauseOfOther)})
+		}
+		duplicates += sheet.stat(c.name, byKafka, colDuplicates).Max
+	}
+	return append(floors, Floor{Name: "duplicates in a handover", Limit: 0, Value: once(duplicates)})
 }
 
 // interruptionDelay spreads the rounds' interruptions over a second, so that they meet a relay's timers at different points.
@@ -109,7 +122,7 @@ func (r *rig) restartTasks(ctx context.Context, rounds int, sheet *Sheet) error 
 	if err != nil {
 		return err
 	}
-	worker, err := r.startDebezium(ctx, name, config)
+	worker, err := r.startDebezium(ctx, name, "", config)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
 )
@@ -17,8 +16,7 @@ func benchSingle(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := r.exec(ctx, dropChecksSQL); err != nil {
 		return nil, nil, err
 	}
-	r.other = cmp.Or(r.other, r.baselineBinary)
-	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.singleRuns, r.drainers()})
+	return r.compareDrains(ctx, phase{phaseSingle, r.opt.single, 1, r.opt.pairedRuns, r.drainers()})
 }
 
 func benchBig(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
@@ -37,10 +35,13 @@ func (r *rig) drainers() []string {
 	if r.opt.converters {
 		names = append(names, formatDrainers(r.opt.debezium)...)
 	} else if r.opt.debezium {
-		return append(names, byTuned, byDefault)
+		names = append(names, byDefault)
 	}
-	if r.opt.tuned {
+	if r.opt.tuned || r.opt.debezium && !r.opt.converters {
 		names = append(names, byTuned)
+	}
+	if r.opt.smallHeap {
+		names = append(names, bySmallHeap)
 	}
 	return names
 }
@@ -61,34 +62,40 @@ func (r *rig) compareDrains(ctx context.Context, p phase) ([]*Sheet, []Floor, er
 func drainFloors(p phase, sheet *Sheet) (floors []Floor) {
 	add := func(consumer string, c column, f Floor) {
 		if slices.Contains(p.consumers, consumer) {
-			f.Name, f.Least, f.Value = consumer+": "+c.heading, c == colOfLimit || c == colOfOther, sheet.stat("", consumer, c)
+			f.Name, f.Least, f.Value = consumer+": "+c.heading, c == colOfLimit || c == colOfOther || c == colOfOwn, sheet.stat("", consumer, c)
 			floors = append(floors, f)
 		}
 	}
-	memory, fileRate := Floor{Limit: memoryFloor, Goal: memoryGoal}, Floor{Limit: 0.55, Rule: bestFifth}
+	addRate := func(consumer string, ofOwn float64) {
+		if p.name == phaseSingle {
+			add(consumer, colOfOwn, Floor{Limit: ofOwn, Goal: 0.95})
+		} else {
+			add(consumer, colOfLimit, Floor{Limit: 0.55})
+		}
+	}
+	memory := Floor{Limit: memoryFloor, Goal: memoryGoal}
 	switch p.name {
 	case phaseBacklog:
 		add(byDiscard, colOfLimit, Floor{Limit: 0.45})
-		add(byKafka, colCPU, Floor{Goal: 12, Rule: goalOnly})
+		add(byKafka, colCPU, Floor{Goal: 12, GoalOnly: true})
 		add(byKafka, colMemory, memory)
 	case phaseSingle:
-		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95, Rule: bestFifth})
+		add(byKafka, colOfLimit, Floor{Limit: 0.65, Goal: 0.95})
 		if slices.Contains(p.consumers, byOther) {
 			add(byKafka, colOfOther, Floor{Limit: 0.9, Goal: 1})
 		}
 		add(byKafka, colMemory, memory)
-		fileRate.Goal = 0.9
 	case phaseBig:
 		add(byKafka, colMemory, Floor{Limit: 80})
 	}
-	add(byCloudEvents, colOfLimit, Floor{Limit: 0.55, Rule: bestFifth})
+	addRate(byCloudEvents, 0.8)
 	for _, f := range formats {
-		cpu, allocs := 1.3, 1.0
+		rate, cpu, allocs := 0.8, 1.3, 1.0
 		if f.expanded {
-			cpu, allocs = 2.5, 3
+			rate, cpu, allocs = 0.75, 2.5, 3
 		}
-		add(f.walpost, colOfLimit, fileRate)
-		add(f.walpost, colCPURatio, Floor{Limit: cpu, Rule: bestFifth})
+		addRate(f.walpost, rate)
+		add(f.walpost, colCPURatio, Floor{Limit: cpu})
 		add(f.walpost, colAllocs, Floor{Limit: allocs})
 		add(f.walpost, colMemory, memory)
 	}

@@ -51,7 +51,7 @@ func benchLatency(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		}
 		sheet.add(label, byKafka, v)
 		if rate <= latencyRate {
-			floors = append(floors, Floor{Name: "latency p99 at " + label, Goal: 20, Rule: goalOnly, Unit: " ms", Value: once(v[colP99])})
+			floors = append(floors, Floor{Name: "latency p99 at " + label, Goal: 20, GoalOnly: true, Unit: " ms", Value: once(v[colP99])})
 		}
 		if r.receiver != "" {
 			if v, err = r.readerCPU(ctx, rate); err != nil {

@@ -246,7 +246,7 @@ func benchVerify(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		sheet.add("", phaseVerify, values{colSeconds: took, colPerCore: rate}.withMemory(e.peak))
 	}
 	return []*Sheet{sheet}, []Floor{
-		{Name: "events of each side that verify compares in a second of one core", Least: true, Goal: 100_000, Rule: goalOnly, Value: sheet.stat("", phaseVerify, colPerCore)},
+		{Name: "events of each side that verify compares in a second of one core", Least: true, Goal: 100_000, GoalOnly: true, Value: sheet.stat("", phaseVerify, colPerCore)},
 		{Name: "peak RSS of verify", Limit: 150, Unit: " MB", Value: highest(sheet.stat("", phaseVerify, colMemory))},
 	}, nil
 }

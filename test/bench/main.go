@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -117,6 +118,9 @@ func runScenario(ctx context.Context, e entry, built programs, machine *Machine,
 	say("scenario %s", e.name)
 	result = Result{Scenario: e.name, Flags: strings.Join(e.opt.args, " ")}
 	r := &rig{programs: built, opt: e.opt, machine: machine, say: say}
+	if e.needs.has(needBaseline) {
+		r.other = cmp.Or(r.other, r.baselineBinary)
+	}
 	before := sampleMachine()
 	var err error
 	defer func() {

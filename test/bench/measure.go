@@ -17,6 +17,8 @@ const (
 	byDefault  = "Debezium, default"
 	byTuned    = "Debezium, tuned"
 
+	bySmallHeap = "Debezium, tuned, 256 MB heap"
+
 	byCloudEvents = "walpost, CloudEvents"
 
 	// walpost with a connector's configuration: the payload as text, and expanded.
@@ -60,7 +62,8 @@ var (
 	colAllocs       = col("allocs_per_event", "allocs/event", 2)
 	colPerRequest   = col("records_per_request", "records/request", 0)
 	colSegments     = col("tcp_segments_per_row", "TCP segments/row", 2)
-	// colLead is walpost's rate with its start, against Debezium's without.
+	colOfOwn        = rangedCol("against_own_routing", "× own routing")
+	// colLead is walpost's rate against Debezium's, each from its first record to its last.
 	colLead = rangedCol("walpost_against_this", "walpost × this, once started")
 )
 
@@ -85,11 +88,11 @@ func (s *Sheet) addDrains(round []Drain) {
 	for _, d := range round {
 		v, rows := d.values(), float64(d.Rows)
 		maps.Copy(v, values{
-			colOfLimit: d.wholeRate() / limit, colCPURatio: d.CPU / own.CPU, colRate: d.rate(), colFirst: d.firstMillis(),
+			colOfLimit: d.wholeRate() / limit, colOfOwn: d.wholeRate() / own.wholeRate(), colCPURatio: d.CPU / own.CPU, colRate: d.rate(), colFirst: d.firstMillis(),
 			colSenderMicros: d.WalSender * 1e6 / rows, colPerRequest: rows / d.Requests, colSegments: d.Segments / rows,
 		})
 		if isDebezium(d.Consumer) {
-			v[colLead] = own.wholeRate() / d.rate()
+			v[colLead] = own.rate() / d.rate()
 		}
 		s.add("", d.Consumer, v)
 	}

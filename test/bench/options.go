@@ -18,8 +18,8 @@ import (
 // commonFlags apply to every scenario.
 const commonFlags = "repeat runs json tls binary"
 
-// headlineRounds is the default of -repeat for the scenario single. One pair of drains is too noisy for its floor.
-const headlineRounds = 5
+// pairedRounds is the default of -repeat for the scenarios that are paired with the baseline commit. One pair is too noisy for a floor.
+const pairedRounds = 5
 
 type options struct {
 	args     []string
@@ -27,13 +27,14 @@ type options struct {
 	only     []string
 
 	events, single, big, warmUp, published   int
-	runs, singleRuns, debeziumRounds         int
+	runs, pairedRuns, debeziumRounds         int
 	latency, away                            time.Duration
 	rates, sizes, backlogs                   []int
 	rtts, postgresRTTs                       []int // to Kafka, and to PostgreSQL
 	json, profile, profiles                  string
 	baseline, chart, from, binary, other     string
 	debezium, tuned, converters, cloudEvents bool // of -against
+	smallHeap                                bool // of -against too
 	tls, ownReader, quick, page              bool
 }
 
@@ -58,9 +59,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if slices.Contains(given, "rtt") {
 		opt.postgresRTTs = opt.rtts
 	}
-	opt.singleRuns = opt.runs
+	opt.pairedRuns = opt.runs
 	if !opt.quick && !slices.Contains(given, "repeat") && !slices.Contains(given, "runs") {
-		opt.singleRuns = headlineRounds
+		opt.pairedRuns = pairedRounds
 	}
 	if opt.quick {
 		opt.events, opt.single, opt.big, opt.warmUp, opt.latency = 100_000, 20_000, 200_000, 20_000, 0
@@ -85,7 +86,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.BoolVar(&opt.page, "page", false, "measure every figure of docs/benchmarks.md and the README")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline; with -page, a smoke test")
 	flags.StringVar(&opt.binary, "binary", "", "the walpost binary to measure, instead of a new build")
-	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for the phase single the default is ", headlineRounds))
+	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for single, poll and -handover the default is ", pairedRounds))
 	flags.IntVar(&opt.debeziumRounds, "debezium-rounds", 0, "Debezium drains a backlog only in so many of the last rounds; 0 in all")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
@@ -95,7 +96,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s, with -effect 8s")
 	flags.DurationVar(&opt.away, "away", 0, "stop Kafka for so long while the rows of -events are written, look at the relay's memory, and measure nothing else that -only does not name; 0 not at all")
 	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none")
-	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; in the phase single it replaces the baseline commit; use -repeat 20 or more, or 6 with -size")
+	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; in single, poll and -handover it replaces the baseline commit; use -repeat 20 or more, or 6 with -size")
 	flags.BoolVar(&opt.tls, "tls", true, "readers and relays connect to PostgreSQL over TLS")
 	flags.StringVar(&opt.baseline, "baseline", "", "results to compare with; the exit code is 1 if ratios or counts are worse")
 	flags.StringVar(&opt.chart, "chart", "", "file for a picture (SVG) of the results; with -from nothing is measured")
@@ -104,7 +105,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.StringVar(&opt.profile, "cpuprofile", "", "file for a CPU profile of the relay into the discarding sink, of its last drain")
 	flags.StringVar(&opt.profiles, "profile", "", "folder for a CPU profile of each run of the product into Kafka; profiling costs a few percent")
 	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit without pg_recvlogical")
-	flags.Func("against", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic", opt.setAgainst)
+	flags.Func("against", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; small-heap: the tuned one does with a heap of 256 MB; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic", opt.setAgainst)
 	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", "), func(list string) error {
 		opt.only = strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		return nil
@@ -137,12 +138,12 @@ func numbers(into *[]int, rule string, valid func(int) bool) func(string) error 
 }
 
 func (o *options) setAgainst(list string) error {
-	known := map[string]*bool{"debezium": &o.debezium, "tuned": &o.tuned, "converters": &o.converters, "cloudevents": &o.cloudEvents}
+	known := map[string]*bool{"debezium": &o.debezium, "tuned": &o.tuned, "small-heap": &o.smallHeap, "converters": &o.converters, "cloudevents": &o.cloudEvents}
 	for name := range strings.SplitSeq(list, ",") {
 		if known[name] != nil {
 			*known[name] = true
 		} else if name != "" {
-			return errors.New("there are debezium, tuned, converters and cloudevents")
+			return errors.New("there are debezium, tuned, small-heap, converters and cloudevents")
 		}
 	}
 	return nil
@@ -210,7 +211,7 @@ func (o *options) checkValues() error {
 
 func (o *options) checkScenarios(given []string) error {
 	switch on := o.selected; {
-	case (on["far"] || on["busy"]) && (o.converters || o.cloudEvents):
+	case (on["far"] || on["busy"]) && (o.converters || o.cloudEvents || o.smallHeap):
 		return errors.New("-far and -busy take only -against debezium or tuned")
 	case (on["effect"] || on["busy"]) && o.latency < time.Second:
 		return errors.New("-effect and -busy need -latency 1s or more")

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// byOther is the binary of -other, or in the scenario single the baseline commit.
+// byOther is the binary of -other, or else the baseline commit in a scenario with needBaseline.
 const byOther = "other build, Kafka"
 
 // otherBuild returns the rig with the binary of -other, which has no profiler, for one start.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -36,25 +37,68 @@ func benchPoll(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 		"update walpost.poll_cursor set done_snapshot = pg_current_snapshot()"); err != nil {
 		return nil, nil, err
 	}
-	own, err := r.polls(ctx, "polled", func(topicName string) (*walpost, error) {
-		return r.startWalpostAt(ctx, r.pg.DSN(database), r.cluster.Addr(), polledSlot, topicName, "--source", "poll")
-	}, r.idle)
+	own, err := r.polls(ctx, "polled", func(topicName string) (*walpost, error) { return r.startPolling(ctx, topicName) }, r.idle)
 	if err != nil {
 		return nil, nil, err
 	}
 	floors := []Floor{
-		{Name: "CPU per event without a slot, backlog", Goal: 12, Rule: goalOnly, Unit: " µs", Value: once(own[colCPU])},
-		{Name: "events a second without a slot, backlog", Least: true, Goal: 20_000, Rule: goalOnly, Value: once(own[colWholeRate])},
+		{Name: "CPU per event without a slot, backlog", Goal: 12, GoalOnly: true, Unit: " µs", Value: once(own[colCPU])},
+		{Name: "events a second without a slot, backlog", Least: true, Goal: 20_000, GoalOnly: true, Value: once(own[colWholeRate])},
 		{Name: "transactions a second without a slot, nothing to do", Limit: 1, Value: once(own[colIdle])},
 	}
 	if r.opt.latency > 0 {
-		floors = append(floors, Floor{Name: "latency p50 without a slot", Goal: 15, Rule: goalOnly, Unit: " ms", Value: once(own[colP50])})
+		floors = append(floors, Floor{Name: "latency p50 without a slot", Goal: 15, GoalOnly: true, Unit: " ms", Value: once(own[colP50])})
 	}
 	sheet := newSheet(fmt.Sprintf("polling: a backlog of %d events, then nothing, then %d events/s", r.opt.events, latencyRate), colWholeRate, colCPU, colIdle, colP50, colP99, colCore)
 	sheet.add("", byKafka, own)
+	sheets := []*Sheet{sheet}
+	if r.other != "" {
+		pairs, err := r.comparePolling(ctx)
+		if sheets = append(sheets, pairs); err != nil {
+			return sheets, floors, err
+		}
+		floors = append(floors, Floor{
+			Name: "events a second without a slot against the other build", Least: true, Limit: 0.9, Goal: 1, Value: pairs.relate("", byKafka, byOther, colWholeRate, colOfOther),
+		})
+	}
 	loop, err := r.looped(ctx)
 	sheet.add("", "a loop with marks", loop)
-	return []*Sheet{sheet}, floors, err
+	return sheets, floors, err
+}
+
+// comparePolling lets both builds drain one backlog in each round, each time from the same cursor into an empty topic.
+func (r *rig) comparePolling(ctx context.Context) (*Sheet, error) {
+	sheet := newSheet(fmt.Sprintf("polling: both builds drain a backlog of %d events", r.opt.events), colWholeRate, colOfOther, colCPU, colMemory)
+	if _, err := r.fill(ctx, r.opt.events, rowsPerTx); err != nil {
+		return sheet, err
+	}
+	if err := r.exec(ctx, "analyze outbox_events", "create temporary table first_cursor as table walpost.poll_cursor"); err != nil {
+		return sheet, err
+	}
+	for round := range r.opt.pairedRuns {
+		for turn, build := range turns(round, r.builds()) {
+			err := r.exec(ctx, "delete from walpost.poll_cursor", "insert into walpost.poll_cursor table first_cursor")
+			if err = errors.Join(err, r.forgetRelays(ctx)); err != nil {
+				return sheet, err
+			}
+			j, d := job{slot: fmt.Sprintf("poll_%d_%d", round, turn), rows: r.opt.events}, Drain{Rows: r.opt.events}
+			err = r.drainKafka(ctx, j, &d, func(topicName string) (*walpost, error) {
+				if build == byOther {
+					return r.otherBuild().startPolling(ctx, topicName)
+				}
+				return r.startPolling(ctx, topicName)
+			})
+			if err != nil {
+				return sheet, fmt.Errorf("%s: %w", build, err)
+			}
+			sheet.add("", build, d.values())
+		}
+	}
+	return sheet, nil
+}
+
+func (r *rig) startPolling(ctx context.Context, topicName string) (*walpost, error) {
+	return r.startWalpostAt(ctx, r.pg.DSN(database), r.cluster.Addr(), polledSlot, topicName, "--source", "poll")
 }
 
 // looped measures the worker that people write, on the same table with one column and one index more.

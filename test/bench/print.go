@@ -93,12 +93,18 @@ func (r Result) print(w io.Writer) error {
 	for _, s := range r.Sheets {
 		blocks = append(blocks, s.Title, s.markdown())
 	}
-	floors := [][]string{{"", "value", "floor", "goal", ""}}
+	floors, goals := [][]string{{"floors", "value", "limit", "goal", ""}}, [][]string{{"goals", "value", "goal", ""}}
 	for _, f := range r.Floors {
-		floors = append(floors, []string{f.Name, f.Value.text(2, true), f.limitInWords(), f.inWords(f.goal()), f.verdict()})
+		if f.GoalOnly {
+			goals = append(goals, []string{f.Name, f.Value.text(2, true), f.inWords(f.Goal), f.verdict()})
+		} else {
+			floors = append(floors, []string{f.Name, f.Value.text(2, true), f.inWords(f.Limit), f.inWords(f.goal()), f.verdict()})
+		}
 	}
-	if len(r.Floors) > 0 {
-		blocks = append(blocks, markdown(1, floors))
+	for _, table := range [][][]string{floors, goals} {
+		if len(table) > 1 {
+			blocks = append(blocks, markdown(1, table))
+		}
 	}
 	_, err := fmt.Fprint(w, strings.Join(blocks, "\n\n"), "\n\n")
 	return err

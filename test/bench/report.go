@@ -59,7 +59,7 @@ func (r Result) failure(floors bool) (err error) {
 		case f.Value == nil:
 			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s was not measured", r.Scenario, f.Name))
 		default:
-			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, true), f.limitInWords()))
+			err = errors.Join(err, fmt.Errorf("%s: floor missed: %s is %s, must be %s", r.Scenario, f.Name, f.Value.text(3, true), f.inWords(f.Limit)))
 		}
 	}
 	return err

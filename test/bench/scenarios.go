@@ -48,7 +48,7 @@ const (
 	needWalpost
 	needReaders
 	needLoop
-	needBaseline // the baseline commit, unless -other or -quick is given
+	needBaseline // the baseline commit, unless -other is given, or -quick without -page
 	needWarmBroker
 	needProxy      // before each broker
 	needLogin      // Kafka has SASL and ACLs
@@ -69,7 +69,7 @@ var scenarios = []scenario{
 	{name: phaseCrash, run: benchCrash, needs: needRelay | needLogin},
 	{name: phaseCleanup, run: benchCleanup, needs: needRelay},
 	{name: phaseVerify, run: benchVerify, needs: needRelay},
-	{name: phasePoll, run: benchPoll, needs: needWarmRelay | needLoop},
+	{name: phasePoll, run: benchPoll, needs: needWarmRelay | needLoop | needBaseline},
 	{name: "away", run: benchAway, needs: needRelay},
 	{name: "growth", run: benchGrowth, needs: needWarmRelay, usage: "measure how cost grows with rows, transaction size, aggregates, payload, partitions, topics and tables"},
 	{name: "application", run: benchApplication, usage: "measure package outbox in at least 25 rounds; includes -insert and -require-event"},
@@ -85,8 +85,8 @@ var scenarios = []scenario{
 		usage: "compare with -other on each connector file, with one table and with 100 partitions",
 	},
 	{
-		name: "handover", run: benchHandover, needs: needRelay, alone: true, flags: "other profile",
-		usage: "measure the pause when a standby replaces the active relay and when Debezium's task restarts; use -repeat 5 or more",
+		name: "handover", run: benchHandover, needs: needRelay | needBaseline, alone: true, flags: "other profile",
+		usage: "measure the pause when a standby replaces the active relay and when Debezium's task restarts",
 	},
 	{
 		name: "trips", run: benchTrips, needs: needRelay, alone: true, flags: "profile",
@@ -108,7 +108,7 @@ var scenarios = []scenario{
 
 // page lists the runs of -page, the most important first, each with the flags that -quick adds.
 var page = []struct{ flags, quick string }{
-	{"-only single -single 250000 -against converters,tuned -repeat 5 -debezium-rounds 1", "-single 3000 -repeat 2 -warm-up 1000"},
+	{"-only single -single 250000 -against converters,tuned,small-heap -repeat 5 -debezium-rounds 3", "-single 3000 -repeat 2 -debezium-rounds 1 -warm-up 1000"},
 	{"-effect -repeat 3", "-repeat 1 -latency 1s -warm-up 0"},
 	{"-handover -repeat 5", "-repeat 1"},
 	{"-trips -repeat 3", "-repeat 1"},

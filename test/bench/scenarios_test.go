@@ -41,11 +41,11 @@ func TestFlagsSelectScenarios(t *testing.T) {
 
 func TestHeadlineHasSeveralRoundsByDefault(t *testing.T) {
 	t.Parallel()
-	for flags, want := range map[string]int{"": headlineRounds, "-repeat 2": 2, "-runs 1": 1, "-quick": 1} {
+	for flags, want := range map[string]int{"": pairedRounds, "-repeat 2": 2, "-runs 1": 1, "-quick": 1} {
 		opt, err := parse(strings.Fields(flags), io.Discard)
 		must.OK(t, err)
-		if opt.singleRuns != want {
-			t.Errorf("%q: %d rounds, want %d", flags, opt.singleRuns, want)
+		if opt.pairedRuns != want {
+			t.Errorf("%q: %d rounds, want %d", flags, opt.pairedRuns, want)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func (s backlogSheets) floors() []Floor {
 	for _, row := range s.ratios.Rows {
 		name := row.Case + ", " + row.Consumer + ": "
 		floors = append(floors,
-			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.95, Rule: bestFifth, Value: row.Values[colRateRatio.key]},
+			Floor{Name: name + "rate against the other build", Least: true, Limit: 0.9, Goal: 1, Value: row.Values[colRateRatio.key]},
 			Floor{Name: name + "blocks against the other build", Limit: noMoreBlocks, Value: row.Values[colBlocksRatio.key]})
 	}
 	return floors
@@ -295,7 +295,7 @@ func backlogFloors(sheet *Sheet) (floors []Floor) {
 		blocks := max(smallest(colEventBlocks), smallest(colScanBlocks))
 		floors = append(floors,
 			Floor{Name: name + "growth of blocks per event", Limit: maxGrowth, Value: once(own(colEventBlocks) / blocks)},
-			Floor{Name: name + "growth of time per event", Goal: maxGrowth, Rule: goalOnly, Value: once(own(colEventMicros) / smallest(colEventMicros))})
+			Floor{Name: name + "growth of time per event", Limit: 2 * maxGrowth, Goal: maxGrowth, Value: once(own(colEventMicros) / smallest(colEventMicros))})
 	}
 	return floors
 }

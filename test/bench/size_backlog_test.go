@@ -32,7 +32,8 @@ func TestBacklogFloors(t *testing.T) {
 		want  string
 	}{
 		{values{colEventMicros: 15, colEventBlocks: 3, colMemory: 134}, ""},
-		{values{colEventMicros: 15.1}, ""},
+		{values{colEventMicros: 30}, ""},
+		{values{colEventMicros: 30.1}, "growth of time per event"},
 		{values{colEventBlocks: 3.1}, "growth of blocks per event"},
 		{values{colMemory: 135}, "peak RSS"},
 		{values{colMissing: 1}, "missing or doubled"},
@@ -63,8 +64,8 @@ func TestPollingIsJudgedAgainstTheOtherBuild(t *testing.T) {
 	t.Parallel()
 	sheets := newBacklogSheets()
 	for _, slowdown := range []float64{1, 3, 2} {
-		sheets.add("small", phasePoll, backlogRound(100*slowdown, 2.004), backlogRound(94*slowdown, 2))
-		sheets.add("small", partMarks, backlogRound(100*slowdown, 2.02), backlogRound(95*slowdown, 2))
+		sheets.add("small", phasePoll, backlogRound(100*slowdown, 2.004), backlogRound(89*slowdown, 2))
+		sheets.add("small", partMarks, backlogRound(100*slowdown, 2.02), backlogRound(91*slowdown, 2))
 	}
 	expectMissed(t, sheets.floors(), "small, poll: rate against the other build", "small, marks: blocks against the other build")
 }

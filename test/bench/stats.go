@@ -20,9 +20,6 @@ type Stat struct {
 	Min    float64 `json:"min"`
 	Median float64 `json:"median"`
 	Max    float64 `json:"max"`
-
-	// A fifth of the values, rounded up, are at most low, and as many are at least high.
-	low, high float64
 }
 
 // stat leaves out NaN, which stands for "not measured", and quotients by zero, which JSON cannot hold; nil if nothing is left.
@@ -33,8 +30,7 @@ func stat(values []float64) *Stat {
 	}
 	slices.Sort(values)
 	n := len(values)
-	fifth := (n + 4) / 5
-	return &Stat{Min: values[0], Median: (values[(n-1)/2] + values[n/2]) / 2, Max: values[n-1], low: values[fifth-1], high: values[n-fifth]}
+	return &Stat{Min: values[0], Median: (values[(n-1)/2] + values[n/2]) / 2, Max: values[n-1]}
 }
 
 // nan is "not measured".

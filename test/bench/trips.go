@@ -22,9 +22,10 @@ const (
 	shortTrip = 20 * time.Millisecond
 	longTrip  = 60 * time.Millisecond
 
-	// The goals, in round trips.
-	startGoal    = 40
-	handoverGoal = 30
+	// The limits and the goal, in round trips.
+	ownStartLimit = 32 // a start with walpost's own configuration
+	tripsLimit    = 35 // a start with a connector's file, and every handover
+	tripsGoal     = 25
 
 	// standbyTurn is longer than the interval at which a standby checks the slot.
 	standbyTurn = 600 * time.Millisecond
@@ -63,13 +64,17 @@ func benchTrips(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 			}
 		}
 	}
-	floor := func(relay, kind string, limit, goal float64) Floor {
-		return Floor{Name: relay + ": round trips of the " + kind, Limit: limit, Goal: goal, Rule: bestFifth, Value: sheet.stat(kind, relay, colTripsInTurn)}
+	return []*Sheet{sheet}, tripsFloors(sheet), nil
+}
+
+func tripsFloors(sheet *Sheet) []Floor {
+	floor := func(relay, kind string, limit float64) Floor {
+		return Floor{Name: relay + ": round trips of the " + kind, Limit: limit, Goal: tripsGoal, Value: sheet.stat(kind, relay, colTripsInTurn)}
 	}
-	return []*Sheet{sheet}, []Floor{
-		floor(byKafka, firstStart, 32, startGoal), floor(byKafka, afterKill, 32, startGoal), floor(byKafka, afterTerm, 40, handoverGoal),
-		floor(byText, firstStart, 60, startGoal), floor(byText, afterKill, 60, startGoal), floor(byText, afterTerm, 64, handoverGoal),
-	}, nil
+	return []Floor{
+		floor(byKafka, firstStart, ownStartLimit), floor(byKafka, afterKill, ownStartLimit), floor(byKafka, afterTerm, tripsLimit),
+		floor(byText, firstStart, tripsLimit), floor(byText, afterKill, tripsLimit), floor(byText, afterTerm, tripsLimit),
+	}
 }
 
 // timeFirstEvents returns the milliseconds to the first event of two starts and a handover, all on one new slot.
