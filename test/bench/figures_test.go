@@ -1,0 +1,57 @@
+package main
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+var (
+	update  = flag.Bool("update", false, "write the figures of the stored result into the README and docs/benchmarks.md")
+	preview = flag.String("preview", "", "a result of -page whose figures TestFigures logs, instead of checking the pages")
+)
+
+// TestFigures checks that the README and the benchmarks page show the stored result.
+func TestFigures(t *testing.T) {
+	t.Parallel()
+	stored, err := filepath.Glob("results/*.json")
+	must.OK(t, err)
+	if len(stored) != 1 {
+		t.Fatalf("the stored results are %q, want exactly one", stored)
+	}
+	for page, source := range map[string]string{"../../README.md": "figures/readme.tmpl", "../../docs/benchmarks.md": "figures/benchmarks.tmpl"} {
+		if *preview != "" {
+			text, err := renderFigures(source, *preview)
+			must.OK(t, err)
+			t.Log(text)
+			continue
+		}
+		want, err := renderFigures(source, stored[0])
+		must.OK(t, err)
+		checkFigures(t, page, source, want)
+	}
+}
+
+// checkFigures compares the generated part of a page with want, or replaces it with -update.
+func checkFigures(t *testing.T, page, source, want string) {
+	t.Helper()
+	begin, end := "<!-- Generated from test/bench/"+source+". -->\n\n", "\n<!-- End of the generated part. -->\n"
+	text, err := os.ReadFile(page)
+	must.OK(t, err)
+	before, rest, _ := strings.Cut(string(text), begin)
+	got, after, found := strings.Cut(rest, end)
+	switch {
+	case !found:
+		t.Errorf("%s has no part between %q and %q", page, begin, end)
+	case *update:
+		must.OK(t, os.WriteFile(page, []byte(before+begin+want+end+after), 0o644))
+	case got != want:
+		t.Errorf("%s differs from the stored result; run this test with -update (-want +got):\n%s", page, cmp.Diff(want, got))
+	}
+}
