@@ -1,5 +1,8 @@
 version: "2"
 
+run:
+  build-tags: [failpoint, overwrite, capture, containers]
+
 linters:
   default: standard
   enable: [forbidigo]
