@@ -117,7 +117,7 @@ func (s *search) rowTime(ctx context.Context, db *command.Session, t table) (str
 	column := cmp.Or(s.TimeColumn, db.Config.Retention.TimeColumn)
 	times, err := db.RowTimes(ctx, []*slot.Definition{t.Definition}, column)
 	written := times[t.String()]
-	if err != nil || t.Definition.LacksZone(written) {
+	if err != nil || t.LacksZone(written) {
 		return "", err
 	}
 	return written, nil
