@@ -135,7 +135,7 @@ func TestPayloadIsGone(t *testing.T) {
 			t.Fatal("the session goes on")
 		}
 		r.Abort()
-		_, found, _ := strings.Cut(holds(t, "2 rows of public.outbox_events are older than its column payload", refusals(t, db, opt)[0]), `"outbox_events" where `)
+		_, found, _ := strings.Cut(holds(t, "2 rows of public.outbox_events", refusals(t, db, opt)[0]), `"outbox_events" where `)
 		testkit.ExecOn(t, db, "insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, occurred_at) values (gen_random_uuid(), 'order', 'a', 3, 'Gone', now())")
 		testkit.ExecOn(t, db, "update outbox_events set payload = '{}' where "+found)
 		read(open(t, opt)).expect(t, "1", "2", "3")

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )
@@ -102,17 +102,14 @@ func TestPollLetsWritersPass(t *testing.T) {
 // of the manual and of its own warning.
 func TestPollScriptIsPlainSQL(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../" + migrationsPage)
-	must.OK(t, err)
-	_, manual, _ := strings.Cut(string(page), "```sql\n")
-	manual, _, _ = strings.Cut(manual, "```")
+	concurrent := manual.Read(t, "polling.md", "Setting up polling with a migration tool").Block("add column tx")
 	script, warnings, err := Script(Desired{Source: Window, Slot: "walpost.poll", Tables: outboxEvents})
 	must.OK(t, err)
 	_, hint, _ := strings.Cut(warnings[0].Hint(), "): ")
 	for name, statements := range map[string][]string{
 		"whole":   {script},
 		"trimmed": {script[strings.Index(script, "\nbegin;"):]},
-		"manual":  append(strings.Split(manual, ";"), script),
+		"manual":  append(strings.Split(concurrent, ";"), script),
 		"hint":    append(strings.Split(hint, ";"), script),
 	} {
 		t.Run(name, func(t *testing.T) {
