@@ -1,5 +1,5 @@
 # Alerts for services that export the metrics of package outboxprom, for Prometheus ("rule_files") or as the spec of a PrometheusRule.
-# docs/reference/consumer-alerts.md explains them. "promtool test rules consumer-alerts_test.yaml" runs the tests.
+# docs/monitoring.md#alerts-for-consumers explains them. "promtool test rules consumer-alerts_test.yaml" runs the tests.
 groups:
   - name: walpost-consumer
     rules:

@@ -38,11 +38,11 @@ func TestCaughtUpRecipe(t *testing.T) {
 	}
 }
 
-// TestOffsetAlerts runs promtool on the rules of docs/reference/consumer-alerts.md.
+// TestOffsetAlerts runs promtool on the rules of docs/monitoring.md.
 func TestOffsetAlerts(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	rules := manual.Read(t, "reference/consumer-alerts.md", "Offsets").Block("groups:")
+	rules := manual.Read(t, "monitoring.md", "Offsets").Block("groups:")
 	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(rules, -1) {
 		if !strings.Contains(metrics.Reference(), "`"+name+"`") {
 			t.Errorf("there is no metric %s", name)

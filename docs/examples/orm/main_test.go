@@ -39,7 +39,7 @@ const bytesTable = `"bytes?0"`
 func newRig(t *testing.T) *rig {
 	dsn := os.Getenv("DATABASE_URL")
 	if dsn == "" {
-		t.Fatal("DATABASE_URL must name an empty database: see README.md")
+		t.Fatal("DATABASE_URL must name an empty database: see ../README.md")
 	}
 	ctx := t.Context()
 	conn := must(pgx.Connect(ctx, dsn))
@@ -84,9 +84,9 @@ func (r *rig) requireRows(t *testing.T, want int, from string, args ...any) {
 }
 
 func TestReadmeShowsTheCode(t *testing.T) {
-	readme := string(must(os.ReadFile("README.md")))
+	readme := string(must(os.ReadFile("../README.md")))
 	_, code, found := strings.Cut(string(must(os.ReadFile("gorm.go"))), "\n)\n\n")
 	if !found || !strings.Contains(readme, "```go\n"+code+"```") {
-		t.Error("README.md differs from gorm.go")
+		t.Error("../README.md differs from gorm.go")
 	}
 }

@@ -1,4 +1,4 @@
-# Tests of the rules in docs/reference/consumer-alerts.md, which TestOffsetAlerts writes to rules.yaml.
+# Tests of the rules in docs/monitoring.md, which TestOffsetAlerts writes to rules.yaml.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
