@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -155,10 +156,8 @@ func BetweenTries(ctx context.Context, db Beginner, slot string, s Selection, wa
 			if left == 0 || !time.Now().Before(deadline) {
 				return change(tx)
 			}
-			select {
-			case <-time.After(200 * time.Millisecond):
-			case <-ctx.Done():
-				return context.Cause(ctx)
+			if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+				return err
 			}
 		}
 	})

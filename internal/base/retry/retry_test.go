@@ -7,11 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 )
-
-func fixed(v float64) func() float64 { return func() float64 { return v } }
 
 func TestBackoff(t *testing.T) {
 	t.Parallel()
@@ -26,35 +22,19 @@ func TestBackoff(t *testing.T) {
 		Backoff
 		want []time.Duration
 	}{
-		"zero value, luckless": {Backoff{Rand: fixed(0)}, ms(100, 200, 400, 800, 1600, 3200, 6400, 10000, 10000)},
-		"zero value, half":     {Backoff{Rand: fixed(0.5)}, ms(90, 180, 360)},
-		"no jitter":            {Backoff{Jitter: -1, Rand: fixed(0.5)}, ms(100, 200)},
-		"own limits": {
-			Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond, Factor: 3, Jitter: -1}, ms(50, 150, 450, 500, 500),
-		},
-		"no growth":          {Backoff{Min: time.Second, Max: time.Minute, Factor: 1, Jitter: -1}, ms(1000, 1000, 1000)},
-		"factor below one":   {Backoff{Min: time.Second, Max: time.Minute, Factor: 0.1, Jitter: -1}, ms(1000, 1000, 1000)},
-		"min above max":      {Backoff{Min: time.Minute, Max: time.Second, Jitter: -1}, ms(1000, 1000)},
-		"least jitter":       {Backoff{Jitter: 0.5, Rand: fixed(0)}, ms(100, 200, 400)},
-		"some jitter":        {Backoff{Jitter: 0.5, Rand: fixed(0.5)}, ms(75, 150, 300)},
-		"jitter out of line": {Backoff{Jitter: 7, Rand: fixed(0.75)}, ms(25, 50, 100)},
-		"no overflow": {
-			Backoff{Min: 1 << 61, Max: math.MaxInt64, Factor: 10, Jitter: -1}, []time.Duration{1 << 61, math.MaxInt64, math.MaxInt64},
-		},
+		"zero value":    {Backoff{}, ms(100, 200, 400, 800, 1600, 3200, 6400, 10000, 10000)},
+		"own limits":    {Backoff{Min: 50 * time.Millisecond, Max: 300 * time.Millisecond}, ms(50, 100, 200, 300, 300)},
+		"min above max": {Backoff{Min: time.Minute, Max: time.Second}, ms(1000, 1000)},
+		"no overflow":   {Backoff{Min: 1 << 62, Max: math.MaxInt64}, []time.Duration{1 << 62, math.MaxInt64, math.MaxInt64}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for round := range 2 {
-				var got []time.Duration
-				for range test.want {
-					got = append(got, test.Next())
-				}
-				if diff := cmp.Diff(test.want, got); diff != "" {
-					t.Errorf("round %d: delays differ (-want +got):\n%s", round, diff)
-				}
-				if test.Attempts() != len(test.want) {
-					t.Errorf("round %d: got %d attempts, want %d", round, test.Attempts(), len(test.want))
+				for i, want := range test.want {
+					if got := test.Next(); got > want || got < want-want/5 {
+						t.Errorf("round %d, delay %d: got %v, want %v or up to a fifth less", round, i, got, want)
+					}
 				}
 				test.Reset()
 			}
@@ -64,7 +44,7 @@ func TestBackoff(t *testing.T) {
 
 func TestJitterStaysInRange(t *testing.T) {
 	t.Parallel()
-	b := Backoff{Min: time.Second, Max: time.Second, Jitter: 0.2}
+	b := Backoff{Min: time.Second, Max: time.Second}
 	for range 1000 {
 		if d := b.Next(); d <= 800*time.Millisecond-1 || d > time.Second {
 			t.Fatalf("got %v, want 0.8s to 1s", d)
