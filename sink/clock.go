@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // A record's time is the commit's, or that of sending: PostgreSQL's clock or this machine's. A
@@ -79,13 +78,6 @@ func (b *broker) retime(l *lane, refused *batch, detail string, limiter *logLimi
 }
 
 var allowedTimes = regexp.MustCompile(`\[(-?\d+), (-?\d+)\]`)
-
-// TooNew reads out of the text of an INVALID_TIMESTAMP whether the record was too new, and not too old. known is
-// false where the broker does not name the times.
-func TooNew(refusal string) (tooNew, known bool) {
-	d := stored.ParseQuarantineDetail(refusal)
-	return d.TooNew, d.TooNew || d.TooOld
-}
 
 // readClock reads the broker's time, and the latest that it takes, out of its refusal. That names
 // the times between which a record may be: its own, less message.timestamp.before.max.ms, and

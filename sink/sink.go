@@ -86,7 +86,6 @@ const (
 	Passing   = client.Passing
 	Poison    = client.Poison
 	Permanent = client.Permanent
-	Unknown   = client.Unknown
 	Fenced    = client.Fenced
 )
 

@@ -70,19 +70,18 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	if used+slots <= limit {
 		return nil
 	}
-	e := noFreeSlot(used, limit, nil)
+	e := noFreeSlot(used, limit)
 	if slots > 1 {
 		e.Text = fmt.Sprintf("%d free replication slots are needed: %d of %d are used (max_replication_slots)", slots, used, limit)
 	}
 	return e
 }
 
-func noFreeSlot(used, limit int, cause error) *Error {
+func noFreeSlot(used, limit int) *Error {
 	return &Error{
 		Kind:     ErrServer,
 		Text:     fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
 		HintText: moreSlotsHint,
-		Err:      cause,
 	}
 }
 
@@ -227,7 +226,7 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
 			return e
 		}
-		full := noFreeSlot(used, limit, nil)
+		full := noFreeSlot(used, limit)
 		full.SQLState = pe.Code
 		return full
 	case pgerrcode.ObjectNotInPrerequisiteState:

@@ -87,7 +87,7 @@ func (s *Snapshot) checkCapacity(ctx context.Context) error {
 	if used+2 <= limit {
 		return nil
 	}
-	e := noFreeSlot(used, limit, nil)
+	e := noFreeSlot(used, limit)
 	e.Text = fmt.Sprintf("a snapshot needs two free replication slots, one of them temporarily: %d of %d are used (max_replication_slots)", used, limit)
 	return e
 }

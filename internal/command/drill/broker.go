@@ -21,7 +21,6 @@ const partitions = 3
 
 // broker is the drill's own way to Kafka, past the proxy.
 type broker struct {
-	opt       Options
 	topic     string
 	transport *kafka.Transport
 	client    *kafka.Client
@@ -30,7 +29,7 @@ type broker struct {
 
 func newBroker(opt Options, topic string) *broker {
 	t := &kafka.Transport{TLS: opt.TLS, SASL: opt.SASL, ClientID: application}
-	return &broker{opt: opt, topic: topic, transport: t, client: &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Timeout: 10 * time.Second, Transport: t}}
+	return &broker{topic: topic, transport: t, client: &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Timeout: 10 * time.Second, Transport: t}}
 }
 
 func (b *broker) close() { b.transport.CloseIdleConnections() }

@@ -56,12 +56,6 @@ type modes struct {
 	wholeLiterals, exactTimeArrays, stringArrays bool
 }
 
-// Check says whether Debezium knows the modes.
-func (m Modes) Check() error {
-	_, err := m.parse()
-	return err
-}
-
 func (m Modes) parse() (modes, error) {
 	p := modes{unknown: m.IncludeUnknown, money: m.MoneyDigits, shortTime: m.ShortTime}
 	p.wholeLiterals, p.exactTimeArrays, p.stringArrays = m.WholeLiterals, m.ExactTimeArrays, m.StringArrays

@@ -308,7 +308,7 @@ func TestDomainOfDomain(t *testing.T) {
 
 func TestModes(t *testing.T) {
 	t.Parallel()
-	if err := (column.Modes{Decimal: " STRING ", Time: "Connect"}).Check(); err != nil {
+	if _, err := column.New(text, column.Modes{Decimal: " STRING ", Time: "Connect"}); err != nil {
 		t.Error(err)
 	}
 	_, err := column.New(text, column.Modes{Binary: "base32"})

@@ -270,7 +270,7 @@ func required(does, hint string, put func(r *reading, v string)) decide {
 
 // over notes a value for an option of walpost's own.
 func (r *reading) over(name, value string, s *setting) *Overlay {
-	o := Overlay{Name: name, Text: value, Origin: s.origin, Key: s.written, Secret: s.secret, raw: s.raw}
+	o := Overlay{Name: name, Text: value, Origin: s.origin, Key: s.written, Secret: s.secret}
 	if !s.set {
 		o.Origin = "Debezium's default"
 	}

@@ -6,8 +6,7 @@ import (
 
 // former is a key that Debezium 1.x had.
 type former struct {
-	now  string // the key that took its place; "": none
-	hint string // what to do where it has no effect any more
+	now string // the key that took its place; "": none
 	// only says that Debezium 1.9 did not know the new name beside it.
 	only bool
 }
@@ -25,13 +24,13 @@ var formerKeys = map[string]former{
 	"slot.drop_on_stop":         {now: "slot.drop.on.stop"},
 	"toasted.value.placeholder": {now: "unavailable.value.placeholder"},
 	"sanitize.field.names":      {now: fieldNames, only: true},
-	"truncate.handling.mode":    {hint: "remove it; it was replaced by skipped.operations"},
-	"snapshot.custom.class":     {hint: "remove it"},
-	"topic.selection.strategy":  {hint: "remove it"},
-	"source.struct.version":     {hint: "remove it"},
+	"truncate.handling.mode":    {},
+	"snapshot.custom.class":     {},
+	"topic.selection.strategy":  {},
+	"source.struct.version":     {},
 	"transaction.topic":         {now: "topic.transaction"},
-	"database.whitelist":        {hint: "remove it; database.dbname names the database"},
-	"database.blacklist":        {hint: "remove it; database.dbname names the database"},
+	"database.whitelist":        {},
+	"database.blacklist":        {},
 }
 
 // formerRouterOptions are those of the router.

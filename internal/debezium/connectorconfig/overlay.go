@@ -16,8 +16,6 @@ type Overlay struct {
 	Origin string // where it stands
 	Key    string // as it is written there
 	Secret bool
-
-	raw string
 }
 
 // Overlay gives what the connector's configuration means for walpost's own

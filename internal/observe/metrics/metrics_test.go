@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -176,7 +177,7 @@ func TestReasonsAreBounded(t *testing.T) {
 	m := metrics.New(metrics.Options{Slot: "orders"})
 	for i := range 10_000 {
 		reason := fmt.Sprintf("KAFKA_ERROR_%d", i)
-		m.BatchFailed(sink.Unknown, reason, 1)
+		m.BatchFailed(client.Unknown, reason, 1)
 		m.BatchRetried(reason)
 		m.EventIgnored(reason, 1)
 		m.StreamDisconnect(reason)

@@ -22,7 +22,6 @@ type Event struct {
 	Partition     []byte         // text of the partition column, when one is mapped
 	Time          time.Time      // record timestamp
 	Dated         bool           // Time is that of the timestamp column
-	TimeFallback  bool           // the timestamp column could not be used; Time is the commit time
 	Headers       []codec.Header // of the columns that are not NULL, in the configured order, without the id
 	// InvalidAttribute is the name of a ce_ header that CloudEvents does not allow, or empty. The header is sent anyway.
 	InvalidAttribute string

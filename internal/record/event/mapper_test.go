@@ -147,7 +147,7 @@ func TestServers(t *testing.T) {
 				}
 				must.OK(t, p.Event(c, &ev))
 				line := fmt.Sprintf("%s %s", ev.AggregateID, ev.Payload)
-				if !ev.TimeFallback {
+				if ev.Dated {
 					line += " at " + ev.Time.Format("15:04:05.999999")
 				}
 				for _, h := range ev.Headers[1:] {

@@ -366,12 +366,9 @@ func (p *Plan) readTime(c *decoder.Change, ev *Event) error {
 	if err != nil {
 		return err
 	}
-	at, ok := recordTime(p.types[p.timestamp], v)
-	if !ok {
-		ev.TimeFallback = true
-		return nil
+	if at, ok := recordTime(p.types[p.timestamp], v); ok {
+		ev.Time, ev.Dated = at, true
 	}
-	ev.Time, ev.Dated = at, true
 	return nil
 }
 

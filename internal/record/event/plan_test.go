@@ -18,7 +18,6 @@ type want struct {
 	id, aggregateType, aggregateID string
 	typ, payload, partition        any
 	at                             time.Time
-	fallback                       bool
 	headers                        []string // name=value, or name for a null
 }
 
@@ -31,7 +30,7 @@ func (w want) check(t *testing.T, ev *Event) {
 		return string(b)
 	}
 	got := want{id: string(ev.ID), aggregateType: string(ev.AggregateType), aggregateID: string(ev.AggregateID),
-		typ: text(ev.Type), payload: text(ev.Payload), partition: text(ev.Partition), at: ev.Time, fallback: ev.TimeFallback}
+		typ: text(ev.Type), payload: text(ev.Payload), partition: text(ev.Partition), at: ev.Time}
 	for _, h := range ev.Headers {
 		if h.Value == nil {
 			got.headers = append(got.headers, h.Name)
@@ -125,10 +124,9 @@ func TestEvent(t *testing.T) {
 		{"milliseconds", Table{Columns: Columns{Timestamp: "x"}}, seedRow(column{"x", 20, "1764652440123"}),
 			seed(func(w *want) { w.at = time.Date(2025, 12, 2, 5, 14, 0, 123e6, time.UTC) })},
 		{"null timestamp", Table{Columns: Columns{Timestamp: "occurred_at"}}, seedRow(column{"occurred_at", 1184, nil}), seed(func(w *want) {
-			w.fallback = true
 			w.headers = append(w.headers[:4:4], w.headers[5:]...)
 		})},
-		{"infinite timestamp", Table{Columns: Columns{Timestamp: "x"}}, seedRow(column{"x", 1184, "infinity"}), seed(func(w *want) { w.fallback = true })},
+		{"infinite timestamp", Table{Columns: Columns{Timestamp: "x"}}, seedRow(column{"x", 1184, "infinity"}), seed(func(*want) {})},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -136,7 +134,7 @@ func TestEvent(t *testing.T) {
 			rel, c := setup(tt.row...)
 			p := plan(t, tt.table, rel)
 			// What an earlier event left behind must not show.
-			ev := Event{Partition: []byte("9"), TimeFallback: true, Type: []byte("old"), Headers: []codec.Header{{Name: "old"}}}
+			ev := Event{Partition: []byte("9"), Dated: true, Type: []byte("old"), Headers: []codec.Header{{Name: "old"}}}
 			for range 2 {
 				must.OK(t, p.Event(c, &ev))
 				if ev.Table != "public.outbox" || ev.Source != 0 {
