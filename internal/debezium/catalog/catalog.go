@@ -134,13 +134,9 @@ func readTable(ctx context.Context, conn *pgx.Conn, table string, args ...any) (
 // scanColumn reads a row of columnQuery.
 func scanColumn(row pgx.CollectableRow) (column.Info, error) {
 	var c column.Info
-	var generated string
-	err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.Default, &c.ExpressionOID, &generated, &c.Comment)
+	err := row.Scan(&c.Name, &c.TypeOID, &c.TypeMod, &c.NotNull, &c.KeyPlace, &c.Default, &c.ExpressionOID)
 	c.Key = c.KeyPlace > 0
 	c.HasDefault = c.Default != ""
-	if generated != "" {
-		c.Generated = generated[0]
-	}
 	return c, err
 }
 

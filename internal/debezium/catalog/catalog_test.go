@@ -36,11 +36,8 @@ func short(infos []column.Info) []string {
 		if i.HasDefault {
 			line += " default " + i.Default
 		}
-		if i.Generated != 0 {
-			line += " generated " + string(rune(i.Generated))
-		}
-		if i.Comment != "" {
-			line += " -- " + i.Comment
+		if i.ExpressionOID != 0 {
+			line += " generated"
 		}
 		if i.Type.Labels != nil {
 			line += " " + strings.Join(i.Type.Labels, "|")
@@ -67,7 +64,6 @@ func TestByName(t *testing.T) {
 					list "Other".mood[], twice int generated always as (1 + 1) stored,
 					at timestamptz default '2020-01-02 03:04:05+02', primary key (id, "A b"))`,
 				`alter table "Other"."T" drop column gone`,
-				`comment on column "Other"."T".mood is 'how it is'`,
 				`create table plain (a int, b int, c int not null, d int)`,
 				`create unique index z on plain (a)`,
 				`create unique index y on plain (c, b) include (d)`,
@@ -79,11 +75,11 @@ func TestByName(t *testing.T) {
 			want := []string{
 				"id uuid not null key 1",
 				"A b text not null key 2 default 'x'::text",
-				`mood mood default 'sad'::"Other".mood -- how it is sad|new|happy`,
+				`mood mood default 'sad'::"Other".mood sad|new|happy`,
 				"whole whole<int4 not null",
 				"few few<whole<int4", // as Debezium, which looks at one domain only
 				"list _mood of mood",
-				"twice int4 generated s",
+				"twice int4 generated",
 				"at timestamptz default '2020-01-02 01:04:05+00'::timestamp with time zone",
 			}
 			if diff := cmp.Diff(want, short(infos)); diff != "" {

@@ -25,9 +25,7 @@ select a.attname::text, a.atttypid, a.atttypmod,
        a.attnotnull or (t.typtype = 'd' and t.typnotnull),
        coalesce((select array_position(key.columns::int2[], a.attnum) from key), 0),
        case when a.attgenerated = '' and d.oid is not null then pg_catalog.pg_get_expr(d.adbin, 0) else '' end,
-       case when a.attgenerated <> '' then coalesce(d.oid, 0) else 0 end,
-       a.attgenerated::text,
-       coalesce(pg_catalog.col_description(a.attrelid, a.attnum), '')
+       case when a.attgenerated <> '' then coalesce(d.oid, 0) else 0 end
   from pg_catalog.pg_attribute a
   join pg_catalog.pg_type t on t.oid = a.atttypid
   left join pg_catalog.pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum

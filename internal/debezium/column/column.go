@@ -17,7 +17,6 @@ type Modes struct {
 	MoneyDigits     int    // money.fraction.digits; default 2 is set by the reader of the configuration
 	IncludeUnknown  bool   // include.unknown.datatypes
 	Failure         string // event.converting.failure.handling.mode: warn, fail, skip
-	Comments        bool   // include.schema.comments
 	JavaVersion     int    // of Debezium's JVM, as in kafkaconnect.Options
 	ShortTime       bool   // timestamptz without zeros at the end of the fraction, as up to Debezium 2.1.2
 	WholeLiterals   bool   // a default may have apostrophes and line breaks, as from 3.7
@@ -35,11 +34,8 @@ type Info struct {
 	KeyPlace   int  // place in the primary key, from 1; 0: not known, or no part of it
 	HasDefault bool
 	Default    string // pg_get_expr of the default; empty when there is none
-	// Generated is pg_attribute.attgenerated: 's', 'v', or 0. Debezium takes the
-	// expression for a default; ExpressionOID is its row in pg_attrdef.
-	Generated     byte
+	// ExpressionOID is the row in pg_attrdef of a generated column's expression, which Debezium takes for a default.
 	ExpressionOID uint32
-	Comment       string
 	Type          TypeInfo
 	// WhenNullable has the facts from before SET NOT NULL, if that may have run while this process did.
 	WhenNullable *Info
@@ -95,7 +91,7 @@ func New(info Info, m Modes) (*Column, error) {
 	codec, err := b.build(root)
 	if err != nil {
 		q := asProblem(err)
-		return nil, &Error{Column: info.Name, Type: info.Type.Name, Problem: q.text, Refused: q.class == classRefused, hint: q.hint}
+		return nil, &Error{Column: info.Name, Type: info.Type.Name, Problem: q.text, hint: q.hint}
 	}
 	if codec == nil {
 		return nil, nil
@@ -107,9 +103,6 @@ func New(info Info, m Modes) (*Column, error) {
 	}
 	// Debezium's builder of Geometry is optional from the start.
 	c.Schema.Optional = c.Schema.Optional || c.optional
-	if m.Comments && info.Comment != "" {
-		c.Schema.Doc = info.Comment
-	}
 	if info.HasDefault {
 		c.Schema.Default = b.literal(codec, &info)
 	}
@@ -146,7 +139,7 @@ func (c *Column) lose(s *Scratch, err error) error {
 		return err
 	}
 	p := asProblem(err)
-	e := &Error{Column: c.Name, Type: c.typeName, Problem: p.text, Refused: p.class == classRefused, hint: p.hint}
+	e := &Error{Column: c.Name, Type: c.typeName, Problem: p.text, hint: p.hint}
 	switch {
 	case p.class == classUnexpected && c.optional:
 	case p.class == classFatal, p.class == classRefused, c.failure == failureFail:

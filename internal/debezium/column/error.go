@@ -20,9 +20,6 @@ type Error struct {
 	Column  string
 	Type    string // of PostgreSQL
 	Problem string
-	// Refused says that Debezium would have published something, which is not
-	// the same in two runs.
-	Refused bool
 	hint    string
 }
 

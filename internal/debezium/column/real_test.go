@@ -157,8 +157,8 @@ func withoutOwnOIDs(i column.Info) string {
 		}
 		return fmt.Sprintf("%d %s.%s %c %d %q (%s) [%s]", oid, t.Schema, t.Name, t.Kind, t.TypMod, t.Labels, print(t.Base), print(t.Elem))
 	}
-	return fmt.Sprintf("%s mod %d notnull %v key %v default %v %q generated %d %q: %s",
-		i.Name, i.TypeMod, i.NotNull, i.Key, i.HasDefault, i.Default, i.Generated, i.Comment, print(&i.Type))
+	return fmt.Sprintf("%s mod %d notnull %v key %v default %v %q: %s",
+		i.Name, i.TypeMod, i.NotNull, i.Key, i.HasDefault, i.Default, print(&i.Type))
 }
 
 // streamed reads what pgoutput sends.

@@ -130,7 +130,6 @@ func TestFailures(t *testing.T) {
 		text     string
 		problem  string // of the error; none if the value is lost
 		lost     string // the problem in Scratch.Lost
-		refused  bool
 		hintWord string
 	}{
 		{name: "warn", info: numeric102, text: "NaN", lost: "NaN or Infinity", hintWord: "decimal.handling.mode"},
@@ -143,7 +142,7 @@ func TestFailures(t *testing.T) {
 		{name: "task fails, in spite of warn", info: timetz, text: "10:00:00+05:30:15", problem: "seconds in its offset", hintWord: "time.precision.mode"},
 		{name: "not a number", info: int4, text: "x", problem: "unexpected text", hintWord: "session"},
 		{name: "money of another place", info: money, text: "12,34 kr.", problem: "money", hintWord: "lc_monetary"},
-		{name: "memory address", info: arrayOf(text), text: "{{a},{b}}", problem: "multidimensional", refused: true, hintWord: "one-dimensional"},
+		{name: "memory address", info: arrayOf(text), text: "{{a},{b}}", problem: "multidimensional", hintWord: "one-dimensional"},
 		{name: "NaN in an array", info: arrayOf(builtin("numeric", 1700, -1)), modes: column.Modes{Decimal: "string"}, text: "{1,NaN}", lost: "in an array", hintWord: "float8[]"},
 		{name: "bit strings", info: arrayOf(builtin("bit", 1560, 4)), text: "{1010}", lost: "bit strings", hintWord: "exclude"},
 	} {
@@ -164,8 +163,8 @@ func TestFailures(t *testing.T) {
 				if e == nil || !strings.Contains(e.Error(), want) || !strings.Contains(e.Error(), `column "c"`) {
 					t.Fatalf("error %v: want %q in it, and the column", e, want)
 				}
-				if !strings.Contains(e.Hint(), test.hintWord) || e.Refused != test.refused {
-					t.Errorf("hint %q, refused %v; want %q in it, and %v", e.Hint(), e.Refused, test.hintWord, test.refused)
+				if !strings.Contains(e.Hint(), test.hintWord) {
+					t.Errorf("hint %q; want %q in it", e.Hint(), test.hintWord)
 				}
 				if len(test.text) > 8 && strings.Contains(e.Error(), test.text) {
 					t.Errorf("%v: it holds the value", e)
@@ -321,18 +320,6 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestComments(t *testing.T) {
-	t.Parallel()
-	info := text
-	info.Comment = "what it is"
-	if c := make1(t, info, column.Modes{}); c.Schema.Doc != "" {
-		t.Errorf("doc %q, want none", c.Schema.Doc)
-	}
-	if c := make1(t, info, column.Modes{Comments: true}); c.Schema.Doc != info.Comment {
-		t.Errorf("doc %q, want %q", c.Schema.Doc, info.Comment)
-	}
-}
-
 func TestStructuredModeRefusesOnlyTimes(t *testing.T) {
 	t.Parallel()
 	modes := column.Modes{Time: "structured"}
@@ -342,7 +329,7 @@ func TestStructuredModeRefusesOnlyTimes(t *testing.T) {
 	array.Type.Elem = &timestamp.Type
 	for _, info := range []column.Info{timestamp, timetz, array} {
 		var refusal *column.Error
-		if _, err := column.New(info, modes); !errors.As(err, &refusal) || !refusal.Refused {
+		if _, err := column.New(info, modes); !errors.As(err, &refusal) || !strings.Contains(refusal.Hint(), "time.precision.mode") {
 			t.Errorf("%s: got %v", info.Type.Name, err)
 		}
 	}
