@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,7 +183,7 @@ func (c *checkpointer) beginWithout(ctx context.Context, read *checkpoint.Checkp
 			return err
 		}
 		if hidden.Quarantine && c.opt.Quarantine.Store != nil {
-			return &hiddenError{why}
+			return hiddenError(why)
 		}
 		c.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == pgerrcode.InsufficientPrivilege)
 	}
@@ -191,13 +192,9 @@ func (c *checkpointer) beginWithout(ctx context.Context, read *checkpoint.Checkp
 }
 
 // hiddenError says that events may be in a quarantine that the relay cannot read.
-type hiddenError struct{ error }
-
-func (e *hiddenError) Error() string {
-	return "cannot read the quarantine, which may contain events: " + e.error.Error()
+func hiddenError(cause error) error {
+	return fmt.Errorf("cannot read the quarantine, which may contain events: %w", cause)
 }
-
-func (e *hiddenError) Unwrap() error { return e.error }
 
 // unread returns the error of a relay that cannot see whether there is a gap, or nil (I9).
 func (c *checkpointer) unread() error {

@@ -71,7 +71,7 @@ func (t quarantineTerm) NoteStandbyRow(ctx context.Context) error {
 func (t quarantineTerm) CheckHidden(ctx context.Context, cause error) error {
 	hidden, err := t.opt.Store.Hidden(ctx)
 	if err == nil && hidden.Quarantine {
-		return &hiddenError{cause}
+		return hiddenError(cause)
 	}
 	return err
 }

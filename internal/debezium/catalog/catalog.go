@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -15,26 +16,19 @@ import (
 // ErrNotFound is in the error about a table that is not there.
 var ErrNotFound = errors.New("no such table")
 
-// Error is a table that cannot be read.
-type Error struct {
-	Table string
-	Err   error
-	hint  string
-}
-
-// Error names the table.
-func (e *Error) Error() string { return fmt.Sprintf("read the columns of %s: %v", e.Table, e.Err) }
-
-// Unwrap returns what happened.
-func (e *Error) Unwrap() error { return e.Err }
-
-// Hint says in one line what to do.
-func (e *Error) Hint() string { return e.hint }
-
 const (
 	hintGone = "the table was dropped after its rows were written, so its column definitions are unavailable; publish its remaining changes with the previous connector"
 	hintName = "check the schema and table names, which are case sensitive"
 )
+
+// unreadable returns the error for a table whose columns cannot be read. The hint applies if the table does not exist.
+func unreadable(table string, err error, hint string) error {
+	err = fmt.Errorf("read the columns of %s: %w", table, err)
+	if errors.Is(err, ErrNotFound) {
+		return problem.WithHint(err, hint)
+	}
+	return err
+}
 
 // Read returns the columns of a table, by the OID in its Relation message, in the
 // table's order. A table of the past gives an error with ErrNotFound. Read does not lock
@@ -45,11 +39,7 @@ func Read(ctx context.Context, conn *pgx.Conn, relOID uint32) ([]column.Info, er
 		err = ErrNotFound
 	}
 	if err != nil {
-		e := &Error{Table: fmt.Sprintf("table with OID %d", relOID), Err: err}
-		if errors.Is(err, ErrNotFound) {
-			e.hint = hintGone
-		}
-		return nil, e
+		return nil, unreadable(fmt.Sprintf("table with OID %d", relOID), err, hintGone)
 	}
 	return columns, nil
 }
@@ -64,11 +54,7 @@ func ReadExpression(ctx context.Context, conn *pgx.Conn, oid uint32) (expression
 func ByName(ctx context.Context, conn *pgx.Conn, schema, table string) (uint32, []column.Info, error) {
 	oid, columns, err := readTable(ctx, conn, byName, schema, table)
 	if err != nil {
-		e := &Error{Table: pgx.Identifier{schema, table}.Sanitize(), Err: err}
-		if errors.Is(err, ErrNotFound) {
-			e.hint = hintName
-		}
-		return 0, nil, e
+		return 0, nil, unreadable(pgx.Identifier{schema, table}.Sanitize(), err, hintName)
 	}
 	return oid, columns, nil
 }

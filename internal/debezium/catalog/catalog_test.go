@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/pg"
@@ -124,8 +125,7 @@ func TestNotFound(t *testing.T) {
 	_, _, byName := catalog.ByName(t.Context(), conn, "public", "nothing")
 	_, byOID := catalog.Read(t.Context(), conn, 4242)
 	for what, err := range map[string]error{`"public"."nothing"`: byName, "4242": byOID} {
-		var e *catalog.Error
-		if !errors.Is(err, catalog.ErrNotFound) || !errors.As(err, &e) || e.Hint() == "" || !strings.Contains(err.Error(), what) {
+		if !errors.Is(err, catalog.ErrNotFound) || problem.Hint(err) == "" || !strings.Contains(err.Error(), what) {
 			t.Errorf("%s: error %v, want one that names it, with a hint", what, err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -53,19 +54,6 @@ type seenShape struct {
 	cost int // the most that the parser charges for one of its values or missing members
 }
 
-// OptionError is an option with a value that it does not have.
-type OptionError struct {
-	Name, Value, Other string
-}
-
-// Error names the option and its value.
-func (e *OptionError) Error() string {
-	return fmt.Sprintf("%s=%s: neither ignore nor %s", e.Name, e.Value, e.Other)
-}
-
-// Hint says in one line what to do.
-func (e *OptionError) Hint() string { return "use ignore or " + e.Other }
-
 // New makes an Expander.
 func New(o Options) (*Expander, error) {
 	e := &Expander{opt: o, infer: inference{shapes: newShapes(), nullPrefix: o.NullPrefix}, root: o.RootName}
@@ -95,7 +83,7 @@ func choice(name, value, other string) (bool, error) {
 	case strings.EqualFold(text, other):
 		return true, nil
 	}
-	return false, &OptionError{name, value, other}
+	return false, problem.New(fmt.Sprintf("%s=%s: neither ignore nor %s", name, value, other), "use ignore or "+other)
 }
 
 var (

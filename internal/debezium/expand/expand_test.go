@@ -3,12 +3,12 @@ package expand
 import (
 	"bufio"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -263,8 +263,7 @@ func TestOptions(t *testing.T) {
 	t.Parallel()
 	for _, o := range []Options{{JSONNull: "drop"}, {JSONEmptyArray: "optional_bytes"}} {
 		_, err := New(o)
-		var option *OptionError
-		if !errors.As(err, &option) || option.Hint() == "" || !strings.Contains(err.Error(), "behavior=") {
+		if problem.Hint(err) == "" || !strings.Contains(err.Error(), "behavior=") {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // maxFile bounds the file that is read: it holds one entry of some hundred bytes
@@ -58,11 +60,11 @@ func File(data []byte, want Key) (*Offset, error) {
 		return nil, nil
 	}
 	if len(data) > maxFile {
-		return nil, &Error{"larger than 64 MiB", "pass the file set in offset.storage.file.filename"}
+		return nil, problem.New("larger than 64 MiB", "pass the file set in offset.storage.file.filename")
 	}
 	entries, err := javaMap(data)
 	if err != nil {
-		return nil, &Error{"not a Kafka Connect offset file: " + err.Error(), "pass the file set in offset.storage.file.filename"}
+		return nil, problem.New("not a Kafka Connect offset file: "+err.Error(), "pass the file set in offset.storage.file.filename")
 	}
 	var found, near *Offset
 	others := 0
@@ -86,10 +88,10 @@ func File(data []byte, want Key) (*Offset, error) {
 	case found != nil:
 		return found, nil
 	case others > 1:
-		return nil, &Error{
+		return nil, problem.New(
 			fmt.Sprintf("%d connectors with topic.prefix %q have stored offsets here, and none has the name %q", others, want.Server, want.Connector),
 			"set name in the connector's file to the connector's name in Kafka Connect",
-		}
+		)
 	}
 	return near, nil // a file without a name is told by its server alone
 }
@@ -122,10 +124,10 @@ func Value(connector string, value []byte) (*Offset, error) {
 		return o, nil
 	}
 	unreadable := func(what string) error {
-		return &Error{
+		return problem.New(
 			fmt.Sprintf("the offset of connector %q cannot be read: %s", connector, what),
 			"this is not an offset of Debezium's PostgreSQL connector: check topic.prefix and the connector's name",
-		}
+		)
 	}
 	var fields map[string]json.RawMessage
 	if err := unmarshal(value, &fields); err != nil {
