@@ -45,18 +45,3 @@ func TestCalendars(t *testing.T) {
 		}
 	}
 }
-
-// The order of a Java HashMap<String, String>, printed by Java 17.
-func TestJavaOrder(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]uint32{"": 0, "a": 97, "zebra": 115776262, "Aa": 2112, "BB": 2112, "é": 233, "😀": 1772899} {
-		if got := stringHash([]byte(text)); got != want {
-			t.Errorf("hash of %q: %d, want %d", text, got, want)
-		}
-	}
-	for n, want := range map[int]uint32{0: 16, 12: 16, 13: 32, 24: 32, 25: 64, 1000: 2048} {
-		if got := capacity(hashMapBuckets, n); got != want {
-			t.Errorf("%d entries: %d buckets, want %d", n, got, want)
-		}
-	}
-}

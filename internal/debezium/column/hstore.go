@@ -16,8 +16,11 @@ func (c *codec) buildHStore() {
 	c.schema, c.convert, c.zero = named(kafkaconnect.String, nameJSON), hstoreJSON, words("{}")
 }
 
-// hashMapBuckets is what a Java HashMap starts with.
-const hashMapBuckets = 16
+// entry is a member of an hstore.
+type entry struct {
+	key, value []byte
+	null       bool
+}
 
 // parseHStore reads "key"=>"value", "key"=>NULL and puts it into Java's order.
 func parseHStore(s *Scratch, text []byte) ([]entry, error) {
@@ -39,7 +42,6 @@ func parseHStore(s *Scratch, text []byte) ([]entry, error) {
 		if err := s.Budget.Spend(2*kafkaconnect.ValueCost + escapeCost(e.key) + escapeCost(e.value)); err != nil {
 			return nil, err
 		}
-		e.hash = spread(stringHash(e.key))
 		entries = append(entries, e)
 		if len(text) == 0 {
 			break
@@ -48,11 +50,11 @@ func parseHStore(s *Scratch, text []byte) ([]entry, error) {
 			return nil, errLost
 		}
 	}
-	javaOrder(entries, hashMapBuckets)
+	kafkaconnect.HashOrder(entries, kafkaconnect.HashBuckets(len(entries), kafkaconnect.NewHashBuckets), func(e entry) string { return string(e.key) })
 	return entries, nil
 }
 
-// escapeCost is the most that appendJSON writes for the control characters of a text.
+// escapeCost is the most that kafkaconnect.QuoteChars writes for the control characters of a text.
 func escapeCost(text []byte) (n int) {
 	for _, c := range text {
 		if c < ' ' {
@@ -100,41 +102,13 @@ func hstoreJSON(_ *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 		if i > 0 {
 			s.bytes = append(s.bytes, ',')
 		}
-		s.bytes = append(appendJSON(s.bytes, e.key), ':')
+		s.bytes = append(kafkaconnect.QuoteChars(s.bytes, e.key), ':')
 		if e.null {
 			s.bytes = append(s.bytes, "null"...)
 		} else {
-			s.bytes = appendJSON(s.bytes, e.value)
+			s.bytes = kafkaconnect.QuoteChars(s.bytes, e.value)
 		}
 	}
 	s.bytes = append(s.bytes, '}')
 	return s.text(start), nil
-}
-
-// appendJSON quotes as Jackson does when it writes characters, not bytes: nothing
-// but quotes, backslashes and control characters is escaped.
-func appendJSON(dst, text []byte) []byte {
-	const hexDigits = "0123456789ABCDEF"
-	dst = append(dst, '"')
-	for _, c := range text {
-		switch {
-		case c == '"' || c == '\\':
-			dst = append(dst, '\\', c)
-		case c >= ' ':
-			dst = append(dst, c)
-		case c == '\b':
-			dst = append(dst, `\b`...)
-		case c == '\t':
-			dst = append(dst, `\t`...)
-		case c == '\n':
-			dst = append(dst, `\n`...)
-		case c == '\f':
-			dst = append(dst, `\f`...)
-		case c == '\r':
-			dst = append(dst, `\r`...)
-		default:
-			dst = append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
-		}
-	}
-	return append(dst, '"')
 }

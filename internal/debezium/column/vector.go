@@ -72,34 +72,32 @@ func sparse(_ *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 	if err := s.Budget.Spend(2 * bytes.Count(body, []byte(":")) * kafkaconnect.ValueCost); err != nil {
 		return kafkaconnect.Value{}, err
 	}
-	var entries []entry
+	type element struct {
+		index int64
+		value []byte
+	}
+	var entries []element
 	for len(body) > 0 {
-		var e entry
-		var ok bool
-		e.key, body, _ = bytes.Cut(body, []byte(","))
-		if e.key, e.value, ok = bytes.Cut(e.key, []byte(":")); !ok {
+		var pair []byte
+		pair, body, _ = bytes.Cut(body, []byte(","))
+		key, value, ok := bytes.Cut(pair, []byte(":"))
+		if !ok {
 			return kafkaconnect.Value{}, nil
 		}
-		index, isNumber := parseInt(bytes.TrimSpace(e.key))
+		index, isNumber := parseInt(bytes.TrimSpace(key))
 		if !isNumber || index < math.MinInt16 || index > math.MaxInt16 {
 			return kafkaconnect.Value{}, errLost
 		}
-		e.hash = spread(uint32(int32(index)))
-		entries = append(entries, e)
+		entries = append(entries, element{index, value})
 	}
-	initial := 1
-	for initial < len(entries) {
-		initial *= 2
-	}
-	javaOrder(entries, initial)
+	kafkaconnect.BucketOrder(entries, kafkaconnect.HashBuckets(len(entries), len(entries)), func(e element) uint32 { return uint32(int32(e.index)) })
 	pairs := s.list(2 * len(entries))
 	for i, e := range entries {
-		index, _ := parseInt(bytes.TrimSpace(e.key)) // was read above
 		f, ok := parseFloat(bytes.TrimSpace(e.value), 64)
 		if !ok {
 			return kafkaconnect.Value{}, errLost
 		}
-		pairs[2*i] = kafkaconnect.Value{Valid: true, Int: index}
+		pairs[2*i] = kafkaconnect.Value{Valid: true, Int: e.index}
 		pairs[2*i+1] = kafkaconnect.Value{Valid: true, Float: f}
 	}
 	list := s.list(2)

@@ -1,6 +1,7 @@
 package kafkaconnect
 
 import (
+	"bytes"
 	"math/bits"
 	"unicode/utf8"
 )
@@ -102,4 +103,23 @@ func decode[T string | []byte](text T) (rune, int) {
 
 func appendEscape(dst []byte, unit uint16) []byte {
 	return append(dst, '\\', 'u', upperHex[unit>>12], upperHex[unit>>8&15], upperHex[unit>>4&15], upperHex[unit&15])
+}
+
+// QuoteChars appends a string as Jackson does when it writes characters, not bytes: nothing
+// but quotes, backslashes and control characters is escaped.
+func QuoteChars[T string | []byte](dst []byte, text T) []byte {
+	dst = append(dst, '"')
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c == '"', c == '\\':
+			dst = append(dst, '\\', c)
+		case c >= 0x20:
+			dst = append(dst, c)
+		case bytes.IndexByte([]byte("\b\t\n\f\r"), c) >= 0:
+			dst = append(dst, '\\', "btnfr"[bytes.IndexByte([]byte("\b\t\n\f\r"), c)])
+		default:
+			dst = appendEscape(dst, uint16(c))
+		}
+	}
+	return append(dst, '"')
 }

@@ -67,7 +67,7 @@ func (w *writer) appendDecimal(dst []byte, s *Schema, v Value) ([]byte, error) {
 	if err != nil {
 		return dst, &Error{Converter: w.name, Problem: "Decimal without a scale", HintText: hintDate}
 	}
-	n := twosComplement(v.Bytes)
+	n := TwosComplement(v.Bytes)
 	if n.Sign() < 0 {
 		dst = append(dst, '-')
 		n.Neg(n)
@@ -113,7 +113,8 @@ func minimal(b []byte) []byte {
 	return b
 }
 
-func twosComplement(b []byte) *big.Int {
+// TwosComplement returns the number in the bytes of a decimal's value.
+func TwosComplement(b []byte) *big.Int {
 	n := new(big.Int).SetBytes(b)
 	if len(b) > 0 && b[0]&0x80 != 0 {
 		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))

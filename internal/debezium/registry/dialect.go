@@ -70,9 +70,9 @@ func (d *dialect) standard(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Va
 		for _, b := range bytesOf(s, v) {
 			text = append(text, rune(b))
 		}
-		return quote(dst, string(text)), nil
+		return kafkaconnect.QuoteChars(dst, string(text)), nil
 	case kafkaconnect.String:
-		return quote(dst, v.Bytes), nil
+		return kafkaconnect.QuoteChars(dst, v.Bytes), nil
 	case kafkaconnect.Array:
 		return d.list(dst, s, v, field)
 	case kafkaconnect.Map:
@@ -84,7 +84,7 @@ func (d *dialect) standard(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Va
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = append(quote(dst, d.clean(f.Name)), ':')
+			dst = append(kafkaconnect.QuoteChars(dst, d.clean(f.Name)), ':')
 			if dst, err = d.standard(dst, f.Schema, kafkaconnect.Default(f.Schema, v.List[i]), field); err != nil {
 				return dst, err
 			}

@@ -48,11 +48,11 @@ func (j *jsonSchemas) plain(dst []byte, s *kafkaconnect.Schema, index int) ([]by
 		if len(dst) > start {
 			dst = append(dst, ',')
 		}
-		dst = append(quote(dst, name), ':')
+		dst = append(kafkaconnect.QuoteChars(dst, name), ':')
 	}
 	if s.Type != kafkaconnect.Boolean {
 		member("type")
-		dst = quote(dst, kind)
+		dst = kafkaconnect.QuoteChars(dst, kind)
 	}
 	if j.closed && s.Type == kafkaconnect.Struct {
 		member("additionalProperties")
@@ -60,11 +60,11 @@ func (j *jsonSchemas) plain(dst []byte, s *kafkaconnect.Schema, index int) ([]by
 	}
 	if s.Name != "" {
 		member("title")
-		dst = quote(dst, s.Name)
+		dst = kafkaconnect.QuoteChars(dst, s.Name)
 	}
 	if s.Doc != "" {
 		member("description")
-		dst = quote(dst, s.Doc)
+		dst = kafkaconnect.QuoteChars(dst, s.Doc)
 	}
 	var err error
 	if hasDefault(s) {
@@ -80,7 +80,7 @@ func (j *jsonSchemas) plain(dst []byte, s *kafkaconnect.Schema, index int) ([]by
 	switch s.Type {
 	case kafkaconnect.Boolean:
 		member("type")
-		dst = quote(dst, kind)
+		dst = kafkaconnect.QuoteChars(dst, kind)
 	case kafkaconnect.Array:
 		member("items")
 		dst, err = j.print(dst, s.Elem, noIndex)
@@ -138,7 +138,7 @@ func (j *jsonSchemas) properties(s *kafkaconnect.Schema, name string, index int)
 			if i > 0 {
 				text = append(text, ',')
 			}
-			text = quote(append(quote(text, p.Name), ':'), p.Value)
+			text = kafkaconnect.QuoteChars(append(kafkaconnect.QuoteChars(text, p.Name), ':'), p.Value)
 		}
 		add("connect.parameters", string(append(text, '}')))
 	}
@@ -186,7 +186,7 @@ func (j *jsonSchemas) members(dst []byte, s *kafkaconnect.Schema) ([]byte, error
 			dst = append(dst, ',')
 		}
 		var err error
-		if dst, err = j.print(append(quote(dst, name(i)), ':'), s.Fields[i].Schema, i); err != nil {
+		if dst, err = j.print(append(kafkaconnect.QuoteChars(dst, name(i)), ':'), s.Fields[i].Schema, i); err != nil {
 			return dst, inField(name(i), err)
 		}
 	}

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"encoding/binary"
-	"math/big"
 	"strconv"
 
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
@@ -57,10 +56,7 @@ func protoLogical(out []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) []by
 
 // digits of an unscaled decimal, in two's complement; zero has one.
 func digits(unscaled []byte) int {
-	n := new(big.Int).SetBytes(unscaled)
-	if len(unscaled) > 0 && unscaled[0] >= 0x80 {
-		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(unscaled))))
-	}
+	n := kafkaconnect.TwosComplement(unscaled)
 	return len(n.Abs(n).String())
 }
 

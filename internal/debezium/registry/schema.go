@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -245,7 +244,7 @@ func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 	p := n.props
 	if b.opt.metadata {
 		if s.Doc != "" {
-			p = quote(append(p, `,"connect.doc":`...), s.Doc)
+			p = kafkaconnect.QuoteChars(append(p, `,"connect.doc":`...), s.Doc)
 		}
 		if s.Version != nil {
 			p = fmt.Appendf(p, `,"connect.version":%d`, *s.Version)
@@ -256,7 +255,7 @@ func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 			} else {
 				p = append(p, ',')
 			}
-			p = quote(append(quote(p, parameter.Name), ':'), parameter.Value)
+			p = kafkaconnect.QuoteChars(append(kafkaconnect.QuoteChars(p, parameter.Name), ':'), parameter.Value)
 		}
 		if len(s.Parameters) > 0 {
 			p = append(p, '}')
@@ -268,7 +267,7 @@ func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 			}
 		}
 		if s.Name != "" {
-			p = quote(append(p, `,"connect.name":`...), s.Name)
+			p = kafkaconnect.QuoteChars(append(p, `,"connect.name":`...), s.Name)
 		}
 		switch s.Type {
 		case kafkaconnect.Int8:
@@ -355,10 +354,10 @@ func (p *printer) print(n *node) {
 		p.print(n.items)
 	default:
 		if len(n.props) == 0 {
-			p.buf = quote(p.buf, n.kind)
+			p.buf = kafkaconnect.QuoteChars(p.buf, n.kind)
 			return
 		}
-		p.buf = quote(append(p.buf, `{"type":`...), n.kind)
+		p.buf = kafkaconnect.QuoteChars(append(p.buf, `{"type":`...), n.kind)
 	}
 	p.buf = append(append(p.buf, n.props...), '}')
 }
@@ -366,16 +365,16 @@ func (p *printer) print(n *node) {
 func (p *printer) record(n *node) {
 	if p.seen[n.fullName()] == n {
 		if n.space == p.space {
-			p.buf = quote(p.buf, n.name)
+			p.buf = kafkaconnect.QuoteChars(p.buf, n.name)
 		} else {
-			p.buf = quote(p.buf, n.fullName())
+			p.buf = kafkaconnect.QuoteChars(p.buf, n.fullName())
 		}
 		return
 	}
 	p.seen[n.fullName()] = n
-	p.buf = quote(append(p.buf, `{"type":"record","name":`...), n.name)
+	p.buf = kafkaconnect.QuoteChars(append(p.buf, `{"type":"record","name":`...), n.name)
 	if n.space != p.space {
-		p.buf = quote(append(p.buf, `,"namespace":`...), n.space)
+		p.buf = kafkaconnect.QuoteChars(append(p.buf, `,"namespace":`...), n.space)
 	}
 	outer := p.space
 	p.space = n.space
@@ -384,7 +383,7 @@ func (p *printer) record(n *node) {
 		if i > 0 {
 			p.buf = append(p.buf, ',')
 		}
-		p.buf = quote(append(p.buf, `{"name":`...), f.name)
+		p.buf = kafkaconnect.QuoteChars(append(p.buf, `{"name":`...), f.name)
 		p.buf = append(p.buf, `,"type":`...)
 		p.print(f.schema)
 		if f.standard != nil {
@@ -394,22 +393,4 @@ func (p *printer) record(n *node) {
 	}
 	p.space = outer
 	p.buf = append(append(append(p.buf, ']'), n.props...), '}')
-}
-
-// quote writes a string as Jackson does into text: Go's would escape more.
-func quote[T string | []byte](dst []byte, text T) []byte {
-	dst = append(dst, '"')
-	for i := range len(text) {
-		switch c := text[i]; {
-		case c == '"', c == '\\':
-			dst = append(dst, '\\', c)
-		case c >= 0x20:
-			dst = append(dst, c)
-		case bytes.IndexByte([]byte("\b\t\n\f\r"), c) >= 0:
-			dst = append(dst, '\\', "btnfr"[bytes.IndexByte([]byte("\b\t\n\f\r"), c)])
-		default:
-			dst = fmt.Appendf(dst, `\u%04X`, c)
-		}
-	}
-	return append(dst, '"')
 }
