@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -134,9 +135,9 @@ func (i *Info) addSlotQuery(b *pg.Batch) {
 		&i.HolderEnding, &i.SyncStandby, &restart, &confirmed, &status, &i.SafeWALBytes, &cause, &i.Failover, &i.Synced,
 	}, func() (err error) {
 		i.Exists = true
-		i.Plugin, i.Database = text(plugin), text(database)
-		i.HolderApplication, i.HolderAddress = text(application), text(address)
-		i.WALStatus, i.InvalidationCause = text(status), text(cause)
+		i.Plugin, i.Database = words.OrEmpty(plugin), words.OrEmpty(database)
+		i.HolderApplication, i.HolderAddress = words.OrEmpty(application), words.OrEmpty(address)
+		i.WALStatus, i.InvalidationCause = words.OrEmpty(status), words.OrEmpty(cause)
 		if i.RestartLSN, i.RetainedBytes, err = distance(restart, i.CurrentLSN); err != nil {
 			return err
 		}
@@ -180,11 +181,4 @@ func (i *Info) addTransactionQueries(b *pg.Batch, minAge time.Duration) {
 		}
 		return nil
 	})
-}
-
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }

@@ -86,11 +86,3 @@ func (a *App) Say(text string) error {
 	_, err := fmt.Fprintln(a.Stdout, text)
 	return err
 }
-
-// NullIfEmpty returns the value of a JSON field that is null instead of an empty string.
-func NullIfEmpty(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
-}

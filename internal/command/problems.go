@@ -29,11 +29,3 @@ const EarlierEffect = "an event from before the consumer's first start may have 
 
 // GapProblem describes an open gap.
 func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Remedy()) }
-
-// OrEmpty returns "" for a JSON field that is null.
-func OrEmpty(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}

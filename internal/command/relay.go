@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -49,7 +50,7 @@ func (s *Session) RelayStall(ctx context.Context) error {
 		return nil
 	}
 	live := s.QueryRelay(ctx, info)
-	if live == nil || !slices.Contains(stallReasons, OrEmpty(live.Reason)) {
+	if live == nil || !slices.Contains(stallReasons, words.OrEmpty(live.Reason)) {
 		return nil
 	}
 	if list := ProblemsOf(live.Findings()); len(list) > 0 {

@@ -64,7 +64,7 @@ type GuardReport struct {
 
 // NewGuardReport converts a verdict.
 func NewGuardReport(v *guard.Verdict) GuardReport {
-	r := GuardReport{Stage: v.Stage.String(), Limit: NullIfEmpty(v.Limit), HeldBy: NullIfEmpty(string(v.Fault))}
+	r := GuardReport{Stage: v.Stage.String(), Limit: words.NilIfEmpty(v.Limit), HeldBy: words.NilIfEmpty(string(v.Fault))}
 	if v.Limit != "" {
 		r.Used = &v.Share
 	}

@@ -149,11 +149,11 @@ func scrubField(f zapcore.Field) zapcore.Field {
 	case zapcore.ErrorType:
 		// As text: zap would add the %+v form of some errors beside it.
 		if err, ok := f.Interface.(error); ok {
-			return zap.String(f.Key, Scrub(errorText(err)))
+			return zap.String(f.Key, Scrub(textOf(err.Error)))
 		}
 	case zapcore.StringerType:
 		if s, ok := f.Interface.(fmt.Stringer); ok {
-			return zap.String(f.Key, Scrub(stringerText(s)))
+			return zap.String(f.Key, Scrub(textOf(s.String)))
 		}
 	case zapcore.ReflectType:
 		return zap.String(f.Key, Scrub(fmt.Sprint(f.Interface)))
@@ -163,23 +163,14 @@ func scrubField(f zapcore.Field) zapcore.Field {
 	return f
 }
 
-// errorText and stringerText survive a nil pointer in the interface.
-func errorText(err error) (text string) {
+// textOf calls an Error or String method, and survives a nil pointer in the interface.
+func textOf(method func() string) (text string) {
 	defer func() {
 		if recover() != nil {
 			text = "<nil>"
 		}
 	}()
-	return err.Error()
-}
-
-func stringerText(s fmt.Stringer) (text string) {
-	defer func() {
-		if recover() != nil {
-			text = "<nil>"
-		}
-	}()
-	return s.String()
+	return method()
 }
 
 // scrubAny takes the rare composite fields apart.

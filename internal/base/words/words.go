@@ -2,6 +2,7 @@
 package words
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -42,12 +43,7 @@ func Plural[N int | int64 | uint64](n N, what string) string {
 }
 
 // OrUnknown is s, unless that is empty.
-func OrUnknown(s string) string {
-	if s == "" {
-		return "unknown"
-	}
-	return s
-}
+func OrUnknown(s string) string { return cmp.Or(s, "unknown") }
 
 // Size is for people: 48 MB, 1.0 GB, in units of 1024 as PostgreSQL counts.
 func Size(n *int64) string {
@@ -85,4 +81,20 @@ func Thousands(n int64) string {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
+}
+
+// OrEmpty returns "" for a text that is null in JSON or SQL.
+func OrEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+// NilIfEmpty returns the value of a JSON field that is null instead of an empty string.
+func NilIfEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -73,7 +74,7 @@ func printCleanup(a *command.App, steps []string, results []*retention.Result) e
 	tables := make([]reportCleanup, len(results))
 	for i, r := range results {
 		t := reportCleanup{
-			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: command.NullIfEmpty(r.Blocked), Hint: command.NullIfEmpty(a.WithFlags(r.Fix)),
+			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: words.NilIfEmpty(r.Blocked), Hint: words.NilIfEmpty(a.WithFlags(r.Fix)),
 			Dropped: append([]string{}, r.Dropped...), Made: append([]string{}, r.Made...),
 		}
 		if r.Deleted.Rows > 0 && !r.Timeless {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 )
 
@@ -77,7 +78,7 @@ func listHolds(ctx context.Context, a *command.App) error {
 	if a.JSON() {
 		out := make([]reportHold, len(list))
 		for i, h := range list {
-			out[i] = reportHold{h.ID, command.NullIfEmpty(h.Tenant), command.NullIfEmpty(h.AggregateType), command.NullIfEmpty(h.Aggregate), nil, h.Reason, h.By, h.Since.UTC()}
+			out[i] = reportHold{h.ID, words.NilIfEmpty(h.Tenant), words.NilIfEmpty(h.AggregateType), words.NilIfEmpty(h.Aggregate), nil, h.Reason, h.By, h.Since.UTC()}
 			if !h.Until.IsZero() {
 				out[i].Until = new(h.Until.UTC())
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -149,7 +150,7 @@ func printLocated(a *command.App, r *Report, consumer string) error {
 			*Report
 			Next        *string `json:"next"`
 			Alternative *string `json:"alternative"`
-		}{r, command.NullIfEmpty(next), command.NullIfEmpty(alternative)})
+		}{r, words.NilIfEmpty(next), words.NilIfEmpty(alternative)})
 	}
 	var b strings.Builder // secrets are masked only within one write
 	table := cli.NewTable(&b)

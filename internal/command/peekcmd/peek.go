@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/status"
@@ -209,7 +210,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 // stalledByOneTopic reports whether the relay's reason comes from a blocked topic. Other topics are still published then.
 func stalledByOneTopic(relay *admin.Status) bool {
 	return relay.Detail != nil && slices.ContainsFunc(relay.Holds, func(h admin.Hold) bool {
-		return h.Topic != nil && command.OrEmpty(h.Detail) == *relay.Detail
+		return h.Topic != nil && words.OrEmpty(h.Detail) == *relay.Detail
 	})
 }
 

@@ -37,11 +37,11 @@ func (r *recovering) noGap(ctx context.Context) error {
 	}
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(words.OrUnknown(command.OrEmpty(live.Detail))), Fix: live.Hint}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(words.OrUnknown(words.OrEmpty(live.Detail))), Fix: live.Hint}
 	}
 	if live != nil && live.StillLooking() {
 		return &problem.Error{
-			Code: cli.Failure, Err: errors.New("the relay is still checking whether events are missing in Kafka: " + words.OrUnknown(command.OrEmpty(live.Detail))),
+			Code: cli.Failure, Err: errors.New("the relay is still checking whether events are missing in Kafka: " + words.OrUnknown(words.OrEmpty(live.Detail))),
 			Fix: problem.Do("run this again in a moment; %q shows the relay's state", walpost.Status),
 		}
 	}
@@ -56,7 +56,7 @@ func noGapText(info *slot.Info, live *diagnosis.Instance) string {
 	none, ask := "no gap is open, so recover has nothing to publish; but ", fmt.Sprintf("; %q shows the next step", walpost.Status)
 	switch {
 	case live != nil && live.State == string(health.Holding):
-		return none + "events are waiting, because the relay is stalled: " + strings.ReplaceAll(words.OrUnknown(command.OrEmpty(live.Detail)), "\n", " ") + ask
+		return none + "events are waiting, because the relay is stalled: " + strings.ReplaceAll(words.OrUnknown(words.OrEmpty(live.Detail)), "\n", " ") + ask
 	case !info.Active:
 		return none + "no relay is reading the slot, and events may be waiting in it" + ask
 	}

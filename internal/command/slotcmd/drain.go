@@ -122,7 +122,7 @@ const comparesWithin = 2 * time.Minute
 func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
 	for began := time.Now(); ; {
 		live := r.QueryRelay(ctx, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
-		recovers := live != nil && command.OrEmpty(live.Reason) == "recovering"
+		recovers := live != nil && words.OrEmpty(live.Reason) == "recovering"
 		left, err := r.Checkpoint(ctx)
 		if err != nil {
 			return err

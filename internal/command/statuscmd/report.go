@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -95,7 +96,7 @@ type reportStandby struct {
 }
 
 func newReportStandby(s *slot.OnStandby) reportStandby {
-	r := reportStandby{Address: s.Address, Usable: s.Usable, BehindBytes: s.Behind, Problem: command.NullIfEmpty(s.Text)}
+	r := reportStandby{Address: s.Address, Usable: s.Usable, BehindBytes: s.Behind, Problem: words.NilIfEmpty(s.Text)}
 	if s.Err != nil && !s.Refuses {
 		r.Problem = new("the standby does not respond: " + pg.Describe(s.Err).Text)
 	}
@@ -128,7 +129,7 @@ func printStatus(a *command.App, cfg *config.Config, f *diagnosis.Facts, found *
 		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(f.Maintenance), WAL: command.NewGuardReport(&f.WAL),
 		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnosis.OfPublication), Tables: command.TableNames(f.Tables)},
-		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: command.NullIfEmpty(i.SystemID)},
+		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: words.NilIfEmpty(i.SystemID)},
 		Gaps:        admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Standbys: []reportStandby{}, Quarantine: newReportQuarantine(f),
 	}
 	for i := range f.Standbys {

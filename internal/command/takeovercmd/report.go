@@ -73,7 +73,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 		Publication: planPublication{Name: p.Publication.Name, Others: command.TableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      command.TableNames(p.Tables),
 		Stored: planStored{
-			Place: command.NullIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
+			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
 			FlushedLSN: orNull(p.Stored.Flushed), DeliveredLSN: orNull(p.Stored.Delivered),
 		},
 		Protection: planProtection{Usable: p.Protection.Usable, Text: p.Protection.Text, Statements: p.Protection.Statements},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -59,14 +60,14 @@ type reportFinding struct {
 func verifiedJSON(a *command.App, r *verify.Report, refill bool, pending *problem.Remedy, text string) reportVerified {
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
-		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: command.NullIfEmpty(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
+		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: words.NilIfEmpty(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
 		LeftOut: r.LeftOut.Strings(), HistoryEnd: r.HistoryEnd, NotCompared: r.ValuesNotCompared,
 	}
 	if !r.From.IsZero() {
 		out.From = new(r.From.UTC())
 	}
 	for _, s := range r.Settled {
-		out.Settled = append(out.Settled, reportSettled{s.What, command.NullIfEmpty(s.By), command.NullIfEmpty(s.Reason), s.Events})
+		out.Settled = append(out.Settled, reportSettled{s.What, words.NilIfEmpty(s.By), words.NilIfEmpty(s.Reason), s.Events})
 	}
 	for k, n := range r.Counts {
 		out.Counts[string(k)] = n
@@ -74,7 +75,7 @@ func verifiedJSON(a *command.App, r *verify.Report, refill bool, pending *proble
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		one := reportFinding{
-			Kind: string(f.Kind), EventID: command.NullIfEmpty(f.ID), Table: command.NullIfEmpty(f.Table), Topic: command.NullIfEmpty(f.Topic), Key: command.NullIfEmpty(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: command.NullIfEmpty(string(f.Why)),
+			Kind: string(f.Kind), EventID: words.NilIfEmpty(f.ID), Table: words.NilIfEmpty(f.Table), Topic: words.NilIfEmpty(f.Topic), Key: words.NilIfEmpty(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: words.NilIfEmpty(string(f.Why)),
 			Mend: a.WithFlags(mendFinding(f, refill, pending)),
 		}
 		if f.Partition >= 0 {

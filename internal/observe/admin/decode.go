@@ -6,12 +6,13 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/slot"
 )
 
 // Relays says whether an instance speaks of the slot that PostgreSQL shows here.
 func (s *Status) Relays(info *slot.Info) bool {
-	if id := orEmpty(s.Slot.SystemID); id != "" && info.SystemID != "" && id != info.SystemID {
+	if id := words.OrEmpty(s.Slot.SystemID); id != "" && info.SystemID != "" && id != info.SystemID {
 		return false
 	}
 	if !s.Slot.Streaming || !info.Active || info.HolderApplication == "" {
@@ -25,9 +26,9 @@ func (s *Status) Relays(info *slot.Info) bool {
 func (s *Slot) Info() *slot.Info {
 	is := func(b *bool) bool { return b != nil && *b }
 	i := &slot.Info{
-		Name: s.Name, Exists: is(s.Exists), Active: is(s.Active), ActivePID: s.ActivePID, HolderApplication: orEmpty(s.HolderApplication), HolderAddress: orEmpty(s.HolderAddress),
-		WALStatus: orEmpty(s.WALStatus), InvalidationCause: orEmpty(s.InvalidationCause), RestartLSN: parseLSN(s.RestartLSN), ConfirmedFlushLSN: parseLSN(s.ConfirmedLSN),
-		LagBytes: s.LagBytes, RetainedBytes: s.RetainedBytes, SafeWALBytes: s.SafeWALBytes, LimitBytes: s.LimitBytes, SystemID: orEmpty(s.SystemID),
+		Name: s.Name, Exists: is(s.Exists), Active: is(s.Active), ActivePID: s.ActivePID, HolderApplication: words.OrEmpty(s.HolderApplication), HolderAddress: words.OrEmpty(s.HolderAddress),
+		WALStatus: words.OrEmpty(s.WALStatus), InvalidationCause: words.OrEmpty(s.InvalidationCause), RestartLSN: parseLSN(s.RestartLSN), ConfirmedFlushLSN: parseLSN(s.ConfirmedLSN),
+		LagBytes: s.LagBytes, RetainedBytes: s.RetainedBytes, SafeWALBytes: s.SafeWALBytes, LimitBytes: s.LimitBytes, SystemID: words.OrEmpty(s.SystemID),
 	}
 	if at := parseLSN(s.CurrentLSN); at != nil {
 		i.CurrentLSN = *at
@@ -48,16 +49,9 @@ func (g Gap) Recorded() checkpoint.Gap {
 }
 
 func parseLSN(s *string) *pglogrepl.LSN {
-	at, err := pglogrepl.ParseLSN(orEmpty(s))
+	at, err := pglogrepl.ParseLSN(words.OrEmpty(s))
 	if err != nil {
 		return nil
 	}
 	return &at
-}
-
-func orEmpty(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }

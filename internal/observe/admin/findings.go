@@ -59,10 +59,10 @@ func (s *Status) Live() *diagnosis.Instance {
 		return nil
 	}
 	live := &diagnosis.Instance{
-		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.HintLayout.Restore(orEmpty(s.Hint)),
+		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.HintLayout.Restore(words.OrEmpty(s.Hint)),
 		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
-		At: s.At, Streaming: s.Slot.Streaming, Publication: orEmpty(s.Publication), Cluster: orEmpty(s.KafkaCluster),
+		At: s.At, Streaming: s.Slot.Streaming, Publication: words.OrEmpty(s.Publication), Cluster: words.OrEmpty(s.KafkaCluster),
 		InFlightBytes: s.InFlight.Bytes, LimitBytes: s.InFlight.LimitBytes, BufferLimited: s.InFlight.BufferLimited,
 		RoundTrip: time.Duration(s.InFlight.RoundTrip * float64(time.Second)), LastAck: s.Since,
 		SnapshotRows: s.SnapshotRows, SnapshotTotal: s.SnapshotTotal,
@@ -75,7 +75,7 @@ func (s *Status) Live() *diagnosis.Instance {
 	}
 	if p := s.Poison; p != nil {
 		live.Poison = &diagnosis.PoisonEvent{
-			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: words.OrUnknown(orEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
+			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: words.OrUnknown(words.OrEmpty(p.Topic)), Reason: p.Reason, Since: p.Since,
 		}
 	}
 	for _, g := range s.Gaps {
@@ -83,12 +83,12 @@ func (s *Status) Live() *diagnosis.Instance {
 	}
 	for _, h := range s.Holds {
 		live.Holds = append(live.Holds, diagnosis.Hold{
-			Topic: orEmpty(h.Topic), Reason: h.Reason, Detail: orEmpty(h.Detail), Hint: h.HintLayout.Restore(orEmpty(h.Hint)), Transient: h.Class == sink.Passing.String(), Since: h.Since,
+			Topic: words.OrEmpty(h.Topic), Reason: h.Reason, Detail: words.OrEmpty(h.Detail), Hint: h.HintLayout.Restore(words.OrEmpty(h.Hint)), Transient: h.Class == sink.Passing.String(), Since: h.Since,
 		})
 	}
 	for _, f := range s.Findings {
 		if f.Origin != "" {
-			found := diagnosis.Received(f.Code, f.Origin, orEmpty(f.Detail), f.HintLayout.Restore(orEmpty(f.Hint)))
+			found := diagnosis.Received(f.Code, f.Origin, words.OrEmpty(f.Detail), f.HintLayout.Restore(words.OrEmpty(f.Hint)))
 			found.Subject = f.Subject
 			live.Reported = append(live.Reported, found)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -88,7 +89,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	if !body.Ready && body.Reason == nil {
 		body.Reason = text(string(snapshot.State))
 	}
-	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, nil)).Codes(), func(c health.Code) bool { return c.String() == orEmpty(body.Reason) })
+	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, nil)).Codes(), func(c health.Code) bool { return c.String() == words.OrEmpty(body.Reason) })
 	if s.isLocal(r) {
 		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(snapshot.Hint.With(s.opt.RelayFlags).String()), MaintenanceFrom(snapshot.Maintenance)
 	}

@@ -106,7 +106,7 @@ func (f *Facts) findings() list {
 func (f *Facts) reported() []health.Finding {
 	found := f.Relay.Findings()
 	if f.Unreachable == nil && f.OtherIsActive() && len(found) > 0 && found[0].Impact == health.Stops {
-		found[0] = health.CannotTakeOver(found[0], deref(f.Relay.Detail))
+		found[0] = health.CannotTakeOver(found[0], words.OrEmpty(f.Relay.Detail))
 	}
 	if w := f.waiter(); w != nil && w.Kind == ForObstacle && len(found) > 0 && f.localAwaitsNewSlot() {
 		found[0] = w.finding() // only the process that recreates the slot knows what delays it

@@ -123,12 +123,12 @@ func (l *Instance) firstDetail() string {
 	if l.Poison != nil {
 		return l.Poison.Reason
 	}
-	return deref(l.Detail)
+	return words.OrEmpty(l.Detail)
 }
 
 // Unready is the finding for the reason of /readyz. It is nil for a standby, and for a gap that the database shows.
 func (l *Instance) Unready() *health.Finding {
-	reason, detail := l.reason(), deref(l.Detail)
+	reason, detail := l.reason(), words.OrEmpty(l.Detail)
 	var hold Hold
 	if i := slices.IndexFunc(l.Holds, func(h Hold) bool { return h.Detail == l.firstDetail() }); i >= 0 {
 		hold = l.Holds[i]
@@ -188,7 +188,7 @@ func (l *Instance) reason() health.Code {
 	if l == nil {
 		return health.Code{}
 	}
-	return health.ParseCode(deref(l.Reason))
+	return health.ParseCode(words.OrEmpty(l.Reason))
 }
 
 // clusterHold is the instance's fault with Kafka as a whole, or nil.

@@ -26,14 +26,14 @@ func InstanceOf(s *health.Snapshot) *Instance {
 	k := &s.Sink
 	i := &Instance{
 		At: s.At.UTC(), Instance: s.Instance, State: string(s.State), Since: s.Since.UTC(), Streaming: s.SlotStreaming,
-		Reason: nilIfEmpty(s.Reason.String()), Detail: nilIfEmpty(s.Detail), Hint: s.Hint, Reported: s.Findings,
+		Reason: words.NilIfEmpty(s.Reason.String()), Detail: words.NilIfEmpty(s.Detail), Hint: s.Hint, Reported: s.Findings,
 		Published: s.EventsPublished, PublishedSec: s.PublishedSec,
 		SnapshotRows: s.InitialRows, SnapshotTotal: s.InitialTotal, Publication: s.Publication,
 		InFlight: int64(k.InFlightRecords), Partitions: k.InFlightPartitions, InFlightBytes: k.InFlightBytes, LimitBytes: k.LimitBytes,
 		BufferLimited: k.BufferLimited, RoundTrip: k.RoundTrip, LastAck: cmp.Or(k.LastAck, s.Since).UTC(),
 		Cluster: k.Cluster, KafkaContact: k.LastContact.UTC(),
 		Protection: Protection{
-			Fence: nilIfEmpty(k.Protection.Fence), Tail: nilIfEmpty(k.Protection.Tail), Checkpoint: nilIfEmpty(s.CheckpointOff.String()), Copy: nilIfEmpty(s.CopyOff),
+			Fence: words.NilIfEmpty(k.Protection.Fence), Tail: words.NilIfEmpty(k.Protection.Tail), Checkpoint: words.NilIfEmpty(s.CheckpointOff.String()), Copy: words.NilIfEmpty(s.CopyOff),
 		},
 	}
 	if s.AgeKnown {
@@ -55,11 +55,4 @@ func InstanceOf(s *health.Snapshot) *Instance {
 		i.Holds = append(i.Holds, hold)
 	}
 	return i
-}
-
-func nilIfEmpty(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
 }

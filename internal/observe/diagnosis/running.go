@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -14,7 +15,7 @@ import (
 func Running(f *Facts) []health.Finding {
 	l := append(f.current(), f.Notes...)
 	p := f.Relay.Protection
-	if !client.IsFenceFault(deref(p.Fence)) {
+	if !client.IsFenceFault(words.OrEmpty(p.Fence)) {
 		p.Fence = nil
 	}
 	if why := cmp.Or(p.Checkpoint, p.Fence, p.Tail, p.Copy); why != nil {
@@ -39,7 +40,7 @@ func (f *Facts) current() (l list) {
 	switch code := r.reason(); {
 	case r.IsStandby(), l.has(code), code == health.Gap && len(f.Gaps) > 0:
 	case r.Reason != nil:
-		l.add(health.NewFinding(code, deref(r.Detail), r.Hint))
+		l.add(health.NewFinding(code, words.OrEmpty(r.Detail), r.Hint))
 	case r.State == string(health.Starting), r.State == string(health.Draining), r.State == string(health.Stopped):
 		code = health.ParseCode(r.State)
 		l.add(health.NewFinding(code, code.Kind().Cause, ""))

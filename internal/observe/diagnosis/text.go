@@ -15,13 +15,6 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
-func deref(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
 // Holder names the session that has the slot.
 func Holder(i *slot.Info) string {
 	var b strings.Builder

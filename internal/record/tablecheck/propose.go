@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -70,10 +71,10 @@ func fitToRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, topic ma
 	}
 	review := sample.Review()
 	if len(review.Illegal) > 0 {
-		topic.Comments = append(topic.Comments, config.YAMLText(topic.Template)+" would give no legal topic for "+firstFew(review.Illegal))
+		topic.Comments = append(topic.Comments, config.YAMLText(topic.Template)+" would give no legal topic for "+words.FirstNames(review.Illegal))
 	}
 	if len(review.Collisions) > 0 {
-		topic.Comments = append(topic.Comments, "with "+config.YAMLText(topic.Template)+", these values would collide: "+firstFew(slices.Concat(review.Collisions...)))
+		topic.Comments = append(topic.Comments, "with "+config.YAMLText(topic.Template)+", these values would collide: "+words.FirstNames(slices.Concat(review.Collisions...)))
 	}
 	if review.NeedsFix() {
 		if fixed, after, ok := sample.Fix(inUse); ok {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
@@ -39,7 +40,7 @@ func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 		hint = fixHint(cfg, sample)
 	}
 	if len(review.Illegal) > 0 {
-		report.Illegal = tableProblem(fmt.Sprintf("the topic template %s gives no legal topic for %s: such events are quarantined", cfg.Topic, firstFew(review.Illegal)), hint)
+		report.Illegal = tableProblem(fmt.Sprintf("the topic template %s gives no legal topic for %s: such events are quarantined", cfg.Topic, words.FirstNames(review.Illegal)), hint)
 	}
 	if len(review.Empty) > 0 {
 		report.Warnings = append(report.Warnings, tableProblem(fmt.Sprintf("the topic template %s gives no topic for outbox rows in which a value is NULL or empty: such events are quarantined", cfg.Topic),
@@ -50,9 +51,9 @@ func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 		for _, value := range values {
 			topics = append(topics, review.Topics[value])
 		}
-		w := tableProblem(fmt.Sprintf("the values %s collide in topic %s", firstFew(values), topics[0]), "if that is intended, list them in topics.map; otherwise "+hint)
+		w := tableProblem(fmt.Sprintf("the values %s collide in topic %s", words.FirstNames(values), topics[0]), "if that is intended, list them in topics.map; otherwise "+hint)
 		if topics = slices.Compact(slices.Sorted(slices.Values(topics))); len(topics) > 1 {
-			w = tableProblem(fmt.Sprintf("the values %s collide: Kafka creates only one of the topics %s, which differ only in . and _", firstFew(values), firstFew(topics)), hint)
+			w = tableProblem(fmt.Sprintf("the values %s collide: Kafka creates only one of the topics %s, which differ only in . and _", words.FirstNames(values), words.FirstNames(topics)), hint)
 		}
 		report.Warnings = append(report.Warnings, w)
 	}
@@ -115,15 +116,8 @@ func describeRoutes(review route.Review) string {
 	if routes == nil {
 		return ""
 	}
-	return "sampled rows route " + firstFew(routes)
+	return "sampled rows route " + words.FirstNames(routes)
 }
 
 // maxListed bounds the values in one message.
 const maxListed = 10
-
-func firstFew(items []string) string {
-	if len(items) > maxListed {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListed], ", "), len(items)-maxListed)
-	}
-	return strings.Join(items, ", ")
-}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -58,7 +59,7 @@ func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64)
 	if len(tables) == 0 {
 		return nil
 	}
-	return tableProblem("PostgreSQL's statistics show updates of rows in "+firstFew(tables)+
+	return tableProblem("PostgreSQL's statistics show updates of rows in "+words.FirstNames(tables)+
 		": walpost publishes a row as it was inserted, even if the same transaction updates it, and a NULL payload as a tombstone",
 		"let the application insert the final payload, key and headers; if the updates mark rows as sent, "+
 			"stop that sender before walpost starts, also one that sends from the application after the commit")
