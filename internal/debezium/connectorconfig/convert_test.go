@@ -64,7 +64,7 @@ func TestExamples(t *testing.T) {
 				t.Fatal(err)
 			}
 			var b bytes.Buffer
-			fmt.Fprintf(&b, "worst: %s\n", report.Worst())
+			fmt.Fprintf(&b, "worst: %s\n", report.Sorted()[0].Severity)
 			for _, e := range report.Sorted() {
 				from := strings.TrimPrefix(e.Origin, "testdata/")
 				fmt.Fprintf(&b, "\n%s %s %s = %q (%s)\n  %s\n", e.Severity, e.Decision, e.Key, e.Value, from, e.Does)

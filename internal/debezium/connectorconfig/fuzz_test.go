@@ -49,12 +49,12 @@ func checkRead(t *testing.T, opt Options) {
 		if strings.HasPrefix(text, "not of the package") || text == "" {
 			t.Fatalf("error %v of type %T", err, err)
 		}
-		if report != nil && report.Worst() != SeverityRefused {
-			t.Fatalf("error %v, and the worst is %s", err, report.Worst())
+		if report != nil && report.Count(SeverityRefused) == 0 {
+			t.Fatalf("error %v, and no key is refused", err)
 		}
 		return
 	}
-	if report.Worst() == SeverityRefused {
+	if report.Count(SeverityRefused) > 0 {
 		t.Fatal("refused, and no error")
 	}
 	for _, e := range report.Entries {

@@ -354,7 +354,7 @@ func TestReadFaults(t *testing.T) {
 func TestAllRefusalsAtOnce(t *testing.T) {
 	t.Parallel()
 	spec, report, err := readMap(t, map[string]string{"topic.prefix": absent, "slot.name": "A", "errors.tolerance": "some", "tasks.mx": "1", "sourceinfo.struct.maker": "x"})
-	if spec != nil || report.Worst() != SeverityRefused || report.Count(SeverityRefused) != 4 {
+	if spec != nil || report.Count(SeverityRefused) != 4 {
 		t.Errorf("got %d refusals", report.Count(SeverityRefused))
 	}
 	list, ok := err.(Errors)

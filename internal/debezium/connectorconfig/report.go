@@ -91,17 +91,6 @@ func (r *Report) Sorted() []Entry {
 	return list
 }
 
-// Worst is the severity of the worst entry.
-func (r *Report) Worst() Severity {
-	worst := SeveritySame
-	for i := range r.Entries {
-		if s := r.Entries[i].Severity; s.rank() < worst.rank() {
-			worst = s
-		}
-	}
-	return worst
-}
-
 // Count gives the number of entries of a severity.
 func (r *Report) Count(s Severity) int {
 	n := 0

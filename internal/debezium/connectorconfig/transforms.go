@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -92,13 +93,7 @@ func (r *reading) transform(alias string, before bool) {
 		list, build = &r.spec.Router.Before, transform.NewEarly
 	}
 	if _, err := build([]transform.Config{c}, transform.Options{OldDeletes: !r.version.atLeast(3, 2), OtherTables: r.set(r.aliasPrefix() + "predicate")}); err != nil {
-		fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
-		_ = errors.As(err, &fault)
-		at := r.connector.byKey[prefix+fault.Option]
-		if at == nil {
-			at = typ
-		}
-		r.verdicts[at] = refused(fault.Text, fault.HintText)
+		r.refuseOption(err, prefix, typ)
 		return
 	}
 	r.verdicts[typ] = same("behaves as in Kafka Connect")
@@ -198,13 +193,7 @@ func (r *reading) predicate(prefix string) *transform.Predicate {
 		return p
 	}
 	if _, err := transform.NewPredicate(p); err != nil {
-		fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
-		_ = errors.As(err, &fault)
-		at := r.connector.byKey[of+fault.Option]
-		if at == nil {
-			at = typ
-		}
-		r.verdicts[at] = refused(fault.Text, fault.HintText)
+		r.refuseOption(err, of, typ)
 		return nil
 	}
 	return p
@@ -297,4 +286,11 @@ func (r *reading) predicateSet() bool { return r.spec.Router.Predicate != nil }
 // something else.
 func (r *reading) reshaped() bool {
 	return slices.ContainsFunc(r.spec.Router.After, func(c transform.Config) bool { return strings.HasSuffix(c.Class, "$Value") })
+}
+
+// refuseOption refuses the option below prefix that err names, or else the class in typ.
+func (r *reading) refuseOption(err error, prefix string, typ *setting) {
+	fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
+	_ = errors.As(err, &fault)
+	r.verdicts[cmp.Or(r.connector.byKey[prefix+fault.Option], typ)] = refused(fault.Text, fault.HintText)
 }
