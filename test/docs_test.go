@@ -39,6 +39,19 @@ func TestDocsArchitecture(t *testing.T) {
 	}
 }
 
+// TestDocsShowTheGORMExample checks that the examples' page has the code that TestGoLibraries runs.
+func TestDocsShowTheGORMExample(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../docs/examples/README.md")
+	must.OK(t, err)
+	source, err := os.ReadFile("../docs/examples/orm/gorm.go")
+	must.OK(t, err)
+	_, code, found := strings.Cut(string(source), "\n)\n\n")
+	if !found || !strings.Contains(string(page), "```go\n"+code+"```") {
+		t.Error("docs/examples/README.md differs from orm/gorm.go")
+	}
+}
+
 // TestLinks: what a page points to is there, also the heading.
 func TestLinks(t *testing.T) {
 	t.Parallel()

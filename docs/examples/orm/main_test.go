@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"errors"
 	"os"
-	"strings"
 	"testing"
 
 	"entgo.io/ent/dialect"
@@ -80,13 +79,5 @@ func (r *rig) requireRows(t *testing.T, want int, from string, args ...any) {
 	requireError(t, r.db.QueryRow("select count(*) from "+from, args...).Scan(&got), nil)
 	if got != want {
 		t.Fatalf("%s %v: %d rows, want %d", from, args, got, want)
-	}
-}
-
-func TestReadmeShowsTheCode(t *testing.T) {
-	readme := string(must(os.ReadFile("../README.md")))
-	_, code, found := strings.Cut(string(must(os.ReadFile("gorm.go"))), "\n)\n\n")
-	if !found || !strings.Contains(readme, "```go\n"+code+"```") {
-		t.Error("../README.md differs from gorm.go")
 	}
 }
