@@ -54,7 +54,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	t.publication.awaitPassedAgain(r.stored, found)
 	t.publication.restartAfterStored(r.stored, found)
 	if c := r.stored; c != nil && t.backfills.ComesFirst(c.Gaps) {
-		if slices.ContainsFunc(c.Gaps, continuity.OpenEnded) {
+		if slices.ContainsFunc(c.Gaps, continuity.ReachesSlot) {
 			t.gapEnd = found.Slot
 		}
 		t.gaps.StreamBegan(found.Slot)

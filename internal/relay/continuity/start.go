@@ -266,5 +266,11 @@ func (b *Prior) gapUntil(found slot.Found, reason, detail string) *checkpoint.Ga
 
 // gapKnown reports whether a gap reaches up to the slot's position, or did until this process filled it.
 func (b *Prior) gapKnown(found slot.Found) bool {
-	return slices.ContainsFunc(b.Stored.Gaps, OpenEnded) || b.GapEnd > 0 && b.GapEnd == found.Slot
+	return slices.ContainsFunc(b.Stored.Gaps, ReachesSlot) || b.GapEnd > 0 && b.GapEnd == found.Slot
+}
+
+// ReachesSlot reports whether a gap covers the events up to the slot, wherever that is. A gap for what Kafka
+// has lost does not: it may concern only some topics, and an operator gives it up without regard to the slot.
+func ReachesSlot(g checkpoint.Gap) bool {
+	return OpenEnded(g) && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 }

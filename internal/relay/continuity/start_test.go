@@ -24,6 +24,11 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		c.Ahead = &by
 		return c
 	}
+	withGap := func(reason string) *checkpoint.Checkpoint {
+		c := ahead(0x200, 0)
+		c.Gaps = []checkpoint.Gap{{Reason: reason}}
+		return c
+	}
 	begun := func(lsn pglogrepl.LSN) *checkpoint.Checkpoint {
 		c := stored(0)
 		c.Began = lsn
@@ -80,6 +85,9 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "a relay has left the slot beyond what the standby has replayed", before: Prior{Stored: ahead(0x200, 0x80)}, found: with(found(0x50fd), synced), want: Start{From: 0x50fd}, gap: checkpoint.SlotMissing},
 		{name: "the last relay was killed, and may have moved the slot", before: Prior{Stored: ahead(0x200, 0x80)}, found: found(0x280), want: Start{From: 0x280, MaybeAdvanced: true}},
 		{name: "the last relay was killed, and cannot have moved it so far", before: Prior{Stored: ahead(0x200, 0x80)}, found: found(0x281), want: Start{From: 0x281}, gap: checkpoint.SlotMoved},
+		{name: "the slot is new, and its gap is recorded", before: Prior{Stored: withGap(checkpoint.SlotMissing)}, found: found(0x300), want: Start{From: 0x300}},
+		{name: "the slot was moved, and a topic has a gap", before: Prior{Stored: withGap(checkpoint.KafkaLost)}, found: found(0x300), want: Start{From: 0x300}, gap: checkpoint.SlotMoved},
+		{name: "the slot was moved, and Kafka was replaced", before: Prior{Stored: withGap(checkpoint.AnotherKafka)}, found: found(0x300), want: Start{From: 0x300}, gap: checkpoint.SlotMoved},
 		{name: "an older release left it, the slot is too far", before: Prior{Stored: stored(0x100)}, found: with(found(0x101+formerAhead), func(f *slot.Found) { f.WALEnd = f.Slot }), want: Start{From: 0x101 + formerAhead}, gap: checkpoint.SlotMoved},
 		{name: "promoted, and the claim did not come along", before: Prior{Stored: ahead(0x100, 0)}, found: with(found(0x5000), synced), want: Start{From: 0x5000, MaybeAdvanced: true}},
 		{name: "promoted, the slot came along", before: Prior{Stored: stored(0x100)}, found: with(found(0x5000), synced), want: Start{From: 0x5000, MaybeAdvanced: true}},
