@@ -209,6 +209,7 @@ func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
 	if before == nil || len(before.Tables) != 1 || before.Tables[0].Attached == nil {
 		return nil
 	}
+	before.Tables[0].Made = before.Tables[0].Attached.Made // a mark has it only there
 	now, err := before.CheckPolledAttachments(ctx, conn)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -141,5 +142,17 @@ func TestAttachedSinceAnOlderMark(t *testing.T) {
 		if got := checkBox(t, conn, mark).Tables[0].Attached; len(got.Filled) != want {
 			t.Errorf("got %+v, want %d filled partitions", got, want)
 		}
+	}
+}
+
+// TestI9CheckPolledSince checks that cleanup notices an attachment from a stored mark alone, while no relay runs.
+func TestI9CheckPolledSince(t *testing.T) {
+	t.Parallel()
+	conn, _, mark := partitionedBox(t, 0)
+	exec(t, conn, createPart, fillPart)
+	must.OK(t, CheckPolledSince(t.Context(), conn, mark))
+	exec(t, conn, attachPart)
+	if err := CheckPolledSince(t.Context(), conn, mark); !errors.Is(err, ErrTable) {
+		t.Errorf("after the attachment: got %v, want ErrTable", err)
 	}
 }
