@@ -20,6 +20,7 @@ var datasource = common.DataSourceRef{Type: new("prometheus"), Uid: new("${datas
 
 func main() {
 	// Unlike its successor, the classic model can be imported into every Grafana version.
+	//nolint:staticcheck // The successor writes schema version 2, which older versions of Grafana cannot import.
 	board := dashboard.NewDashboardBuilder("walpost").
 		Uid("walpost").
 		Description("All relays, and the details of one slot. Run walpost status for the cause of a problem and the next command.").
