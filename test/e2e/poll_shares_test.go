@@ -22,7 +22,7 @@ func newMarkedOutbox(t *testing.T) *outbox {
 	t.Helper()
 	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
 	o.polled = true
-	o.exec(`create table outbox_events (id bigserial primary key, event_id uuid not null, aggregate_type text not null, aggregate_id text not null,
+	o.exec(`create table outbox_events (id bigserial primary key, event_id uuid not null unique, aggregate_type text not null, aggregate_id text not null,
 		event_type text not null, payload jsonb not null, occurred_at timestamptz not null, published_at timestamptz)`)
 	o.exec(`create index on outbox_events (id) where published_at is null`)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 2, Config: map[string]string{"max.message.bytes": "20000"}})

@@ -369,7 +369,8 @@ func TestPollPartitions(t *testing.T) {
 			o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
 			o.polled = true
 			o.exec(`create table outbox_events (seq bigint generated always as identity, event_id uuid not null, aggregate_type text not null, aggregate_id text not null,
-				event_type text not null, payload jsonb not null, occurred_at timestamptz not null, created_at timestamptz not null default now()) partition by range (created_at)`)
+				event_type text not null, payload jsonb not null, occurred_at timestamptz not null, created_at timestamptz not null default now(),
+				unique (event_id, created_at)) partition by range (created_at)`)
 			o.exec(`create table past partition of outbox_events for values from (minvalue) to ('2026-01-01'); create table present partition of outbox_events default`)
 			o.must("init")
 			o.createTopic("order")
@@ -538,7 +539,7 @@ func TestPollMarks(t *testing.T) {
 	t.Parallel()
 	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
 	o.polled = true
-	o.exec(`create table outbox_events (id bigserial primary key, event_id uuid not null, aggregate_type text not null, aggregate_id text not null,
+	o.exec(`create table outbox_events (id bigserial primary key, event_id uuid not null unique, aggregate_type text not null, aggregate_id text not null,
 		event_type text not null, payload jsonb not null, occurred_at timestamptz not null, created_at timestamptz not null default now(), published_at timestamptz)`)
 	const mark = "--mark-column=published_at"
 	if _, stderr, code := o.run("run", mark); code != 4 && !strings.Contains(stderr, "walpost init --source poll") {

@@ -85,6 +85,7 @@ func TestSharedIDWithSchemaIDs(t *testing.T) {
 }
 
 func backfillWithTwoTopics(o *registryOutbox) {
+	o.exec(`alter table out add primary key (id)`)
 	r := o.relay()
 	r.awaitReady()
 	older := testkit.Connect(o.t, o.dsn)
