@@ -261,7 +261,8 @@ func TestPinnedMoves(t *testing.T) {
 			batch: events{again(stream(1)), again(stream(2))}, want: "e2 e4"},
 
 		// Without a batch, the case calls Reorder.
-		{name: "reorder", before: events{stream(1), stream(5), table(6), topicEvent(2, "b"), stream(3), otherKey}, want: "e1 e2 e9 e3 e5 e6"},
+		{name: "reorder", before: events{stream(1), stream(5), topicEvent(2, "b"), stream(3), table(6), otherKey}, want: "e1 e2 e9 e3 e5 e6"},
+		{name: "reorder_lost_position", before: events{stream(8), table(1), stream(2)}, want: "e1 e2 e8"},
 		{name: "reorder_two_keys", before: events{stream(4), topicEvent(3, "b"), stream(2), topicEvent(1, "b")}, want: "e2 e1 e4 e3"},
 		{name: "reorder_in_one_commit", before: events{sameCommit(3), sameCommit(1), sameCommit(2)}, want: "e1 e2 e3"},
 		{name: "reorder_releasing", before: events{stream(3), stream(2), stream(1)}, prepare: releaseOldest, want: "e3 e1 e2"},

@@ -33,11 +33,13 @@ delete from walpost.quarantine q using walpost.checkpoint c
 
 -- name: reorderEvents
 -- reorderEvents gives new ids to the events of each key, from the first one that is out of the order of their positions. An event
--- without a position stays behind the newest one that preceded it. Events move as in mergeEvents.
+-- without a position stays ahead of all that followed it, because a restore can leave an entry with a position of the lost WAL. If it can,
+-- it also stays behind the newest one that preceded it. Events move as in mergeEvents.
 with claim as (select slot from walpost.checkpoint where slot = @slot and epoch = @epoch for share),
 events as (
-  select id, topic, key, row_number() over by_id as current_n, case when commit_lsn <> '0/0' then place else max(place) over by_id end as place
-    from walpost.quarantine, lateral (select (commit_lsn - '0/0') * 4294967296 + ordinal as place) p
+  select id, topic, key, row_number() over by_id as current_n,
+         coalesce(place, least(coalesce(max(place) over by_id, 0), min(place) over (partition by topic, key order by id desc))) as place
+    from walpost.quarantine, lateral (select (nullif(commit_lsn, '0/0') - '0/0') * 4294967296 + ordinal as place) p
    where slot = @slot and topic <> '' and state in ('refused', 'behind', 'topic')
      and id not in (select unnest(releasing) from walpost.checkpoint where slot = @slot)
   window by_id as (partition by topic, key order by id)),

@@ -48,6 +48,7 @@ func TestI2NewestEventLast(t *testing.T) {
 		"a second loss interrupts a backfill":    drawIncidents(333686476),
 		"a kill in the backfill of a lost topic": drawIncidents(333694428),
 		"a restore follows a refused repeat":     drawIncidents(700236),
+		"an entry outlives its row in a restore": drawIncidents(94013926),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

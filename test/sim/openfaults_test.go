@@ -63,8 +63,9 @@ func TestOpenFaults(t *testing.T) {
 			{At: 2290 * ms, For: s, Kind: "kafka-hold"},
 			{At: 2300 * ms, Kind: "stop"},
 		}), 3, 2300*ms), func(p *plan) { p.Polls = true })},
-		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
-		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
+		releasedInFlight:     {[]string{"duplicate"}, drawIncidents(333686762)},
+		replacedAndRestored:  {[]string{"duplicate"}, drawIncidents(333695331)},
+		advancedWhileWaiting: {[]string{"last"}, drawIncidents(94010821)},
 	}
 	for _, fault := range openFaults {
 		t.Run(string(fault), func(t *testing.T) {

@@ -525,6 +525,15 @@ func (s *store) Reorder(ctx context.Context) error {
 			keys[key] = append(keys[key], k)
 		}
 		for _, byID := range keys {
+			var oldest checkpoint.Position // of the later entries
+			for _, k := range slices.Backward(byID) {
+				switch isOlder := oldest.Commit == 0 || places[k].Compare(oldest) < 0; {
+				case k.Commit > 0 && isOlder:
+					oldest = places[k]
+				case k.Commit == 0 && !isOlder:
+					places[k] = oldest
+				}
+			}
 			moved := false
 			for n, k := range slices.SortedStableFunc(slices.Values(byID), func(a, b *kept) int { return places[a].Compare(places[b]) }) {
 				if moved = moved || k != byID[n]; moved {
