@@ -40,7 +40,7 @@ func newMessages(o *Options, source *source) (*messages, error) {
 		content = kafkaconnect.String
 	}
 	m := &messages{
-		topic: o.TopicPrefix + ".message", mode: mode, alone: o.before(3, 0), source: source,
+		topic: o.TopicPrefix + ".message", mode: mode, alone: o.before(3, 0), source: source, others: o.OtherPrefixes,
 		key:    structure("io.debezium.connector.postgresql.MessageKey", false, field1("prefix", kafkaconnect.String, true)),
 		value:  structure("io.debezium.connector.postgresql.MessageValue", false, field1("op", kafkaconnect.String, false), field1("ts_ms", kafkaconnect.Int64, true)),
 		prefix: make([]kafkaconnect.Value, 1), message: make([]kafkaconnect.Value, 2),

@@ -107,6 +107,24 @@ func TestMessageMayBeOff(t *testing.T) {
 	}
 }
 
+func TestMessagePrefixLists(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		pattern       string
+		exclude, want bool
+	}{{"hel.*", false, true}, {"other", false, false}, {"hel.*", true, false}, {"other", true, true}} {
+		o := config(t)
+		o.MessagePrefixes, o.OtherPrefixes = []string{test.pattern}, test.exclude
+		r, err := router.New(o)
+		must.OK(t, err)
+		var rec sink.Record
+		r.Observe(message(nil))
+		if made, err := r.Message(message(nil), &rec); made != test.want || err != nil {
+			t.Errorf("%+v: got %t, %v for the prefix hello", test, made, err)
+		}
+	}
+}
+
 func TestHeartbeat(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
