@@ -143,6 +143,7 @@ func newRouter(opt Options, caller *kafkaconnect.Caller) (*router.Router, error)
 	}
 	o.NoDebugText, o.ExpandLimit = !opt.Spec.ReproduceDebugText, opt.ExpandLimit
 	o.RunID, o.DatabaseName, o.Modes, o.Log = id.String(), opt.Config.Database, opt.Spec.Modes, opt.Log
+	o.Modes.JavaVersion = opt.JavaVersion
 	return router.New(o)
 }
 

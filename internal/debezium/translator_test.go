@@ -1,15 +1,19 @@
 package debezium
 
 import (
+	"encoding/hex"
 	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
@@ -361,6 +365,39 @@ func TestEveryTopicIsAllowed(t *testing.T) {
 	refused("a message", made, err, "app.message")
 	if made, err := tr.Heartbeat(time.Now(), &rec); made || err != nil {
 		t.Errorf("a heartbeat: got %v, %v", made, err)
+	}
+}
+
+// TestJavaVersionReachesColumns checks a geometric type, whose numbers Debezium's driver prints.
+func TestJavaVersionReachesColumns(t *testing.T) {
+	t.Parallel()
+	text := connectorconfig.ConverterSpec{Class: "org.apache.kafka.connect.storage.StringConverter"}
+	spec := &connectorconfig.Spec{Key: text, Value: text, Header: text, Modes: column.Modes{IncludeUnknown: true, Binary: "hex"}}
+	spec.Router.TopicPrefix = "app"
+	rel := &decoder.Relation{Namespace: "public", Name: "out"}
+	change := &decoder.Change{Kind: decoder.KindInsert, Relation: rel, Transaction: &decoder.Transaction{}, Ordinal: 1}
+	var columns []column.Info
+	add := func(name, typ string, oid uint32, value string) {
+		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: oid, TypeMod: -1})
+		columns = append(columns, column.Info{Name: name, TypeOID: oid, TypeMod: -1, Type: column.TypeInfo{OID: oid, Name: typ}})
+		change.New = append(change.New, decoder.Value{Kind: decoder.Text, Data: []byte(value)})
+	}
+	for _, name := range []string{"id", "aggregatetype", "payload"} {
+		add(name, "text", pgtype.TextOID, "a")
+	}
+	add("aggregateid", "circle", pgtype.CircleOID, "<(0,0),2e+23>")
+	for java, number := range map[int]string{17: "1.9999999999999998E23", 21: "2.0E23"} {
+		r, err := newRouter(Options{Config: &pgx.ConnConfig{}, Spec: spec, JavaVersion: java, Log: zap.NewNop()}, nil)
+		must.OK(t, err)
+		plan, err := r.Compile(rel, describe(rel, columns))
+		must.OK(t, err)
+		var rec sink.Record
+		_, err = plan.Record(change, &rec)
+		must.OK(t, err)
+		key, err := hex.DecodeString(string(rec.Key))
+		if want := "<(0.0,0.0)," + number + ">"; string(key) != want || err != nil {
+			t.Errorf("Java %d: the key is %s, want %s (%v)", java, key, want, err)
+		}
 	}
 }
 
