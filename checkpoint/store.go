@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -154,6 +155,8 @@ func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *p
 	if err := ctx.Err(); err != nil { // a failed call closes the connection, and the next login may be refused
 		return fmt.Errorf("%s: %w", doing, s.explainTimeout(pg.Describe(err)))
 	}
+	ctx, stop := withCancelGrace(ctx)
+	defer stop()
 	ctx, cancel := silence.WithTimeout(ctx, silenceLimit)
 	defer cancel()
 	defer s.listener.Add(ctx)()
@@ -171,6 +174,25 @@ func (s *Store) do(ctx context.Context, doing string, f func(context.Context, *p
 	}
 	s.disconnect(context.WithoutCancel(ctx))
 	return fmt.Errorf("%s: %w", doing, s.explainTimeout(pg.Describe(err)))
+}
+
+// cancelGrace is how long a call may go on after its context is cancelled. Ending a statement closes the connection, on
+// which a stopping relay still has to save its last checkpoint.
+const cancelGrace = 300 * time.Millisecond
+
+// withCancelGrace returns a context that ends at ctx's deadline, or cancelGrace after its cancellation.
+func withCancelGrace(ctx context.Context) (_ context.Context, stop func()) {
+	delayed, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			_ = retry.Wait(delayed, cancelGrace) // it fails when the call has returned
+		}
+		cancel(ctx.Err())
+	})
+	return delayed, func() {
+		unwatch()
+		cancel(nil)
+	}
 }
 
 // run calls f. Behind a pooler it does so in a transaction, which has the settings, including the lock timeout.
