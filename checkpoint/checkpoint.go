@@ -89,6 +89,8 @@ type Checkpoint struct {
 	CompareTo pglogrepl.LSN
 	// Advanced is set while a relay checks whether something else advanced the slot. See Store.NoteAdvanced.
 	Advanced *Gap
+	// Snapshot is the result of Store.Snapshot. It is empty in a checkpoint from the tables of version 1.
+	Snapshot Snapshot
 	// SnapshotProgress is the document of Store.NoteSnapshotProgress, or empty.
 	SnapshotProgress string
 }
@@ -120,9 +122,17 @@ type offsetRow struct {
 
 // Read returns the checkpoint of a slot, or nil if there is none.
 func Read(ctx context.Context, conn *pgx.Conn, slot string) (*Checkpoint, error) {
+	return readAfter(ctx, conn, slot)
+}
+
+// readAfter is Read with statements that precede it in the same round trip.
+func readAfter(ctx context.Context, conn *pgx.Conn, slot string, before ...query) (*Checkpoint, error) {
 	var row *checkpointRow
 	read := func(checkpoint query) error {
 		var b pg.Batch
+		for _, q := range before {
+			b.Add(q.sql(), []any{q.args}, []any{nil}, nil)
+		}
 		queue(&b, checkpoint, func(r *checkpointRow) error {
 			row, r.Offsets, r.Older = r, map[Partition]int64{}, map[Partition]int64{}
 			return nil
@@ -245,7 +255,6 @@ func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owne
 			return nil, err
 		}
 		s.epoch, s.owner, s.claimedOn = claimed.Epoch, owner, claimed.Server
-		s.showClaim(ctx)
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return nil, err
 		}
@@ -255,7 +264,13 @@ func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owne
 				return nil, err
 			}
 		}
-		return Read(ctx, conn, s.slot) // a new snapshot shows what was saved while the claim waited
+		// A new snapshot shows what was saved while the claim waited.
+		lock := s.claimLock()
+		c, err := readAfter(ctx, conn, s.slot, lock...)
+		if lock != nil && pg.IsRefusal(err) {
+			return Read(ctx, conn, s.slot)
+		}
+		return c, err
 	})
 }
 

@@ -72,6 +72,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 		p.editCheckpoint("database_id = 'database', installation = 'installation', saved_at = $2, published_before = $3", pastDay(2), want.PublishedBefore)
 		p.exec("update walpost.checkpoint_offset set older_offset = log_offset - 1 where slot = $1")
 
+		want.Snapshot = checkpoint.SnapshotNone
 		want.Recent, want.Older, want.TopicIDs = nil, offsetMap{ordersPartition: 9, usersPartition: 19}, map[string]string{"orders": "id1"}
 		want.SavedAt, want.Owner, want.Epoch, want.Original, want.DatabaseID, want.Installation = pastDay(2), "relay", 41, true, "database", "installation"
 		want.InDoubt, want.Role, want.InVain, want.CompareTo = "a copy?", p.db.Config().User, []string{"leader", "topic users"}, 0x400
@@ -111,7 +112,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 		of := checkpoint.Checkpoint{SystemID: "7002", Timeline: 3, KafkaCluster: "other", Ahead: new(int64(4))}
 		p.store = p.newStore(p.dsn, p.slot)
 		want := of
-		want.Owner, want.Epoch = "first", 1
+		want.Owner, want.Epoch, want.Snapshot = "first", 1, checkpoint.SnapshotNone
 		p.want(&want, cmpopts.IgnoreFields(want, "Unpublished"))(p.store.Claim(p.ctx, of, "first"))
 		p.wantCheckpoint("t", "counted_in <> ''")
 

@@ -267,16 +267,19 @@ func (s *Store) connect(ctx context.Context) error {
 	s.conn, s.connConfig, s.lacking = conn, config, lacking
 	pg.OnData(conn, s.listener.Restart)
 	pg.KeepAlive(conn, &s.mu)
-	s.showClaim(ctx)
+	for _, lock := range s.claimLock() {
+		_ = lock.exec(ctx, conn)
+	}
 	return nil
 }
 
-// showClaim takes pg.ClaimLock if the Store has claimed a slot's checkpoint. A failure is ignored: without the lock,
-// init warns of dropped tables instead of recording a gap.
-func (s *Store) showClaim(ctx context.Context) {
-	if s.epoch != 0 && !s.polls && !pg.IsPooled(s.connConfig) {
-		_ = bind("showClaim", args{"lock": pg.ClaimLock + s.slot}).exec(ctx, s.conn)
+// claimLock returns the statement that takes pg.ClaimLock, if the Store has claimed a slot's checkpoint. Its failure is
+// ignored: without the lock, init warns of dropped tables instead of recording a gap.
+func (s *Store) claimLock() []query {
+	if s.epoch == 0 || s.polls || pg.IsPooled(s.connConfig) {
+		return nil
 	}
+	return []query{bind("showClaim", args{"lock": pg.ClaimLock + s.slot})}
 }
 
 // configure applies the Store's settings to a direct connection, and returns the features that statements must do

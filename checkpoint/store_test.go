@@ -44,7 +44,7 @@ func load(t *testing.T, s *checkpoint.Store) *checkpoint.Checkpoint {
 // plain leaves out what is another one each time, and the older offsets.
 func plain(c *checkpoint.Checkpoint) *checkpoint.Checkpoint {
 	if c != nil {
-		c.Older = nil
+		c.Older, c.Snapshot = nil, ""
 		c.SavedAt, c.Owner, c.Epoch, c.Tables, c.Original, c.Role, c.InVain, c.Unpublished = time.Time{}, "", 0, nil, false, "", nil, nil
 	}
 	return c

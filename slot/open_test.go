@@ -106,7 +106,7 @@ func TestOpenWhileInUse(t *testing.T) {
 			t.Errorf("under the holder's name: %v", err)
 		}
 		// A connector's standby previews the slot before it opens a stream.
-		_, err = FirstUnconfirmed(t.Context(), connect(t, srv.DSN("app")), "orders", waiting.Publication)
+		_, err = FirstUnconfirmed(t.Context(), connect(t, srv.DSN("app")), "orders", waiting.Publication, false)
 		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) {
 			t.Errorf("the preview: got  %s\nwant %s", got, want)
 		}

@@ -12,6 +12,7 @@ select system_identifier as system_id, timeline, lsn::text, kafka_cluster, publi
        coalesce(j ->> 'database_id', '') as database_id, coalesce(j ->> 'installation', '') as installation, coalesce(j ->> 'in_doubt', '') as in_doubt,
        coalesce(j ->> 'compare_to', '0/0') as compare_to, coalesce(j ->> 'role', '') as role,
        array(select jsonb_array_elements_text(j -> 'in_vain')) as in_vain, coalesce(j ->> 'snapshot_progress', '') as snapshot_progress,
+       coalesce(j ->> 'snapshot', '') as snapshot,
        coalesce((j ->> 'written_by')::xid8::xid = c.xmin, false) as original,
        case when (j ->> 'written_by')::xid8::xid = c.xmin then j ->> 'advanced' end as advanced_json,
        greatest(extract(epoch from now() - updated_at), 0)::float8 as unpublished_seconds,

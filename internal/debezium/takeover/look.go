@@ -289,7 +289,7 @@ func (p *Plan) lookAtBacklog(ctx context.Context, conn *pgx.Conn, opt *Options) 
 		p.Unknown = "not checked while Debezium's snapshot may be unfinished"
 		return
 	}
-	first, err := slot.FirstUnconfirmed(ctx, conn, opt.Slot, opt.Publication)
+	first, err := slot.FirstUnconfirmed(ctx, conn, opt.Slot, opt.Publication, false)
 	switch {
 	case err == nil:
 		p.FirstUnconfirmed = first

@@ -46,33 +46,33 @@ func (r *Reader) mode() string {
 	return modeNone
 }
 
-// decide returns the plan for the slot's state. If the plan would touch a slot that is in use, it returns an
-// error.
-func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (plan, error) {
+// decide returns the plan for the slot's state, and the stored facts behind it. If the plan would touch a slot that
+// is in use, it returns an error.
+func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (what plan, left left, err error) {
 	mode := r.mode()
 	if info.Exists && mode != ModeInitialOnly {
 		if err := slot.CheckSlot(info, r.Hosts.Config().Database); err != nil {
-			return 0, err
+			return 0, left, err
 		}
 	}
 	if stranger := slot.Stranger(info); stranger != nil && r.Outbox.Predecessor != nil {
-		return 0, stranger
+		return 0, left, stranger
 	}
-	left, err := r.left(ctx, info)
+	left, err = r.left(ctx, info)
 	if err != nil {
-		return 0, err
+		return 0, left, err
 	}
 	if !info.Exists && left.Checkpoint != nil {
 		// Another instance may have created the slot since info was read. It creates the slot first, and then records its position.
 		if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {
-			return 0, err
+			return 0, left, err
 		} else if now.Exists {
-			return 0, r.inUse()
+			return 0, left, r.inUse()
 		}
 	}
-	what, err := r.choose(ctx, conn, mode, info, left)
+	what, err = r.choose(ctx, conn, mode, info, left)
 	if info.Exists && info.Active && (err != nil || what != planNothing) {
-		return 0, r.inUse()
+		return 0, left, r.inUse()
 	}
 	if err == nil && !info.Exists && left.Checkpoint == nil {
 		err = r.checkOthers(ctx, conn, mode)
@@ -80,7 +80,7 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 	if err == nil {
 		r.lookBack(mode, what, left)
 	}
-	return what, err
+	return what, left, err
 }
 
 // checkOthers refuses to create a connector's slot while another slot of the same tables has no reader (I6): that
@@ -275,7 +275,8 @@ func missed(name string, left *checkpoint.Checkpoint) error {
 type left struct {
 	*checkpoint.Checkpoint // nil: nothing
 	snapshot               checkpoint.Snapshot
-	forbidden              bool // walpost's tables exist, and the role may not read them
+	stored                 checkpoint.Snapshot // snapshot as the table has it, also in a row from a dump
+	forbidden              bool                // walpost's tables exist, and the role may not read them
 }
 
 // hasNoHistory reports whether relays may have run without leaving a record: walpost's tables are unusable, or no
@@ -300,13 +301,20 @@ func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 	case err != nil:
 		return left{}, err
 	}
-	note, err := r.Store.Snapshot(ctx)
+	var note checkpoint.Snapshot
+	if c != nil {
+		note = c.Snapshot
+	}
+	if note == "" {
+		note, err = r.Store.Snapshot(ctx)
+	}
+	stored := note
 	if c != nil && fromDump(c, info.SystemID) {
 		if c = nil; note != checkpoint.SnapshotBegun { // an owed snapshot is owed in any cluster
 			note = checkpoint.SnapshotNone
 		}
 	}
-	return left{Checkpoint: c, snapshot: note}, err
+	return left{Checkpoint: c, snapshot: note, stored: stored}, err
 }
 
 // fromDump reports whether a checkpoint belongs to another database cluster. pg_upgrade also changes the system

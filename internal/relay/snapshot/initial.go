@@ -70,11 +70,12 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if info.Exists {
 		r.endFirstStart()
 	}
-	if what, err = r.decide(ctx, conn, info); err != nil {
+	what, left, err := r.decide(ctx, conn, info)
+	if err != nil {
 		return nil, err
 	}
 	if what == planNothing || what == planSlot {
-		if err := r.giveUp(ctx, info); err != nil {
+		if err := r.giveUp(ctx, info, left.stored); err != nil {
 			return nil, err
 		}
 	}
@@ -130,7 +131,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 			if err != nil {
 				return err
 			}
-			now, err := r.decide(ctx, conn, info)
+			now, _, err := r.decide(ctx, conn, info)
 			if err == nil && now != what {
 				err = r.inUse()
 			}
@@ -284,16 +285,15 @@ func (r *Reader) note(ctx context.Context, state checkpoint.Snapshot) (noted boo
 }
 
 // giveUp records that an unfinished or undecided snapshot is not wanted.
-func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
+func (r *Reader) giveUp(ctx context.Context, info *slot.Info, note checkpoint.Snapshot) error {
 	mode := r.mode()
 	if mode != modeNone && mode != modeNoData || info.Active {
 		return nil
 	}
-	note, err := r.Store.Snapshot(ctx)
-	if err != nil || !isOpen(note) || mode == modeNoData && note == checkpoint.SnapshotUndecided {
-		return err
+	if !isOpen(note) || mode == modeNoData && note == checkpoint.SnapshotUndecided {
+		return nil
 	}
-	_, err = r.note(ctx, checkpoint.SnapshotNone)
+	_, err := r.note(ctx, checkpoint.SnapshotNone)
 	return err
 }
 

@@ -2,12 +2,10 @@ package snapshot
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 )
@@ -39,11 +37,7 @@ func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) e
 	if r.Outbox.Predecessor == nil || !info.Exists {
 		return nil
 	}
-	var first time.Time
-	err := pg.WithTimeout(ctx, conn, 0, func() (err error) {
-		first, err = slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication)
-		return err
-	})
+	first, err := slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication, true)
 	if err != nil {
 		return err
 	}
