@@ -182,13 +182,18 @@ func FindPublication(ctx context.Context, conn *pgx.Conn, name string) (*Publica
 	return p, err
 }
 
-func findPublicationAndTables(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (publication *Publication, found foundTables, err error) {
-	var b pg.Batch
+// AddPublicationQuery is FindPublication as a part of a batch.
+func AddPublicationQuery(b *pg.Batch, name string, found **Publication) {
 	p := &Publication{Name: name}
 	b.Add(publicationSQL, []any{name}, []any{&p.OID, &p.Insert, &p.Update, &p.Delete, &p.Truncate, &p.ViaRoot, &p.AllTables, &p.Version}, func() error {
-		publication = p
+		*found = p
 		return nil
 	})
+}
+
+func findPublicationAndTables(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (publication *Publication, found foundTables, err error) {
+	var b pg.Batch
+	AddPublicationQuery(&b, name, &publication)
 	found.addQuery(&b, tables)
 	if err := b.Run(ctx, conn); err != nil {
 		return nil, found, describe("look up publication "+quote(name), err)

@@ -30,18 +30,19 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		captured = slices.Concat(found.Outbox, found.Others)
 	}
 	name := spec.PublicationName
-	p, err := slot.FindPublication(ctx, conn, name)
+	current, err := readPublication(ctx, conn, spec)
 	if err != nil {
 		return nil, err
 	}
+	p := current.found
 	if p == nil {
 		if _, err := slot.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
 			return nil, err
 		}
 		return create(ctx, conn, spec, found, captured)
 	}
-	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
-		return nil, err // as it is; whether it will do is for the slot to say
+	if !current.mayExtend(spec) {
+		return nil, nil // as it is; whether it will do is for the slot to say
 	}
 	lacking, err := tables.Addable(ctx, conn, p, captured)
 	if len(lacking) == 0 {
@@ -63,17 +64,33 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 // is a stored format.
 const allTablesComment = "walpost adds the tables that its connectors select"
 
-// mayExtend reports whether walpost adds selected tables to an existing publication. Like Debezium, it leaves one alone
-// that somebody else has created, unless the mode is filtered.
-func mayExtend(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, p *slot.Publication) (may bool, err error) {
-	if p.AllTables || spec.PublicationAutocreate != "all_tables" {
-		return spec.PublicationAutocreate == "filtered", nil
+// publicationFacts are what the catalog shows of a connector's publication.
+type publicationFacts struct {
+	found    *slot.Publication // nil: there is none
+	narrowed bool              // it has allTablesComment
+}
+
+const narrowedSQL = `select obj_description(oid, 'pg_publication') is not distinct from $2 from pg_publication where pubname = $1`
+
+func (f *publicationFacts) addQueries(b *pg.Batch, name string) {
+	slot.AddPublicationQuery(b, name, &f.found)
+	b.Add(narrowedSQL, []any{name, allTablesComment}, []any{&f.narrowed}, nil)
+}
+
+func readPublication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (f publicationFacts, err error) {
+	var b pg.Batch
+	f.addQueries(&b, spec.PublicationName)
+	if err := b.Run(ctx, conn); err != nil {
+		return f, pg.Describe(err)
 	}
-	err = conn.QueryRow(ctx, `select obj_description($1::bigint::oid, 'pg_publication') is not distinct from $2`, int64(p.OID), allTablesComment).Scan(&may)
-	if err != nil {
-		return false, pg.Describe(err)
-	}
-	return may, nil
+	return f, nil
+}
+
+// mayExtend reports whether walpost adds selected tables to the publication. Like Debezium, it leaves one alone that
+// somebody else has created, unless the mode is filtered.
+func (f *publicationFacts) mayExtend(spec *connectorconfig.Spec) bool {
+	mode := spec.PublicationAutocreate
+	return mode == "filtered" || mode == "all_tables" && f.found != nil && !f.found.AllTables && f.narrowed
 }
 
 // IsNarrowed reports whether the connector asks for a publication of all tables, and has one that walpost created for
@@ -82,11 +99,8 @@ func IsNarrowed(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec)
 	if spec.PublicationAutocreate != "all_tables" {
 		return false, nil
 	}
-	p, err := slot.FindPublication(ctx, conn, spec.PublicationName)
-	if err != nil || p == nil {
-		return false, err
-	}
-	return mayExtend(ctx, conn, spec, p)
+	current, err := readPublication(ctx, conn, spec)
+	return current.mayExtend(spec), err
 }
 
 func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []slot.Table) ([]Step, error) {

@@ -115,6 +115,9 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 
 // ensurePublication creates the publication, or adds the tables that it lacks.
 func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found Selected) error {
+	if found.published {
+		return nil
+	}
 	steps, err := Publication(ctx, conn, opt.Spec, found)
 	if err != nil || opt.Look || len(steps) == 0 {
 		return err

@@ -1,6 +1,7 @@
 package start
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,44 +25,78 @@ type candidate struct {
 	slot.Table
 	oid       uint32
 	partition bool
+	entered   bool // the publication has an entry for the table itself
 	columns   []string
 }
 
+// columnNames is an SQL expression for the columns of the table c.
+const columnNames = `array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum)`
+
 // Debezium looks at ordinary and partitioned tables outside the system's
-// schemas. Temporary ones have no WAL.
+// schemas. Temporary ones have no WAL. A table with the column $1 is probably an outbox, so its columns are read at once.
 const candidatesSQL = `
-select n.nspname, c.relname, c.oid, c.relispartition
+select n.nspname, c.relname, c.oid, c.relispartition,
+       c.oid in (select prrelid from pg_publication_rel r join pg_publication p on p.oid = r.prpubid where p.pubname = $2),
+       (select ` + columnNames + ` from pg_attribute where attrelid = c.oid and attname = $1::text::name and not c.relispartition)
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
  where c.relkind in ('r', 'p') and c.relpersistence = 'p'
    and n.nspname not in ('pg_catalog', 'information_schema', 'pg_toast') and n.nspname not like 'pg\_temp\_%'
  order by 1, 2`
 
-const columnsSQL = `
-select array(select attname::text from pg_attribute where attrelid = t.oid and attnum > 0 and not attisdropped order by attnum)
-  from unnest($1::oid[]) with ordinality t (oid, place) order by place`
+const columnsSQL = `select ` + columnNames + ` from unnest($1::oid[]) with ordinality c (oid, place) order by place`
 
-// candidates lists the tables that keep accepts. Only their columns are read: a relay asks every few seconds.
-func candidates(ctx context.Context, conn *pgx.Conn, keep func(slot.Table) bool) (list []candidate, err error) {
+// catalogFacts are the tables and the publication from which Select chooses.
+type catalogFacts struct {
+	publicationFacts
+	published  map[slot.Table]bool
+	candidates []candidate
+}
+
+// readCatalog takes one round trip, because a start and every periodic check of a relay wait for it.
+func readCatalog(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (*catalogFacts, error) {
+	f := &catalogFacts{published: make(map[slot.Table]bool)}
+	var b pg.Batch
 	var c candidate
-	var oids []uint32
-	rows, _ := conn.Query(ctx, candidatesSQL)
-	if _, err = pgx.ForEachRow(rows, []any{&c.Schema, &c.Name, &c.oid, &c.partition}, func() error {
-		if keep(c.Table) {
-			list, oids = append(list, c), append(oids, c.oid)
-		}
+	f.addQueries(&b, spec.PublicationName)
+	if spec.PublicationAutocreate != "filtered" {
+		b.Add(fmt.Sprintf(publishedSQL, pg.PublishedTables(conn)), []any{spec.PublicationName}, []any{&c.Schema, &c.Name}, func() error {
+			f.published[c.Table] = true
+			return nil
+		})
+	}
+	args := []any{cmp.Or(spec.Router.FieldEventPayload, "payload"), spec.PublicationName}
+	b.Add(candidatesSQL, args, []any{&c.Schema, &c.Name, &c.oid, &c.partition, &c.entered, &c.columns}, func() error {
+		f.candidates = append(f.candidates, c)
+		c.columns = nil
 		return nil
-	}); err != nil {
+	})
+	if err := b.Run(ctx, conn); err != nil {
 		return nil, pg.Describe(err)
 	}
-	rows, _ = conn.Query(ctx, columnsSQL, oids)
+	return f, nil
+}
+
+// completeColumns reads the columns that candidatesSQL has left out.
+func completeColumns(ctx context.Context, conn *pgx.Conn, list []candidate) error {
+	var lacking []*candidate
+	var oids []uint32
+	for i := range list {
+		if c := &list[i]; c.columns == nil {
+			lacking, oids = append(lacking, c), append(oids, c.oid)
+		}
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	rows, _ := conn.Query(ctx, columnsSQL, oids)
 	columns, err := pgx.CollectRows(rows, pgx.RowTo[[]string])
 	if err != nil {
-		return nil, pg.Describe(err)
+		return pg.Describe(err)
 	}
-	for i := range list {
-		list[i].columns = columns[i]
+	for i, c := range lacking {
+		c.columns = columns[i]
 	}
-	return list, nil
+	return nil
 }
 
 // Selection is the connector's lists and what stands in front of its router, compiled.
@@ -143,9 +178,10 @@ type Selected struct {
 	// Outside are outbox tables that an include list selects, and that a publication lacks which walpost leaves alone.
 	Outside []slot.Table
 
-	damaged []candidate // outbox tables that lack a column; see isDamagedOutbox
-	extend  bool        // see mayExtend
-	unfit   error       // names a table that would be added to the publication if it were an outbox
+	damaged   []candidate // outbox tables that lack a column; see isDamagedOutbox
+	extend    bool        // see mayExtend
+	published bool        // the publication is known to have every selected table
+	unfit     error       // names a table that would be added to the publication if it were an outbox
 }
 
 // Unrouted says that no table comes to the router.
@@ -157,6 +193,7 @@ func (s *Selected) Unrouted() bool {
 func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tables.Found, error) {
 	s, err := Select(ctx, conn, spec)
 	found := tables.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, AddsAtStart: s.extend, Problem: s.unfit}
+	found.Flowing = err == nil && s.published && len(s.damaged) == 0
 	found.Unfit = make(map[slot.Table]error)
 	for _, c := range s.damaged {
 		found.Outbox = append(found.Outbox, c.Table)
@@ -177,22 +214,21 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 	if err != nil {
 		return found, err
 	}
-	publication, err := slot.FindPublication(ctx, conn, spec.PublicationName)
-	if err != nil {
-		return found, err
-	}
-	within, extend, err := publishedOnly(ctx, conn, spec, publication)
+	facts, err := readCatalog(ctx, conn, spec)
 	if err != nil {
 		return found, err
 	}
 	// Without include lists, a publication that walpost leaves alone is what selects the tables.
 	listed := len(s.tableInclude) > 0 || len(s.schemaInclude) > 0
-	outside := func(t slot.Table) bool { return within != nil && !within[t] }
-	all, err := candidates(ctx, conn, func(t slot.Table) bool { return (extend || listed || !outside(t)) && s.Captured(t) })
-	if err != nil {
+	publication, extend := facts.found, facts.mayExtend(spec)
+	limits := publication != nil && !publication.AllTables && spec.PublicationAutocreate != "filtered"
+	outside := func(t slot.Table) bool { return limits && !facts.published[t] }
+	all := slices.DeleteFunc(facts.candidates, func(c candidate) bool { return !extend && !listed && outside(c.Table) || !s.Captured(c.Table) })
+	if err := completeColumns(ctx, conn, all); err != nil {
 		return found, err
 	}
 	found.extend = extend
+	found.published = publication != nil && (publication.AllTables || !slices.ContainsFunc(all, func(c candidate) bool { return !c.entered }))
 	var excepted []slot.Unpublished // matters only for a table that is no outbox
 	if slices.ContainsFunc(all, func(c candidate) bool { return missing(c, spec) != "" }) {
 		if excepted, err = slot.Excepted(ctx, conn, spec.PublicationName); err != nil {
@@ -370,35 +406,11 @@ func shorten(names []string) string {
 }
 
 // A publication lists the partitions of a table that is published under their names, and
-// the table itself where it is published under its own.
+// the table itself where it is published under its own. The query skips a publication of all tables.
 var publishedSQL = `
-with published as (select relid as oid from %s p where p.pubname = $1),
+with published as (select relid as oid from %s p where p.pubname = $1 and not (select puballtables from pg_publication where pubname = $1)),
 family as (
   select oid from published
   union select a.relid from published p cross join lateral pg_partition_ancestors(p.oid::regclass) a
   union select t.relid from published p cross join lateral ` + pg.Partitions("p.oid") + ` t)
 select n.nspname::text, c.relname::text from family f join pg_class c on c.oid = f.oid join pg_namespace n on n.oid = c.relnamespace`
-
-// publishedOnly returns the tables of an existing publication, or nil where the lists alone decide. extend says that
-// walpost adds selected tables to it.
-func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, p *slot.Publication) (within map[slot.Table]bool, extend bool, err error) {
-	if spec.PublicationAutocreate == "filtered" {
-		return nil, true, nil
-	}
-	if p == nil || p.AllTables {
-		return nil, false, nil
-	}
-	if extend, err = mayExtend(ctx, conn, spec, p); err != nil {
-		return nil, false, err
-	}
-	rows, _ := conn.Query(ctx, fmt.Sprintf(publishedSQL, pg.PublishedTables(conn)), p.Name)
-	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
-	if err != nil {
-		return nil, false, pg.Describe(err)
-	}
-	within = make(map[slot.Table]bool, len(list))
-	for _, t := range list {
-		within[t] = true
-	}
-	return within, extend, nil
-}

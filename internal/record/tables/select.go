@@ -27,6 +27,8 @@ type Found struct {
 	Extend bool // walpost may add tables to the publication
 	// AddsAtStart reports that every start does so, even that of a command, so that these tables count as the outbox.
 	AddsAtStart bool
+	// Flowing reports that every table is known to be published and to fit, so that Select need not inspect them.
+	Flowing bool
 
 	Problem error // a further table is selected, and cannot be published
 	Invalid error // no relay can start with this selection, and Outbox may be incomplete
@@ -123,13 +125,15 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 	if err != nil {
 		return Selection{}, err
 	}
-	p, err := slot.FindPublication(ctx, conn, o.Publication)
-	if err != nil {
-		return Selection{}, err
+	var p *slot.Publication
+	if !found.Flowing {
+		if p, err = slot.FindPublication(ctx, conn, o.Publication); err != nil {
+			return Selection{}, err
+		}
 	}
 	s := Selection{Problem: cmp.Or(found.Invalid, found.Problem), invalid: found.Invalid}
 	s.Candidates = slices.DeleteFunc(slices.Concat(o.Named, found.Outbox), func(t slot.Table) bool { return found.Unfit[t] != nil })
-	if p == nil {
+	if found.Flowing || p == nil {
 		s.Tables = slices.Concat(o.Named, found.Outbox)
 		s.Published = s.Tables
 		return s, nil
