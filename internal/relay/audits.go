@@ -51,16 +51,15 @@ func (c *chores) lastCount(ctx context.Context) *checkpoint.Deletions {
 	return c.deletions.LastCount(ctx, published)
 }
 
-// keepLastCount stores it under the conditions of countDeleted, and reports whether it tried.
-func (c *chores) keepLastCount(ctx context.Context, counted *checkpoint.Deletions, mark pglogrepl.LSN) bool {
+// keepLastCount stores it under the conditions of countDeleted.
+func (c *chores) keepLastCount(ctx context.Context, counted *checkpoint.Deletions, mark pglogrepl.LSN) {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	if counted == nil || mark < counted.At || c.monitor.LookBehind(ctx, counted.At) != nil ||
 		c.monitor.Latest().ChangesKnownTo < counted.At || c.confirmer.publicationError() != nil || c.gaps.Unwritten() {
-		return false
+		return
 	}
 	if err := c.opt.Store.KeepDeleted(ctx, *counted); err != nil {
 		c.log.Debug("cannot record the last published rows", zap.Error(err))
 	}
-	return true
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -18,24 +19,15 @@ const patienceAtEnd = time.Second
 
 // finish writes the last checkpoint, and parks the slot beyond it (see continuity.Parked). Everything is delivered.
 func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
-	c := r.checkpointer
-	if r.kafka == nil || c.disabled() || t.starting() || !r.confirmer.onProvenStream() {
+	if r.kafka == nil || r.checkpointer.disabled() || t.starting() || !r.confirmer.onProvenStream() {
 		return nil
 	}
-	counted := r.chores.lastCount(ctx) // before the checkpoint, whose commit flushes the WAL up to the count
-	r.lookLast(ctx, t)
+	counted := r.chores.lastCount(ctx)
+	r.lookLast(ctx, t, counted)
 	if r.confirmer.publicationError() != nil {
 		return nil
 	}
-	if err := c.writeLock.LockContext(ctx); err != nil {
-		return err
-	}
-	c.confirmLimit.Store(confirmNone) // from here on only this function confirms
-	c.ending = true
-	mark := t.confirmable()
-	c.noteLost(mark) // before offsets are written that would hide it
-	err := c.writeLocked(ctx, mark, r.kafka.Progress(uint64(mark)))
-	c.writeLock.Unlock()
+	mark, err := r.writeAtEnd(ctx, t)
 	if errors.Is(err, checkpoint.ErrTakenOver) {
 		return nil // another instance has the slot already
 	}
@@ -46,13 +38,14 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 		stream.Confirm(mark)
 	}
 	r.chores.finish(ctx)
-	if err := r.awaitWritten(ctx, t, stream); err != nil {
-		return err
-	}
-	if r.chores.keepLastCount(ctx, counted, t.tracker.Mark()) {
-		if err := r.awaitWritten(ctx, t, stream); err != nil {
+	keepsUp := counted == nil || t.awaitMark(ctx, stream, counted.At)
+	r.chores.keepLastCount(ctx, counted, t.tracker.Mark())
+	if keepsUp {
+		end, err := r.opt.Store.WrittenUpTo(ctx)
+		if err != nil {
 			return err
 		}
+		t.awaitMark(ctx, stream, end)
 	}
 	if now := t.confirmable(); now > mark && r.confirmer.passedStandbyRows(stream) {
 		stream.Confirm(continuity.Parked(now))
@@ -60,13 +53,23 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	return nil
 }
 
-// awaitWritten waits a moment for the mark to pass what the relay has written. It cannot once the pump has left a
-// transaction to the next relay, whose events would then wait too.
-func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error {
-	end, err := r.opt.Store.WrittenUpTo(ctx)
-	if err != nil {
-		return err
+// writeAtEnd saves the term's mark and its offsets, and returns the mark.
+func (r *Relay) writeAtEnd(ctx context.Context, t *term) (pglogrepl.LSN, error) {
+	c := r.checkpointer
+	if err := c.writeLock.LockContext(ctx); err != nil {
+		return 0, err
 	}
+	defer c.writeLock.Unlock()
+	c.confirmLimit.Store(confirmNone) // from here on only finish confirms
+	c.ending = true
+	mark := t.confirmable()
+	c.noteLost(mark) // before offsets are written that would hide it
+	return mark, c.writeLocked(ctx, mark, r.kafka.Progress(uint64(mark)))
+}
+
+// awaitMark waits a moment for the mark to reach a position that the relay has written, and reports whether it has. It
+// cannot once the pump has left a transaction to the next relay, whose events would then wait too.
+func (t *term) awaitMark(ctx context.Context, stream Stream, end pglogrepl.LSN) bool {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd)
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
@@ -75,12 +78,12 @@ func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil
+			return false
 		case <-stream.Done():
-			return nil
+			return false
 		}
 	}
-	return nil
+	return t.tracker.Mark() >= end
 }
 
 // lookLast checks the publication and Kafka once more.
@@ -89,13 +92,23 @@ func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error 
 // assumes that no row of a table created after it was skipped, so the check must be as late as possible.
 // And only this relay knows its last batches: if a topic was recreated and others write to it, nothing else
 // shows the loss.
-func (r *Relay) lookLast(ctx context.Context, t *term) {
-	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+//
+// The same check serves the last count, which may be nil. A check covers only flushed WAL, so a save comes first.
+func (r *Relay) lookLast(ctx context.Context, t *term, counted *checkpoint.Deletions) {
+	brief, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	var kafka sync.WaitGroup
 	defer kafka.Wait()
-	kafka.Go(func() { r.kafka.LookAtEnds(ctx) })
-	if err := r.monitor.LookBehind(ctx, t.tracker.Mark()); err != nil {
+	kafka.Go(func() { r.kafka.LookAtEnds(brief) })
+	upTo := t.tracker.Mark()
+	if counted != nil {
+		kafka.Wait()                // the offsets must not hide a loss
+		_, _ = r.writeAtEnd(ctx, t) // the last save reports a failure
+		upTo = max(upTo, counted.At)
+	}
+	ctx, stop := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer stop()
+	if err := r.monitor.LookBehind(ctx, upTo); err != nil {
 		r.log.Debug("cannot check the publication", zap.Error(err))
 	}
 }
