@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// peekOlderFor bounds how long MayHaveOlderRows reads the slot.
+// peekOlderFor bounds how long MayHaveOlderRows reads the slot and the tables.
 const peekOlderFor = 5 * time.Second
 
 // usedTablesSQL returns each of the tables $1 that may have had a row, and whether the role can read it all.
@@ -28,31 +29,36 @@ type usedTable struct {
 	Readable bool
 }
 
-// streamsSinceSQL reports whether one of a slot's first transactions is as old as $3.
-var streamsSinceSQL = `
-select exists (select from pg_logical_slot_peek_binary_changes($1, null, 1000, 'proto_version', '1', 'publication_names', $2) change
-                where change.xid <> '0' and ` + pg.RowAge("change.xid") + ` >= ` + pg.RowAge("$3::text::xid") + `)`
+// olderThanSlotSQL reports whether one of the rows %s is older than each of a slot's first transactions. It stops at the
+// first such row, and reads the slot only if there is a row.
+var olderThanSlotSQL = `
+select exists (select from (%s) r where ` + pg.RowAge("r.xmin") + ` > (
+  select coalesce(max(` + pg.RowAge("change.xid") + `), -1)
+    from pg_logical_slot_peek_binary_changes($1, null, 1000, 'proto_version', '1', 'publication_names', $2) change where change.xid <> '0'))`
 
 // MayHaveOlderRows reports whether the tables may have rows from before a slot whose beginning nobody has recorded. They
 // have none if they are empty, or if the slot begins with their oldest row or earlier. It is true if the tables are
 // locked, unreadable or too large to read briefly. If it needs a slot that is in use, the error is an ErrInUse.
 func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication string, tables []Table) (bool, error) {
-	oldest, known, err := oldestWriter(ctx, conn, tables)
+	scans, known, err := scansOfUsedTables(ctx, conn, tables)
 	if gaveUp(err) || pg.IsNotPlain(err) || pg.IsRefusal(err) {
 		return true, nil
 	}
 	if err != nil {
 		return false, describe("check for rows that are older than slot "+quote(name), err)
 	}
-	if !known || oldest == "" {
+	if !known || len(scans) == 0 {
 		return !known, nil
 	}
-	var streamed bool
-	err = pg.WithTimeout(ctx, conn, peekOlderFor, func() error {
-		return conn.QueryRow(ctx, streamsSinceSQL, name, pg.QuoteIdent(publication), oldest).Scan(&streamed)
+	var older bool
+	sql := fmt.Sprintf(olderThanSlotSQL, strings.Join(scans, " union all "))
+	err = briefly(ctx, conn, func() error {
+		return pg.WithTimeout(ctx, conn, peekOlderFor, func() error {
+			return conn.QueryRow(ctx, sql, name, pg.QuoteIdent(publication)).Scan(&older)
+		})
 	})
 	if err == nil || gaveUp(err) {
-		return !streamed, nil
+		return older || err != nil, nil
 	}
 	described := describeOnSlot(name, "preview what slot "+quote(name)+" will send", err)
 	if pg.IsRefusal(err) && !errors.Is(described, ErrInUse) && !errors.Is(described, ErrDenied) { // the server cannot decode that part
@@ -61,8 +67,8 @@ func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication str
 	return false, described
 }
 
-// oldestWriter returns the oldest transaction that has a row in the tables, or "" if they are empty.
-func oldestWriter(ctx context.Context, conn *pgx.Conn, tables []Table) (xid string, known bool, err error) {
+// scansOfUsedTables returns a query of xmin for each table that may have had a row. known is false if one is unreadable.
+func scansOfUsedTables(ctx context.Context, conn *pgx.Conn, tables []Table) (scans []string, known bool, err error) {
 	names := make([]string, len(tables))
 	for i, t := range tables {
 		names[i] = t.quoted()
@@ -72,19 +78,16 @@ func oldestWriter(ctx context.Context, conn *pgx.Conn, tables []Table) (xid stri
 	pg.Collect(&b, &used, usedTablesSQL, names)
 	err = briefly(ctx, conn, func() error { return b.Inquire(ctx, conn) })
 	if err != nil || len(used) == 0 {
-		return "", err == nil, err
+		return nil, err == nil, err
 	}
-	var scans []string
 	for _, t := range used {
 		if !t.Readable {
-			return "", false, nil
+			return nil, false, nil
 		}
 		if err := pg.MayRead(ctx, conn, t.Quoted); err != nil {
-			return "", false, err
+			return nil, false, err
 		}
 		scans = append(scans, "select xmin from "+t.Quoted)
 	}
-	sql := "select coalesce((select xmin::text from (" + strings.Join(scans, " union all ") + ") r order by " + pg.RowAge("r.xmin") + " desc limit 1), '')"
-	err = briefly(ctx, conn, func() error { return conn.QueryRow(ctx, sql).Scan(&xid) })
-	return xid, err == nil, err
+	return scans, true, nil
 }

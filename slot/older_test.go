@@ -36,3 +36,18 @@ func TestI9MayHaveOlderRows(t *testing.T) {
 		})
 	}
 }
+
+func TestMayHaveOlderRowsStopsAtTheFirst(t *testing.T) {
+	t.Parallel()
+	conn, _, _ := partitionedBox(t, 0)
+	slot := testkit.Unique("older")
+	exec(t, conn, `insert into box (day) select 0 from generate_series(1, 100)`,
+		"select pg_create_logical_replication_slot('"+slot+"', 'pgoutput', true)", "begin")
+	older, err := MayHaveOlderRows(t.Context(), conn, slot, "pub", []Table{{"public", "box"}})
+	must.OK(t, err)
+	var read int64
+	must.OK(t, conn.QueryRow(t.Context(), `select pg_stat_get_xact_tuples_returned('other'::regclass)`).Scan(&read))
+	if !older || read != 1 {
+		t.Errorf("got %t after reading %d rows", older, read)
+	}
+}
