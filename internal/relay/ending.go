@@ -23,11 +23,14 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 		return nil
 	}
 	counted := r.chores.lastCount(ctx)
-	r.lookLast(ctx, t, counted)
+	err := r.lookLast(ctx, t, counted)
 	if r.confirmer.publicationError() != nil {
 		return nil
 	}
-	mark, err := r.writeAtEnd(ctx, t)
+	var mark pglogrepl.LSN
+	if err == nil {
+		mark, err = r.writeAtEnd(ctx, t)
+	}
 	if errors.Is(err, checkpoint.ErrTakenOver) {
 		return nil // another instance has the slot already
 	}
@@ -94,23 +97,28 @@ func (t *term) awaitMark(ctx context.Context, stream Stream, end pglogrepl.LSN) 
 // shows the loss.
 //
 // The same check serves the last count, which may be nil. A check covers only flushed WAL, so a save comes first.
-func (r *Relay) lookLast(ctx context.Context, t *term, counted *checkpoint.Deletions) {
-	brief, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
-	defer cancel()
+// The error is that of this save.
+func (r *Relay) lookLast(ctx context.Context, t *term, counted *checkpoint.Deletions) error {
 	var kafka sync.WaitGroup
 	defer kafka.Wait()
-	kafka.Go(func() { r.kafka.LookAtEnds(brief) })
-	upTo := t.tracker.Mark()
-	if counted != nil {
-		kafka.Wait()                // the offsets must not hide a loss
-		_, _ = r.writeAtEnd(ctx, t) // the last save reports a failure
-		upTo = max(upTo, counted.At)
+	kafka.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+		defer cancel()
+		r.kafka.LookAtEnds(ctx)
+	})
+	var countedAt pglogrepl.LSN
+	if counted != nil && r.confirmer.publicationError() == nil {
+		if _, err := r.writeAtEnd(ctx, t); err != nil {
+			return err
+		}
+		countedAt = counted.At
 	}
-	ctx, stop := context.WithTimeout(ctx, patienceAtEnd/2)
-	defer stop()
-	if err := r.monitor.LookBehind(ctx, upTo); err != nil {
+	brief, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer cancel()
+	if err := r.monitor.LookBehind(brief, max(t.tracker.Mark(), countedAt)); err != nil {
 		r.log.Debug("cannot check the publication", zap.Error(err))
 	}
+	return nil
 }
 
 // leaveGaps writes the gaps that only this process knows. It is called last, however the relay ends.
