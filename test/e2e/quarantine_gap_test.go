@@ -225,6 +225,7 @@ func TestReplaceLostByARestore(t *testing.T) {
 			o.awaitCount("doc", 4)
 			r.awaitReady()
 			o.awaitConfirmed()
+			o.awaitNewerTopics()
 			r.stop()
 			o.says(0, "the quarantine is empty", "quarantine", "list")
 			o.inOrder("doc", 4)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -29,7 +30,10 @@ func TestRebuiltRecordsWithSchemaIDs(t *testing.T) {
 		},
 	} {
 		t.Run(name+" in reports", func(t *testing.T) { reportWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
-		t.Run(name+" in a backfill", func(t *testing.T) { backfillWithTwoTopics(newRegistryOutbox(t, address, keys...)) })
+		t.Run(name+" in a backfill", func(t *testing.T) {
+			expand := name == "ExtJson" || name == "content id" // an expanded Avro event repeats if it gets another id
+			backfillWithTwoTopics(newRegistryOutbox(t, address, append(keys, expandOption, strconv.FormatBool(expand))...))
+		})
 	}
 }
 
