@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -98,8 +101,13 @@ func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
 	r := o.publishTen()
 	before := o.read("order")
 	o.makeAnew("order")
+	// The producer is idempotent, because a record without a producer id proves no loss.
+	other, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must.OK(t, err)
+	defer other.Close()
 	for _, was := range append(before, before...) {
-		o.produce(was.Partition, &topic.Record{Topic: was.Topic, Key: []byte("another"), Value: []byte("{}"), Time: was.Time})
+		record := &kgo.Record{Topic: was.Topic, Partition: int32(was.Partition), Key: []byte("another"), Value: []byte("{}"), Timestamp: was.Time}
+		must.OK(t, other.ProduceSync(t.Context(), record).FirstErr())
 	}
 	r.stop()
 	o.says(3, "Kafka has lost records", "status")
