@@ -18,10 +18,7 @@ select n.nspname, c.relname
 // CheckChildren refuses an outbox table from which others inherit that are not configured.
 // What is written to them looks like rows of the outbox to a query, and not to the stream.
 func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tables []Table) error {
-	rows, err := conn.Query(ctx, childrenSQL, int64(oid))
-	if err != nil {
-		return describe("check for tables that inherit from "+t.String(), err)
-	}
+	rows, _ := conn.Query(ctx, childrenSQL, int64(oid))
 	children, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return describe("check for tables that inherit from "+t.String(), err)

@@ -72,10 +72,7 @@ func KnownUsers(ctx context.Context, conn *pgx.Conn, name string) (list []User, 
 }
 
 func users(ctx context.Context, conn *pgx.Conn, sql, name string) ([]User, error) {
-	rows, err := conn.Query(ctx, sql, name)
-	if err != nil {
-		return nil, describe("identify the session using slot "+quote(name), err)
-	}
+	rows, _ := conn.Query(ctx, sql, name)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[User])
 	if err != nil {
 		return nil, describe("identify the session using slot "+quote(name), err)

@@ -44,10 +44,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	for i, t := range tables {
 		schemas[i], names[i] = t.Schema, t.Name
 	}
-	rows, err := conn.Query(ctx, ownTablesSQL, oids, schemas, names)
-	if err != nil {
-		return describe("check which outbox the slot belongs to", err)
-	}
+	rows, _ := conn.Query(ctx, ownTablesSQL, oids, schemas, names)
 	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return describe("check which outbox the slot belongs to", err)

@@ -175,10 +175,7 @@ func alike(ctx context.Context, conn *pgx.Conn, publication string, tables []*De
 	for i, def := range tables {
 		oids[i] = int64(def.OID)
 	}
-	rows, err := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, oids)
-	if err != nil {
-		return nil, describe("check for tables that resemble the outbox", err)
-	}
+	rows, _ := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, oids)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return nil, describe("check for tables that resemble the outbox", err)

@@ -60,11 +60,8 @@ func PeekChanges(ctx context.Context, conn *pgx.Conn, opt ChangesOptions) (list 
 	if opt.Messages {
 		kinds = append(kinds, "M")
 	}
-	err = pg.WithTimeout(ctx, conn, opt.Wait, func() error {
-		rows, err := conn.Query(ctx, changesSQL, opt.Slot, opt.To.String(), pg.QuoteIdent(opt.Publication), fmt.Sprintf("%016x", uint64(opt.From)), kinds)
-		if err != nil {
-			return err
-		}
+	err = pg.WithTimeout(ctx, conn, opt.Wait, func() (err error) {
+		rows, _ := conn.Query(ctx, changesSQL, opt.Slot, opt.To.String(), pg.QuoteIdent(opt.Publication), fmt.Sprintf("%016x", uint64(opt.From)), kinds)
 		list, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c Changes, err error) {
 			var oid string
 			if err = row.Scan(&oid, &c.Events); err != nil {

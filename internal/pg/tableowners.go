@@ -183,10 +183,7 @@ func (w Work) IsChecked(ctx context.Context, conn *pgx.Conn) (bool, error) {
 
 // roles says whether this role is powerful, and then whether a less trusted role owns the table.
 func (w Work) roles(ctx context.Context, conn *pgx.Conn) (isPowerful, owned bool, err error) {
-	rows, err := conn.Query(ctx, ownedByOthers, w.Table)
-	if err != nil {
-		return false, false, err
-	}
+	rows, _ := conn.Query(ctx, ownedByOthers, w.Table)
 	_, err = pgx.ForEachRow(rows, []any{&owned}, func() error { isPowerful = true; return nil })
 	return isPowerful, owned, err
 }

@@ -135,15 +135,12 @@ func (s *Service) Committed(ctx context.Context) ([]Event, error) {
 		return s.remembered(ctx)
 	}
 	var events []Event
-	err := s.connected(ctx, func(conn *pgx.Conn) error {
+	err := s.connected(ctx, func(conn *pgx.Conn) (err error) {
 		// A read of everything takes what it takes.
 		if _, err := conn.Exec(ctx, "set statement_timeout = 0"); err != nil {
 			return err
 		}
-		rows, err := conn.Query(ctx, s.fill.Replace(readEvents))
-		if err != nil {
-			return err
-		}
+		rows, _ := conn.Query(ctx, s.fill.Replace(readEvents))
 		events, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Event])
 		return err
 	})

@@ -22,14 +22,11 @@ func Leftovers(ctx context.Context, cfg *pgx.ConnConfig) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	rows, err := conn.Query(ctx, `select name from (
+	rows, _ := conn.Query(ctx, `select name from (
   select nspname::text as name from pg_namespace
   union select pubname::text from pg_publication
   union select slot_name::text from pg_replication_slots where database = current_database()) s
 where name ~ ('^' || $1 || '[0-9a-f]{12}$') order by name`, prefix)
-	if err != nil {
-		return nil, fmt.Errorf("list drill leftovers: %w", err)
-	}
 	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		return nil, fmt.Errorf("list drill leftovers: %w", err)

@@ -20,10 +20,7 @@ import (
 
 // committed numbers the ids in the outbox table from 1 on, in the order of their versions.
 func (a *arena) committed(ctx context.Context) (map[uuid.UUID]int, error) {
-	rows, err := a.conn.Query(ctx, "select event_id from "+a.table("outbox_events")+" order by aggregate_version")
-	if err != nil {
-		return nil, fmt.Errorf("read the outbox: %w", err)
-	}
+	rows, _ := a.conn.Query(ctx, "select event_id from "+a.table("outbox_events")+" order by aggregate_version")
 	ids, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
 	if err != nil {
 		return nil, fmt.Errorf("read the outbox: %w", err)

@@ -37,10 +37,7 @@ func (r *recovering) findUnreadable(ctx context.Context) ([]unreadable, error) {
 	for _, t := range r.tables {
 		schemas, names = append(schemas, t.Schema), append(names, t.Name)
 	}
-	rows, err := r.SlotConn.Query(ctx, unreadableSQL, r.Config.Postgres.Slot, schemas, names)
-	if err != nil {
-		return nil, pg.Describe(err)
-	}
+	rows, _ := r.SlotConn.Query(ctx, unreadableSQL, r.Config.Postgres.Slot, schemas, names)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[unreadable])
 	if err != nil {
 		return nil, pg.Describe(err)

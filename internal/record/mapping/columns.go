@@ -84,13 +84,10 @@ select attname, attnotnull or typnotnull,
 
 // constraints returns the published columns of a table, without looking at its rows.
 func constraints(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Column, error) {
-	rows, err := conn.Query(ctx, constraintsSQL, int64(def.OID))
-	if err != nil {
-		return nil, pg.Describe(err)
-	}
+	rows, _ := conn.Query(ctx, constraintsSQL, int64(def.OID))
 	var columns []Column
 	var c Column
-	_, err = pgx.ForEachRow(rows, []any{&c.Name, &c.NotNull, &c.Unique, &c.Counted, &c.HasDefault}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&c.Name, &c.NotNull, &c.Unique, &c.Counted, &c.HasDefault}, func() error {
 		if at := slices.IndexFunc(def.Columns, func(d slot.Column) bool { return d.Name == c.Name }); at >= 0 {
 			c.Type = cmp.Or(def.Columns[at].BaseOID, def.Columns[at].TypeOID)
 			columns = append(columns, c)

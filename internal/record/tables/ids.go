@@ -138,12 +138,9 @@ func (o *Outbox) Known(ctx context.Context, conn *pgx.Conn, ids []string) (known
 func (o *Outbox) KnownIn(ctx context.Context, conn *pgx.Conn, set Set, slotName string, ids []string) (known map[string]bool, certain bool, err error) {
 	known, certain = make(map[string]bool), len(set.In(Current)) > 0 && len(set.In(Unfit, Refused, Missing)) == 0
 	look := func(sql string, args ...any) error {
-		rows, err := conn.Query(ctx, sql, args...)
-		if err != nil {
-			return err
-		}
+		rows, _ := conn.Query(ctx, sql, args...)
 		var id string
-		_, err = pgx.ForEachRow(rows, []any{&id}, func() error { known[id] = true; return nil })
+		_, err := pgx.ForEachRow(rows, []any{&id}, func() error { known[id] = true; return nil })
 		return err
 	}
 	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != pgerrcode.UndefinedTable && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {

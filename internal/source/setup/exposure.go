@@ -59,10 +59,7 @@ func (d Desired) grantees() []string {
 
 // noteDefaultPrivileges says in the item of a table what has become of the default privileges.
 func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t slot.Table, s *Item) error {
-	rows, err := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), d.grantees())
-	if err != nil {
-		return err
-	}
+	rows, _ := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), d.grantees())
 	var revoked, kept, notes []string
 	var role string
 	var open, has bool
