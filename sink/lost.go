@@ -142,16 +142,13 @@ func (k *Kafka) Lost() map[Partition]int64 {
 // beyond its old end.
 func (d *lossDetector) run(ctx context.Context, interval time.Duration) error {
 	for {
-		regular := time.NewTimer(retry.Jittered(interval))
 		select {
 		case <-ctx.Done():
-			regular.Stop()
 			return nil
 		case <-d.doubts:
-			regular.Stop()
 			d.client.CloseIdle() // one may lead to where the record was written, and should not have been
 			d.verifyBatches(ctx, nil)
-		case <-regular.C:
+		case <-time.After(retry.Jittered(interval)):
 			d.checkEnds(ctx)
 		}
 	}

@@ -156,10 +156,8 @@ func (w *quarantineWriter) pause(ctx context.Context, d time.Duration) {
 	if d == 0 {
 		return
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-w.hurry:
 	case <-ctx.Done():
 	}

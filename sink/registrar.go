@@ -59,11 +59,9 @@ func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
 const registerPatience = 250 * time.Millisecond
 
 func awaitRegistered(ctx context.Context, tried <-chan struct{}) {
-	timer := time.NewTimer(registerPatience)
-	defer timer.Stop()
 	select {
 	case <-tried:
-	case <-timer.C:
+	case <-time.After(registerPatience):
 	case <-ctx.Done():
 	}
 }

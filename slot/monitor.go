@@ -218,12 +218,10 @@ func isShutdown(err error) bool {
 // pause backs off, with jitter, and at most for the interval. It is false when
 // ctx ended.
 func (m *Monitor) pause(ctx context.Context, failures int) bool {
-	timer := time.NewTimer(retry.Jittered(retry.Doubled(250*time.Millisecond, min(5*time.Second, m.opt.Interval), failures)))
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(retry.Jittered(retry.Doubled(250*time.Millisecond, min(5*time.Second, m.opt.Interval), failures))):
 		return true
 	case <-m.serverMoved:
 		return true

@@ -347,10 +347,8 @@ func (r *Relay) waitsForStreamingRelay(cause error) bool {
 
 // pause waits before the next attempt, or until the publication is repaired.
 func (r *Relay) pause(ctx context.Context, wait time.Duration) error {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(wait):
 		return nil
 	case <-r.publication.mended:
 		return nil

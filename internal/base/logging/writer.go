@@ -53,11 +53,9 @@ func (l *writer) Write(p []byte) (int, error) {
 	if stuck {
 		return len(p), nil
 	}
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
 	select {
 	case <-next.written:
-	case <-timer.C:
+	case <-time.After(patience):
 		l.mu.Lock()
 		l.stuck = l.writing != nil
 		l.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -195,12 +196,7 @@ func (s *Service) work(ctx context.Context, conn *pgx.Conn) error {
 		}
 		s.note(&t)
 		if s.opt.Pause > 0 {
-			timer := time.NewTimer(s.opt.Pause/2 + rand.N(s.opt.Pause))
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-				timer.Stop()
-			}
+			_ = retry.Wait(ctx, s.opt.Pause/2+rand.N(s.opt.Pause)) // the loop ends with ctx
 		}
 	}
 	return context.Cause(ctx)
