@@ -133,11 +133,7 @@ func (p *Published) difference(now *Published) *Error {
 type ReplacedError struct{ Tables []Table }
 
 func (e *ReplacedError) Error() string {
-	names := make([]string, len(e.Tables))
-	for i, t := range e.Tables {
-		names[i] = t.String()
-	}
-	return "rows that were written to another table while that had the name " + strings.Join(names, " or ") + " are not published"
+	return "rows that were written to another table while that had the name " + strings.Join(TableNames(e.Tables), " or ") + " are not published"
 }
 
 // Replaced gives the tables of a ReplacedError in err.

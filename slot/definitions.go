@@ -98,10 +98,7 @@ func (f *foundTables) addQuery(b *pg.Batch, tables []Table) {
 	if len(tables) == 0 {
 		return
 	}
-	schemas, names := make([]string, len(tables)), make([]string, len(tables))
-	for i, t := range tables {
-		schemas[i], names[i] = t.Schema, t.Name
-	}
+	schemas, names := SplitTables(tables)
 	pg.Collect(b, &f.rows, tablesSQL, schemas, names)
 }
 
@@ -145,11 +142,7 @@ type columnRow struct {
 // readColumns fills in the columns of at least one table. A generated column counts as an ordinary one if the publication
 // includes it; an empty name means any publication.
 func readColumns(ctx context.Context, conn *pgx.Conn, defs []*Definition, publication string) error {
-	oids := make([]uint32, len(defs))
-	for i, def := range defs {
-		oids[i] = def.OID
-	}
-	rows, _ := conn.Query(ctx, columnsSQL, oids)
+	rows, _ := conn.Query(ctx, columnsSQL, OIDsOf(defs))
 	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[columnRow])
 	if err != nil {
 		return describe("look up table "+defs[0].String(), err)

@@ -45,10 +45,7 @@ func CheckExtensions(ctx context.Context, conn *pgx.Conn, tables []Table) error 
 
 // check is CheckExtensions for the installed extensions. Without any, it sends no query.
 func (e *extensions) check(ctx context.Context, conn *pgx.Conn, tables []Table) error {
-	var schemas, names []string
-	for _, t := range tables {
-		schemas, names = append(schemas, t.Schema), append(names, t.Name)
-	}
+	schemas, names := SplitTables(tables)
 	for _, extension := range []struct {
 		installed bool
 		sql       string

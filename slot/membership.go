@@ -90,10 +90,7 @@ func (p *Publication) Lacking(ctx context.Context, conn *pgx.Conn, tables []Tabl
 	if err != nil || len(defs) == 0 {
 		return nil, err
 	}
-	oids := make([]uint32, len(defs))
-	for i, def := range defs {
-		oids[i] = def.OID
-	}
+	oids := OIDsOf(defs)
 	entries, schemas, err := p.readEntries(ctx, conn, oids, func(*pg.Batch) {})
 	if err != nil {
 		return nil, err

@@ -416,10 +416,7 @@ func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
 	if expected == nil {
 		return nil
 	}
-	tables := make([]uint32, len(expected.Tables))
-	for i, t := range expected.Tables {
-		tables[i] = t.OID
-	}
+	tables := expected.OIDs()
 	var now []uint32
 	if err := conn.QueryRow(ctx, fmt.Sprintf(unpublishedSQL, pg.PublishedTables(conn)), tables, m.opt.Publication).Scan(&now); err != nil {
 		return describe("check for tables that are not published", err)

@@ -37,14 +37,8 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	if before.Name == publication {
 		return nil // tables of one publication are missed where their rows come
 	}
-	oids, schemas, names := make([]int64, len(before.Tables)), make([]string, len(tables)), make([]string, len(tables))
-	for i, t := range before.Tables {
-		oids[i] = int64(t.OID)
-	}
-	for i, t := range tables {
-		schemas[i], names[i] = t.Schema, t.Name
-	}
-	rows, _ := conn.Query(ctx, ownTablesSQL, oids, schemas, names)
+	schemas, names := SplitTables(tables)
+	rows, _ := conn.Query(ctx, ownTablesSQL, before.OIDs(), schemas, names)
 	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return describe("check which outbox the slot belongs to", err)
@@ -52,10 +46,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	if len(others) == 0 {
 		return nil
 	}
-	list := make([]string, len(others))
-	for i, t := range others {
-		list[i] = t.String()
-	}
+	list := TableNames(others)
 	return &Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: using it for another outbox would lose those events", name, strings.Join(list, ", "), before.Name),

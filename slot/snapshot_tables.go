@@ -64,11 +64,7 @@ select coalesce(string_agg(c.oid || '/' || coalesce(pg_relation_filenode(c.oid),
 // files tells in which files the tables are now. Some are left out that are made
 // or dropped meanwhile: the comparison then fails, and is made again.
 func (s *Snapshot) files(ctx context.Context) (files string, err error) {
-	oids := make([]int64, len(s.opt.Tables))
-	for i, def := range s.opt.Tables {
-		oids[i] = int64(def.OID)
-	}
-	if err := s.conn.QueryRow(ctx, filesSQL, oids).Scan(&files); err != nil {
+	if err := s.conn.QueryRow(ctx, filesSQL, OIDsOf(s.opt.Tables)).Scan(&files); err != nil {
 		return "", describe("check the tables", err)
 	}
 	return files, nil
@@ -171,11 +167,7 @@ func (s *Snapshot) Alike(ctx context.Context, publication string, tables []*Defi
 }
 
 func alike(ctx context.Context, conn *pgx.Conn, publication string, tables []*Definition) ([]Table, error) {
-	oids := make([]int64, len(tables))
-	for i, def := range tables {
-		oids[i] = int64(def.OID)
-	}
-	rows, _ := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, oids)
+	rows, _ := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, OIDsOf(tables))
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return nil, describe("check for tables that resemble the outbox", err)

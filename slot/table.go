@@ -182,3 +182,30 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 	}
 	return &Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err}
 }
+
+// TableNames returns the names of tables as people write them. The result is never nil.
+func TableNames(tables []Table) []string {
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.String()
+	}
+	return names
+}
+
+// SplitTables returns the schemas and the names of tables, as two array parameters of a query.
+func SplitTables(tables []Table) (schemas, names []string) {
+	schemas, names = make([]string, len(tables)), make([]string, len(tables))
+	for i, t := range tables {
+		schemas[i], names[i] = t.Schema, t.Name
+	}
+	return schemas, names
+}
+
+// OIDsOf returns the OIDs of tables.
+func OIDsOf(defs []*Definition) []uint32 {
+	oids := make([]uint32, len(defs))
+	for i, def := range defs {
+		oids[i] = def.OID
+	}
+	return oids
+}

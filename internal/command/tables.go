@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
 )
 
 // NewOutbox returns the outbox of the connector, or else that of cfg. A connector's translators read the catalog of the
@@ -33,13 +32,4 @@ func (a *App) WarnOfLeftOut(leftOut tables.Set) {
 // Gatherer returns what collects the facts for "walpost status" and the status page.
 func (a *App) Gatherer(cfg *config.Config) *status.Gatherer {
 	return &status.Gatherer{Config: cfg, ReadFile: a.ReadFile, Outbox: a.NewOutbox(cfg, &pgx.ConnConfig{})}
-}
-
-// TableNames returns the names of tables as people write them.
-func TableNames(tables []slot.Table) []string {
-	names := make([]string, len(tables))
-	for i, t := range tables {
-		names[i] = t.String()
-	}
-	return names
 }

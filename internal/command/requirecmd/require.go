@@ -96,9 +96,7 @@ func (o Options) generate(cfg *config.Config, outboxes []slot.Table) ([]string, 
 	if len(outboxes) == 0 {
 		return nil, cli.UsageError("the configuration selects no outbox table", "name the outbox table with --table")
 	}
-	for _, t := range outboxes {
-		o.Outboxes = append(o.Outboxes, t.String())
-	}
+	o.Outboxes = append(o.Outboxes, slot.TableNames(outboxes)...)
 	statements, err := outbox.RequireEventStatements(o.RequireEventOptions)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}

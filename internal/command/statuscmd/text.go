@@ -127,7 +127,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 }
 
 func publicationRow(t *cli.Table, cfg *config.Config, f *diagnosis.Facts) {
-	state := "publishes " + words.FirstNames(command.TableNames(f.Tables))
+	state := "publishes " + words.FirstNames(slot.TableNames(f.Tables))
 	switch {
 	case f.Unknown(diagnosis.OfPublication) && f.Published == nil && f.PublicationErr == nil:
 		state = "state unknown"

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/slot"
 )
 
 // planReport is the JSON of takeover --plan. Fields are added and never renamed;
@@ -70,8 +71,8 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: p.Steps,
 		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
-		Publication: planPublication{Name: p.Publication.Name, Others: command.TableNames(p.Publication.Others), Statements: []string{}},
-		Tables:      command.TableNames(p.Tables),
+		Publication: planPublication{Name: p.Publication.Name, Others: slot.TableNames(p.Publication.Others), Statements: []string{}},
+		Tables:      slot.TableNames(p.Tables),
 		Stored: planStored{
 			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
 			FlushedLSN: orNull(p.Stored.Flushed), DeliveredLSN: orNull(p.Stored.Delivered),
@@ -147,7 +148,7 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 		t.Row("position", confirmed+", of "+i.CurrentLSN.String())
 		t.Row("backlog", words.Size(i.LagBytes)+" of WAL across all tables; "+firstUnconfirmed(p))
 	}
-	t.Row("tables", strings.Join(command.TableNames(p.Tables), ", "))
+	t.Row("tables", strings.Join(slot.TableNames(p.Tables), ", "))
 	t.Row("publication", publicationText(&p.Publication))
 	place := p.Stored.Place
 	if place == "" {

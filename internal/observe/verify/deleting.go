@@ -31,7 +31,7 @@ type deletions struct {
 func (d deletions) usual() bool { return d.deleted > d.live }
 
 func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) ([]deletions, error) {
-	list, names := make([]deletions, len(tables)), tableNames(tables)
+	list, names := make([]deletions, len(tables)), slot.TableNames(tables)
 	for i, t := range tables {
 		list[i].table = t
 		if err := pg.InquireRow(ctx, conn, deletionsSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&list[i].deleted, &list[i].live); err != nil {
@@ -64,14 +64,6 @@ func tablesWhere(list []deletions, match func(deletions) bool) (names []string) 
 		if match(d) {
 			names = append(names, d.table.String())
 		}
-	}
-	return names
-}
-
-func tableNames(tables []slot.Table) []string {
-	names := make([]string, len(tables))
-	for i, t := range tables {
-		names[i] = t.String()
 	}
 	return names
 }

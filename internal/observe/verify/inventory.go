@@ -59,7 +59,7 @@ func (inv *inventory) readBookkeeping(ctx context.Context, opt *Options, db *tab
 	for _, def := range opt.Tables {
 		list = append(list, def.Table)
 	}
-	cleaned, err := checkpoint.CleanedOf(ctx, opt.Conn, opt.Slot, tableNames(list), time.Time{}, time.Time{})
+	cleaned, err := checkpoint.CleanedOf(ctx, opt.Conn, opt.Slot, slot.TableNames(list), time.Time{}, time.Time{})
 	if err != nil && !pg.IsMissingTable(err) {
 		return pg.Describe(err)
 	}

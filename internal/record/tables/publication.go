@@ -147,9 +147,4 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 	}, nil
 }
 
-func split(tables []slot.Table) (schemas, names []string) {
-	for _, t := range tables {
-		schemas, names = append(schemas, t.Schema), append(names, t.Name)
-	}
-	return schemas, names
-}
+func split(tables []slot.Table) (schemas, names []string) { return slot.SplitTables(tables) }

@@ -139,11 +139,7 @@ select t.oid from unnest($1::oid[]) as t (oid)
 
 // removePartitions removes each table whose ancestor is readable, because reading that one returns its rows.
 func removePartitions(ctx context.Context, conn *pgx.Conn, set Set) (Set, error) {
-	var oids []uint32
-	for _, def := range set.Readable() {
-		oids = append(oids, def.OID)
-	}
-	found, _ := conn.Query(ctx, partitionsSQL, oids)
+	found, _ := conn.Query(ctx, partitionsSQL, slot.OIDsOf(set.Readable()))
 	partitions, err := pgx.CollectRows(found, pgx.RowTo[uint32])
 	if err != nil {
 		return nil, pg.Describe(err)

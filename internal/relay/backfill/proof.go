@@ -211,11 +211,3 @@ func oidsOfGaps(gaps ...checkpoint.Gap) (list []uint32) {
 	}
 	return list
 }
-
-func oids(tables []*slot.Definition) []uint32 {
-	list := make([]uint32, len(tables))
-	for i, def := range tables {
-		list[i] = def.OID
-	}
-	return list
-}

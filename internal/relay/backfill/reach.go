@@ -127,7 +127,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 	call, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	tables, published := j.rows.Tables(), j.WasPublished()
-	gone, err := j.opt.Store.GonePartitions(call, oids(tables))
+	gone, err := j.opt.Store.GonePartitions(call, slot.OIDsOf(tables))
 	if err != nil {
 		return nil, err
 	}

@@ -126,11 +126,7 @@ func (s publicationState) refusal(d Desired, used bool) error {
 		e.Text += "publishes " + s.found.Operations() + ": only an insert is an event"
 		e.Fix = problem.SQL(alter + " set (publish = 'insert')").Warn(", or choose another name with --publication")
 	case len(s.others) > 0 && !d.Patterns: // a tenant that was renamed out of the pattern stays in the publication
-		var names []string
-		for _, t := range s.others {
-			names = append(names, t.String())
-		}
-		e.Text += "publishes tables that are not configured as outboxes: " + strings.Join(names, ", ")
+		e.Text += "publishes tables that are not configured as outboxes: " + strings.Join(slot.TableNames(s.others), ", ")
 		e.Fix = problem.SQL(alter + " drop table " + quoted(s.others[0])).
 			Warn(", name them with --table, or choose another name with --publication")
 	default:
