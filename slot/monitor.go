@@ -194,7 +194,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			continue
 		}
 		m.failed(started, err)
-		if m.onShutdown != nil && isShutdown(err) {
+		if m.onShutdown != nil && pg.IsShutdown(err) {
 			m.onShutdown()
 		}
 		if !m.pause(ctx, failures) {
@@ -202,17 +202,6 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		failures++
 	}
-}
-
-// isShutdown says whether the server ended the session, or refuses a new one,
-// because it stops or has just started. A single session that an administrator
-// ended looks the same.
-func isShutdown(err error) bool {
-	switch pg.SQLState(err) {
-	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
-		return true
-	}
-	return false
 }
 
 // pause backs off, with jitter, and at most for the interval. It is false when

@@ -55,8 +55,8 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	}
 	// A password that was not escaped ends up in the host or the database; as
 	// such it would be printed and looked up.
-	for _, host := range hostNames(&cfg.Config) {
-		if !hostName.MatchString(host) {
+	for _, at := range attempts(&cfg.Config) {
+		if !hostName.MatchString(at.Host) {
 			return nil, BadDSN("a host name contains an invalid character", dsnHint)
 		}
 	}
@@ -118,14 +118,6 @@ func dsnFault(err error) (reason, hint string) {
 		}
 	}
 	return reason, hint
-}
-
-func hostNames(cfg *pgconn.Config) []string {
-	names := []string{cfg.Host}
-	for _, f := range cfg.Fallbacks {
-		names = append(names, f.Host)
-	}
-	return names
 }
 
 // Address names the server of a DSN, for people.

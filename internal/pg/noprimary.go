@@ -17,8 +17,7 @@ func IsNoPrimary(err error) bool {
 
 // loginRefused reports whether a running server or the token service turned a connection attempt down.
 func loginRefused(err error) bool {
-	switch SQLState(err) {
-	case "", pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
+	if SQLState(err) == "" || IsShutdown(err) {
 		return errors.Is(err, errNoToken)
 	}
 	return true
@@ -26,4 +25,12 @@ func loginRefused(err error) bool {
 
 func anyLoginRefused(list []found) bool {
 	return slices.ContainsFunc(list, func(f found) bool { return loginRefused(f.err) })
+}
+
+// IsShutdown says whether the server ended the session, or refuses a new one,
+// because it stops or has just started. A single session that an administrator
+// ended looks the same.
+func IsShutdown(err error) bool {
+	state := SQLState(err)
+	return state == pgerrcode.AdminShutdown || state == pgerrcode.CrashShutdown || state == pgerrcode.CannotConnectNow
 }

@@ -147,11 +147,7 @@ func (c *checkpointer) load(ctx context.Context) (*checkpoint.Checkpoint, error)
 
 // connectionBroke reports whether the server went down or was unreachable, rather than slow or refusing.
 func connectionBroke(err error) bool {
-	switch pg.SQLState(err) {
-	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
-		return true
-	}
-	return pg.IsUnreachable(err) && !errors.Is(err, context.DeadlineExceeded)
+	return pg.IsShutdown(err) || pg.IsUnreachable(err) && !errors.Is(err, context.DeadlineExceeded)
 }
 
 // unchanged reads the checkpoint again before a gap is noted for a slot that is too far ahead of it.

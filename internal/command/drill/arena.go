@@ -197,6 +197,21 @@ func (a *arena) start(role string, events int) (*child, error) {
 	return c, nil
 }
 
+// runChild starts a child, and waits until it has exited.
+func (a *arena) runChild(ctx context.Context, role string, events int) (*child, error) {
+	c, err := a.start(role, events)
+	if err != nil {
+		return nil, err
+	}
+	defer c.kill()
+	select {
+	case <-c.done:
+		return c, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
 func (c *child) kill() {
 	_ = c.cmd.Process.Kill()
 	<-c.done

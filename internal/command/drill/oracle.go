@@ -38,18 +38,7 @@ func (a *arena) delivered(ctx context.Context, r *Report, undone map[uuid.UUID]b
 	if err != nil {
 		return err
 	}
-	if _, err := a.await(ctx, a.opt.patience, func() (bool, error) {
-		n, _, err := a.broker.ends(ctx)
-		if err != nil || n < int64(len(want)) {
-			return false, err
-		}
-		got, err := a.broker.read(ctx)
-		seen := map[uuid.UUID]bool{}
-		for _, m := range got {
-			seen[m.ID] = true
-		}
-		return len(seen) >= len(want), err
-	}); err != nil {
+	if err := a.awaitEvents(ctx, len(want)); err != nil {
 		return err
 	}
 	got, err := a.broker.read(ctx)
@@ -70,6 +59,23 @@ func (a *arena) delivered(ctx context.Context, r *Report, undone map[uuid.UUID]b
 	r.equal("events out of their aggregate's order", 0, j.Count(judge.Late))
 	r.observe("duplicates in the topic", j.Count(judge.Repeat))
 	return nil
+}
+
+// awaitEvents waits until the topic has that many different events.
+func (a *arena) awaitEvents(ctx context.Context, want int) error {
+	_, err := a.await(ctx, a.opt.patience, func() (bool, error) {
+		n, _, err := a.broker.ends(ctx)
+		if err != nil || n < int64(want) {
+			return false, err
+		}
+		got, err := a.broker.read(ctx)
+		seen := map[uuid.UUID]bool{}
+		for _, m := range got {
+			seen[m.ID] = true
+		}
+		return len(seen) >= want, err
+	})
+	return err
 }
 
 // effects compares side effects and table: the oracle of the consumer.

@@ -108,17 +108,10 @@ func (a *arena) heldBack(ctx context.Context, r *Report, held int) error {
 
 // replay runs the child that publishes everything again.
 func (a *arena) replay(ctx context.Context) error {
-	c, err := a.start(RoleReplay, 0)
+	c, err := a.runChild(ctx, RoleReplay, 0)
 	if err != nil {
 		return err
 	}
-	select {
-	case <-c.done:
-	case <-ctx.Done():
-		c.kill()
-		return context.Cause(ctx)
-	}
-	_ = c.stdin.Close()
 	if c.err != nil {
 		return failure("the replay failed: "+lastLine(c.log.String()), c.err, "the role needs SELECT on the outbox table")
 	}

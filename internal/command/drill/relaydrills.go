@@ -14,17 +14,10 @@ const rounds = 10
 
 // stopService starts the relay only when the service is dead.
 func stopService(ctx context.Context, a *arena, r *Report) error {
-	service, err := a.start(RoleService, a.opt.Events)
+	service, err := a.runChild(ctx, RoleService, a.opt.Events)
 	if err != nil {
 		return err
 	}
-	select {
-	case <-service.done:
-	case <-ctx.Done():
-		service.kill()
-		return context.Cause(ctx)
-	}
-	_ = service.stdin.Close()
 	undone := map[uuid.UUID]bool{}
 	for id := range strings.FieldsSeq(service.out.String()) {
 		parsed, err := uuid.Parse(id)
@@ -129,15 +122,7 @@ func (a *arena) writeAndArrive(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.await(ctx, a.opt.patience, func() (bool, error) {
-		got, err := a.broker.read(ctx)
-		seen := map[uuid.UUID]bool{}
-		for _, m := range got {
-			seen[m.ID] = true
-		}
-		return len(seen) >= len(want), err
-	})
-	return err
+	return a.awaitEvents(ctx, len(want))
 }
 
 // stopBroker takes all brokers away from a relay that runs.

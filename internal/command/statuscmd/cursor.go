@@ -38,7 +38,7 @@ func printCursorStatus(a *command.App, f *diagnosis.Facts, found *diagnosis.Repo
 		Maintenance: admin.MaintenanceFrom(f.Maintenance), Quarantine: newReportQuarantine(f),
 	}
 	if c := f.Cursor; c != nil {
-		r.Cursor = &reportCursor{Name: f.Name, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: moment(c.LeaseUntil), Windows: c.Windows, Since: moment(f.WaitingSince)}
+		r.Cursor = &reportCursor{Name: f.Name, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: admin.Instant(c.LeaseUntil), Windows: c.Windows, Since: admin.Instant(f.WaitingSince)}
 		if knowsWaiting(f) {
 			r.Cursor.Waiting = &f.Waiting
 		}
@@ -48,11 +48,4 @@ func printCursorStatus(a *command.App, f *diagnosis.Facts, found *diagnosis.Repo
 
 func knowsWaiting(f *diagnosis.Facts) bool {
 	return !f.Unknown(diagnosis.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
-}
-
-func moment(t time.Time) *time.Time {
-	if t.IsZero() {
-		return nil
-	}
-	return new(t.UTC())
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pglogrepl"
-
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
@@ -75,7 +73,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 		Tables:      slot.TableNames(p.Tables),
 		Stored: planStored{
 			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
-			FlushedLSN: orNull(p.Stored.Flushed), DeliveredLSN: orNull(p.Stored.Delivered),
+			FlushedLSN: admin.Position(p.Stored.Flushed), DeliveredLSN: admin.Position(p.Stored.Delivered),
 		},
 		Protection: planProtection{Usable: p.Protection.Usable, Text: p.Protection.Text, Statements: p.Protection.Statements},
 	}
@@ -101,13 +99,6 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 		r.Steps = []takeover.Step{}
 	}
 	return r
-}
-
-func orNull(at pglogrepl.LSN) *string {
-	if at == 0 {
-		return nil
-	}
-	return new(at.String())
 }
 
 // writePlan writes what there is, what was found, and then the steps.

@@ -11,19 +11,8 @@ import (
 const ValueCost = 96
 
 // ErrTooLarge is the error for a row whose translation exceeds a Budget.
-var ErrTooLarge error = tooLargeError{}
-
-type tooLargeError struct{}
-
-func (tooLargeError) Error() string {
-	return "converting the event needs more memory than relay.max_event_bytes allows"
-}
-
-// Hint says in one line what to do.
-func (tooLargeError) Remedy() *problem.Remedy {
-	return problem.Do("raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run %q",
-		walpost.Retry)
-}
+var ErrTooLarge = problem.New("converting the event needs more memory than relay.max_event_bytes allows",
+	problem.Do("raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run %q", walpost.Retry))
 
 // Budget bounds what one stage of a translation produces from one row. A stage charges
 // it before doing any work that can be much larger than its input, which bounds time

@@ -75,7 +75,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	}
 	body := readiness{
 		Ready: snapshot.Ready, State: string(snapshot.State), Slot: snapshot.SlotName,
-		Reason: text(snapshot.Reason.String()), Since: instant(snapshot.Since),
+		Reason: text(snapshot.Reason.String()), Since: Instant(snapshot.Since),
 	}
 	if r.URL.Query().Get("standby") == "ok" {
 		body.Ready = snapshot.StandbyReady
@@ -124,9 +124,7 @@ func (s *Server) statusFrom(snapshot health.Snapshot) Status {
 }
 
 // endpoints in the order in which they are listed to who asks for another.
-func (s *Server) endpoints() []string {
-	return []string{"/livez", "/readyz", "/startupz", "/metrics", "/status.json"}
-}
+var endpoints = []string{"/livez", "/readyz", "/startupz", "/metrics", "/status.json"}
 
 // nothing answers every other path and method.
 func (s *Server) nothing(w http.ResponseWriter, r *http.Request) {
@@ -135,7 +133,7 @@ func (s *Server) nothing(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusMethodNotAllowed, map[string]any{"error": "only GET and HEAD are served"})
 		return
 	}
-	answer(w, http.StatusNotFound, map[string]any{"error": "not found", "endpoints": s.endpoints()})
+	answer(w, http.StatusNotFound, map[string]any{"error": "not found", "endpoints": endpoints})
 }
 
 func answer(w http.ResponseWriter, code int, body any) {

@@ -206,24 +206,24 @@ func StatusFrom(s health.Snapshot, flags problem.Flags) Status {
 		LagExact: s.AgeExact,
 		Slot:     ownSlot(s),
 		Positions: Positions{
-			Received: position(s.Received), LowWater: position(s.LowWater), Confirmed: position(s.Confirmed),
+			Received: Position(s.Received), LowWater: Position(s.LowWater), Confirmed: Position(s.Confirmed),
 		},
 		InFlight: InFlight{
 			Events: s.Sink.InFlightRecords, Bytes: s.Sink.InFlightBytes, LimitBytes: s.Sink.LimitBytes,
-			Partitions: s.Sink.InFlightPartitions, Transactions: s.Pending, OldestCommit: instant(s.OldestPending),
+			Partitions: s.Sink.InFlightPartitions, Transactions: s.Pending, OldestCommit: Instant(s.OldestPending),
 			BufferLimited: s.Sink.BufferLimited, RoundTrip: s.Sink.RoundTrip.Seconds(),
 		},
 		Received: s.EventsReceived, SnapshotRows: s.InitialRows, SnapshotTotal: s.InitialTotal,
 		Published: Published{
 			Events: s.EventsPublished, PerSecond: s.PublishedSec,
-			LastCommit: instant(s.LastEventCommit), LastAck: instant(s.Sink.LastAck),
+			LastCommit: Instant(s.LastEventCommit), LastAck: Instant(s.Sink.LastAck),
 		},
 		Ignored: s.Ignored, Gaps: GapsFrom(s.Gaps), KafkaOnly: s.KafkaOnly.Events, Holds: []Hold{}, HoldCount: s.Sink.HoldCount,
 		Protection: Protection{
 			Fence: text(s.Sink.Protection.Fence), Tail: text(s.Sink.Protection.Tail), Checkpoint: text(s.CheckpointOff.String()), Copy: text(s.CopyOff),
 		},
-		PublicationOK: s.PublicationOK, PolledAt: instant(s.SlotAt),
-		LastServerMessage: instant(s.LastServerMessage), LastKafkaContact: instant(s.Sink.LastContact),
+		PublicationOK: s.PublicationOK, PolledAt: Instant(s.SlotAt),
+		LastServerMessage: Instant(s.LastServerMessage), LastKafkaContact: Instant(s.Sink.LastContact),
 		KafkaCluster: text(s.Sink.Cluster), CleanupWaits: text(s.CleanupWaits), MissingTopics: append([]string{}, s.Sink.Missing...),
 	}
 	if c := s.Cursor; c != nil {
@@ -278,14 +278,14 @@ func SlotFrom(i *slot.Info) Slot {
 		Name: i.Name, SystemID: text(i.SystemID), Exists: &i.Exists, Active: &i.Active, ActivePID: i.ActivePID,
 		HolderApplication: text(i.HolderApplication), HolderAddress: text(i.HolderAddress),
 		WALStatus: text(i.WALStatus), InvalidationCause: text(i.InvalidationCause), Failover: i.Failover,
-		CurrentLSN: position(i.CurrentLSN), LagBytes: i.LagBytes, RetainedBytes: i.RetainedBytes,
+		CurrentLSN: Position(i.CurrentLSN), LagBytes: i.LagBytes, RetainedBytes: i.RetainedBytes,
 		SafeWALBytes: i.SafeWALBytes, LimitBytes: i.LimitBytes, OtherSlotsMax: i.OtherSlotsMax, OtherSlot: text(i.OtherSlot),
 	}
 	if i.RestartLSN != nil {
-		out.RestartLSN = position(*i.RestartLSN)
+		out.RestartLSN = Position(*i.RestartLSN)
 	}
 	if i.ConfirmedFlushLSN != nil {
-		out.ConfirmedLSN = position(*i.ConfirmedFlushLSN)
+		out.ConfirmedLSN = Position(*i.ConfirmedFlushLSN)
 	}
 	if p := i.RestartPinner; p != nil {
 		out.RestartPinner = &Pinner{Application: text(p.Application), Prepared: text(p.Prepared), AgeSeconds: p.Age.Seconds()}
@@ -300,7 +300,7 @@ func SlotFrom(i *slot.Info) Slot {
 func GapsFrom(gaps []checkpoint.Gap) []Gap {
 	out := []Gap{}
 	for _, g := range gaps {
-		out = append(out, Gap{g.ID, g.From.String(), position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC(), g.Unproven()})
+		out = append(out, Gap{g.ID, g.From.String(), Position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC(), g.Unproven()})
 	}
 	return out
 }
@@ -351,7 +351,8 @@ func text(s string) *string {
 	return &s
 }
 
-func position(lsn pglogrepl.LSN) *string {
+// Position returns an LSN for JSON, which is null if it is zero.
+func Position(lsn pglogrepl.LSN) *string {
 	if lsn == 0 {
 		return nil
 	}
@@ -365,7 +366,8 @@ func partition(p int32) *int32 {
 	return &p
 }
 
-func instant(t time.Time) *time.Time {
+// Instant returns a time for JSON: in UTC, and null if it is zero.
+func Instant(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
 	}
