@@ -83,6 +83,9 @@ type rowReader struct {
 	extra         []string // short expressions that follow the columns, and do not count for a row's size
 	maxBytes      int      // of a row; zero means no limit
 	inTransaction bool     // an unreadable row must not abort it
+
+	partitions []string // those of the last query
+	bounds     string   // their boundsSQL
 }
 
 func newRowReader(conn *pgx.Conn, def *Definition, maxBytes int) *rowReader {
@@ -211,8 +214,29 @@ func (r *rowReader) readShortened(ctx context.Context, at ref, each func([][]byt
 
 const byRefSQL = `select %s
   from unnest('{%s}'::oid[], '{%s}'::oid[], '{"%s"}'::tid[], '{%s}'::xid[]) with ordinality u (walpost_o, walpost_f, walpost_c, walpost_x, walpost_n), %s t
- where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x and coalesce(pg_relation_filenode(t.tableoid), 0) = u.walpost_f
+ where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x and coalesce(pg_relation_filenode(t.tableoid), 0) = u.walpost_f%s
  order by u.walpost_n`
+
+// boundsSQL returns a condition that every row of the partitions $1 meets. Without it, the server looks for each ctid in
+// every partition. It uses no key with an expression, which is the owner's code, or with a collation, which may have changed.
+const boundsSQL = `
+select ' and (' || string_agg(coalesce(case when not exists (
+         select from pg_partition_ancestors(p.oid::regclass) a join pg_partitioned_table on partrelid = a.relid
+          where partexprs is not null or 0 <> any (partcollation::oid[])) then pg_get_partition_constraintdef(p.oid) end, 'true'), ' or ') || ')'
+  from unnest($1::text::oid[]) p (oid)`
+
+// readBounds sets bounds for the partitions with the given OIDs.
+func (r *rowReader) readBounds(ctx context.Context, oids []string) error {
+	oids = slices.Compact(slices.Sorted(slices.Values(oids)))
+	if !r.def.Partitioned || slices.Equal(oids, r.partitions) {
+		return nil
+	}
+	if err := r.conn.QueryRow(ctx, boundsSQL, "{"+strings.Join(oids, ",")+"}").Scan(&r.bounds); err != nil {
+		return err
+	}
+	r.partitions = oids
+	return nil
+}
 
 // query selects expressions of the rows at refs. An unprintable value leaves an open transaction usable.
 func (r *rowReader) query(ctx context.Context, refs []ref, expressions string, columns int, each func([][]byte)) error {
@@ -221,7 +245,10 @@ func (r *rowReader) query(ctx context.Context, refs []ref, expressions string, c
 		tables, files = append(tables, at.table), append(files, at.file)
 		ctids, xids = append(ctids, at.ctid), append(xids, at.xid)
 	}
-	statement := fmt.Sprintf(byRefSQL, expressions, strings.Join(tables, ","), strings.Join(files, ","), strings.Join(ctids, `","`), strings.Join(xids, ","), r.def.from())
+	if err := r.readBounds(ctx, tables); err != nil {
+		return err
+	}
+	statement := fmt.Sprintf(byRefSQL, expressions, strings.Join(tables, ","), strings.Join(files, ","), strings.Join(ctids, `","`), strings.Join(xids, ","), r.def.from(), r.bounds)
 	if r.inTransaction {
 		if _, err := r.conn.Exec(ctx, "savepoint walpost_row"); err != nil {
 			return err
