@@ -139,6 +139,8 @@ func TestResettingAfterRecreatedTopic(t *testing.T) {
 	testkit.DeleteTopic(t, s.kafka.Addr(), s.topic)
 	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, topicPartitions)
 	event := s.app.write("42", `{}`)
+	s.awaitTrue(adminRole, `select exists (select from walpost.gap)`)
+	s.sh(relayRole, "walpost recover --give-up 'the consumer has handled the lost events'")
 	s.awaitRecordOf(s.topic, event)
 
 	var blocked atomic.Bool

@@ -61,7 +61,7 @@ func TestUpgradeByDump(t *testing.T) {
 	s.app.start()
 	s.awaitFlow()
 	s.shExit(3, relayRole, "walpost status")
-	s.sh(relayRole, page.Step(4).Inline("walpost"))
+	s.sh(relayRole, page.Step(4).Inline("walpost recover"))
 	s.finish(outcome{})
 }
 
