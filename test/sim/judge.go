@@ -100,22 +100,21 @@ func (w *world) judgeOrder(events []keyEvent) {
 // for it: consumers of a compacted topic see nothing else in the end.
 func (w *world) judgeLast(events []keyEvent) {
 	w.judged.keys++
-	var newest string
-	var last *copyOf
+	var newest, last *copyOf
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
 		if f.cutShort || f.undone || f.discarded && f.mayRepeat {
 			return // an operator has cut the repetition short
 		}
 		for _, c := range list {
-			if newest = e.ID; last == nil || c.order > last.order {
+			if newest = c; last == nil || c.order > last.order {
 				last = c
 			}
 		}
 	}
 	w.judged.lastChecked++
-	if last != nil && last.id != newest && !w.mayBeLast(last) {
-		w.failEvent("last", last.id, "%s is the last of %s in %s, and %s is newer", last.id, last.key, last.topic, newest)
+	if last != nil && last.id != newest.id && !w.mayBeLast(last, newest) {
+		w.failEvent("last", last.id, "%s is the last of %s in %s, and %s is newer", last.id, last.key, last.topic, newest.id)
 	}
 }
 

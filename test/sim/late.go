@@ -118,5 +118,7 @@ func (w *world) judgeRepeats(list []*copyOf, firstRepeat *copyOf) {
 }
 
 // mayBeLast reports whether a copy of an old event may be the last of its key. Without a fence, nothing stops a request
-// that a relay has sent before it noticed the loss of its stream.
-func (w *world) mayBeLast(c *copyOf) bool { return w.plan.NoFence && c.late && !c.streamless }
+// that a relay has sent before it noticed the loss of its stream. Nor does a fence reach a partition that the key has left.
+func (w *world) mayBeLast(c, newest *copyOf) bool {
+	return c.late && (w.plan.NoFence && !c.streamless || c.partition != newest.partition)
+}

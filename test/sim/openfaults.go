@@ -102,7 +102,9 @@ func (w *world) replaceable() bool {
 	if w.avoids(savedBeforeStream) && looksUnused && pg.checkpoint.LSN > 0 && pg.confirmed > pg.checkpoint.LSN {
 		return false
 	}
-	return !w.avoids(scanPastRecreated) || !pg.hidesUnconfirmed()
+	// A polling relay does not pause a recreated topic, so its delayed request can be the write.
+	mayWrite := w.plan.Polls && w.plan.has("topic-lost") && w.cluster.delayed.Load() > 0
+	return !w.avoids(scanPastRecreated) || !mayWrite && !pg.hidesUnconfirmed()
 }
 
 // hidesUnconfirmed reports whether a recreated topic has an unconfirmed event before the offset that the checkpoint

@@ -59,6 +59,9 @@ type history struct {
 	gaps    []gap
 	// warnings are the periods between two healthy states in which a finding said that events may repeat or be reordered.
 	warnings []period
+	// closedAfterKill are the tenants that left the selection while the relay was killed. Its successor cannot see that their ids are
+	// unique, so it repeats the events that were in flight.
+	closedAfterKill []string
 	// interruptions are the outages of all tables, and the instants at which a person gave cause for another backfill.
 	interruptions []period
 	ended         time.Time
@@ -71,7 +74,7 @@ type verdict struct {
 	failures    map[kind]string
 	events      int
 	inGaps      int // missing events that a gap covers
-	warned      int // doubled or reordered records that a finding covers
+	warned      int // doubled or reordered records that a finding or closedAfterKill covers
 	longestWait time.Duration
 }
 
@@ -104,6 +107,8 @@ func (h *history) judge(mayWait time.Duration) verdict {
 		case !doubled && i >= newest[r.key]:
 			newest[r.key] = i
 		case slices.ContainsFunc(h.warnings, func(p period) bool { return !r.seen.Before(p.from) && !r.seen.After(p.to) }):
+			v.warned++
+		case doubled && slices.Contains(h.closedAfterKill, h.events[i].tenant):
 			v.warned++
 		case doubled:
 			found[disordered] = append(found[disordered], r.value+" doubled")

@@ -183,6 +183,9 @@ func (r *round) renameTenant(ctx context.Context, s step) error {
 	if t.closed {
 		t.schema = "closed_" + t.name
 	}
+	if t.closed && s.downtime == "kill" {
+		r.history.closedAfterKill = append(r.history.closedAfterKill, t.name)
+	}
 	return r.exec(ctx, fmt.Sprintf(`alter schema %s rename to %s`, old, t.schema))
 }
 
