@@ -44,6 +44,7 @@ func consume(ctx context.Context, broken mistake) error {
 	}
 	if broken == gapsIgnored {
 		settings.Versions = outbox.IgnoreVersions
+		settings.FirstVersion = outbox.FirstOne // stores the positions that a correct consumer of this name needs
 	}
 	consumer, err := outbox.NewConsumer(pool, settings)
 	if err != nil {
