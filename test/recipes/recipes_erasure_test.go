@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -44,7 +45,9 @@ func (s *shop) eraseOrder42(eraser role) {
 	s.sh(ownerRole, page.Step(1).Inline("hold list"))
 	s.sh(relayRole, page.Step(1).Inline("walpost drain"))
 	erase := ofOrder(page.Step(3).Block("walpost cleanup"))
-	s.shExit(3, eraser, erase) // it keeps the quarantined rows
+	if code := s.tryErasure(eraser, erase); code != 3 {
+		t.Fatalf("exit code %d, want 3 for the quarantined rows", code)
+	}
 	s.awaitTrue(ownerRole, `select count(*) = 2 from outbox_events where event_id in ($1, $2)`, refused, blocked)
 
 	s.psql(ownerRole, ofOrder(page.Step(2).Block("'behind'")))
@@ -83,13 +86,24 @@ func (s *shop) eraseOrder42(eraser role) {
 func (s *shop) repeatUntilErased(as role, command string) {
 	s.t.Helper()
 	testkit.Await(s.t, "a complete erasure", func() bool {
+		code := s.tryErasure(as, command)
+		if code != 0 && code != 3 {
+			s.t.Fatalf("exit code %d", code)
+		}
+		return code == 0
+	})
+}
+
+// tryErasure returns the exit code of an erasure. As its hint says, it tries again while the relay's own cleanup has the lock.
+func (s *shop) tryErasure(as role, command string) (code int) {
+	s.t.Helper()
+	testkit.Await(s.t, "the end of the relay's cleanup", func() bool {
 		result := s.try(as, command)
 		s.t.Log(result.Stdout, result.Stderr)
-		if result.Code != 0 && result.Code != 3 {
-			s.t.Fatalf("exit code %d", result.Code)
-		}
-		return result.Code == 0
+		code = result.Code
+		return !strings.Contains(result.Stderr, retention.ErrBusy.Error())
 	})
+	return code
 }
 
 // TestErasingWithConnector erases from one of two of Debezium's usual tables, which a pattern selects and which have no time column.
