@@ -59,6 +59,9 @@ func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, 
 func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 	pg := w.postgres
 	if w.avoids(deletedWhileWaiting) && !w.plan.Continue && w.plan.has("topic-lost", "kafka-moved") {
+		if slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.backfilling }) {
+			return 0 // the rows that it has read are about to wait
+		}
 		pg.events(func(t *committed, e *row) {
 			if slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.EventID == e.ID && k.State == checkpoint.StateTopic }) {
 				before = min(before, t.commit)
