@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,10 +78,10 @@ func TestApicurioAsksAgain(t *testing.T) {
 }
 
 // silenced is a registry that answers until it is made silent.
-type silenced struct{ silent bool }
+type silenced struct{ silent atomic.Bool }
 
 func (s *silenced) RoundTrip(r *http.Request) (*http.Response, error) {
-	if s.silent {
+	if s.silent.Load() {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
@@ -102,7 +103,7 @@ func TestSilentApicurioCostsOneSecond(t *testing.T) {
 				t.Errorf("waited %s, want %s", waited, want)
 			}
 			time.Sleep(31 * time.Second)
-			registry.silent = true
+			registry.silent.Store(true)
 		}
 	})
 }
