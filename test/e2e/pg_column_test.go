@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -71,6 +72,41 @@ func TestPayloadColumnDropped(t *testing.T) {
 		t.Errorf("records: %s", got)
 	}
 	r.stop()
+}
+
+// TestConnectorsPayloadColumnAddedAgain drops the payloads of rows that only a backfill can publish.
+func TestConnectorsPayloadColumnAddedAgain(t *testing.T) {
+	tier.Long(t, tier.Postgres)
+	t.Parallel()
+	o := bareOutbox(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
+	o.exec(`create table outbox_events (id uuid primary key default gen_random_uuid(), aggregatetype text default 'order',
+		aggregateid text default 'a', created_at timestamptz default now(), payload jsonb)`)
+	o.createTopic("order")
+	connector, worker := o.connectorFiles(map[string]string{"publication.autocreate.mode": "filtered"})
+	expect := func(want int, args ...string) {
+		t.Helper()
+		if stdout, stderr, code := o.runPlain(append(args, "--debezium", connector, "--worker", worker)...); code != want {
+			t.Fatalf("%v: exit %d, want %d\n%s%s", args, code, want, stdout, stderr)
+		}
+	}
+	expect(0, "init")
+	r := o.runDebezium(connector, worker)
+	r.awaitReady()
+	r.stop()
+	o.exec(`insert into outbox_events (payload) values ('{"n": 1}')`)
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.exec(`alter table outbox_events drop payload, add payload jsonb`)
+
+	expect(3, "recover", "--offline")
+	expect(2, "replay", "--from", "1h")
+	if records := o.read("order"); len(records) != 0 {
+		t.Fatalf("an unfilled row has the record %q", records[0].Value)
+	}
+	o.exec(`update outbox_events set payload = '{"n": 1}'`)
+	expect(0, "recover", "--offline")
+	if records := o.read("order"); len(records) != 1 || string(records[0].Value) != `{"n": 1}` {
+		t.Errorf("records: %+v", records)
+	}
 }
 
 // TestInitJudgesAsTheRelay: init refuses a column list, also in a publication that a relay has worked with.

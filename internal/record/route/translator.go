@@ -198,10 +198,10 @@ var (
 	_ PlacedPlan = (*Messages)(nil)
 )
 
-// PayloadColumn is the column whose NULL makes a tombstone. It is empty for a connector's plan.
+// PayloadColumn is the column whose NULL makes a tombstone. It is empty if the plan has none.
 func PayloadColumn(plan Plan) string {
-	if p, ok := plan.(*rowPlan); ok {
-		return p.plan.PayloadColumn()
+	if p, ok := plan.(LookupPlan); ok {
+		return p.Columns().Payload
 	}
 	return ""
 }
@@ -245,7 +245,7 @@ func Forget(plan Plan) {
 // Columns implements LookupPlan.
 func (p *rowPlan) Columns() Columns {
 	id, aggregateType, aggregateID := p.plan.LookupColumns()
-	return Columns{ID: id, AggregateType: aggregateType, AggregateID: aggregateID}
+	return Columns{ID: id, AggregateType: aggregateType, AggregateID: aggregateID, Payload: p.plan.PayloadColumn()}
 }
 
 // Place implements PlacedPlan.

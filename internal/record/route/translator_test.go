@@ -32,7 +32,7 @@ func TestRows(t *testing.T) {
 		if _, err := plan.Record(c, &rec); err == nil || rec.Tag.Source != uint32(i) {
 			t.Errorf("%s: table %d, %v", name, rec.Tag.Source, err)
 		}
-		if diff := cmp.Diff(Columns{ID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid"}, plan.(LookupPlan).Columns()); diff != "" {
+		if diff := cmp.Diff(Columns{ID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid", Payload: "payload"}, plan.(LookupPlan).Columns()); diff != "" {
 			t.Errorf("%s: columns (-want +got):\n%s", name, diff)
 		}
 	}

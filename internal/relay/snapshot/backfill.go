@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -124,14 +125,12 @@ func (m *missing) Tables() []*slot.Definition { return m.tables }
 
 // Rows skips rows whose payloads were emptied: as tombstones, they would delete their keys from a compacted topic.
 func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
-	if plan := rows.PlanOf(m.cfg, def); plan != nil {
-		emptied, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
-		if err != nil {
-			return err
-		}
-		if emptied != nil {
-			m.emptied[def] = emptied
-		}
+	maker, err := rows.NewMaker(ctx, m.translator, def, m.were)
+	if err == nil {
+		m.emptied[def], err = m.PassEmptied(ctx, def, route.PayloadColumn(maker.Plan))
+	}
+	if _, unfit := errors.AsType[*event.Reject](err); err != nil && !unfit { // an unfit table's rows are quarantined
+		return err
 	}
 	return m.Snapshot.Rows(ctx, def, each)
 }
