@@ -65,6 +65,17 @@ func (q query) plainErrors() query {
 	return q
 }
 
+// hasBytes reports whether an argument is a bytea, or an array of them.
+func (q query) hasBytes() bool {
+	for _, value := range q.args {
+		switch value.(type) {
+		case []byte, [][]byte:
+			return true
+		}
+	}
+	return false
+}
+
 // list returns the text of each statement with q's name.
 func (q query) list() []string {
 	list := slices.Clone(statements()[q.name])

@@ -321,8 +321,8 @@ func (s *Store) write(ctx context.Context, conn *pgx.Conn, q query) error {
 	if err := s.checkOnlyServer(ctx, conn); err != nil {
 		return err
 	}
-	// Without the statement's description, pgx sends bytes as hexadecimal text, which takes three times as long.
-	q.described = conn.Config().DescriptionCacheCapacity > 0 // the DSN can turn the cache off
+	// A description costs a round trip, but without it pgx sends bytes as hexadecimal text, which takes three times as long.
+	q.described = q.hasBytes() && conn.Config().DescriptionCacheCapacity > 0 // the DSN can turn the cache off
 	claims, err := one[int](ctx, conn, q)
 	if err != nil || claims > 0 {
 		return err

@@ -47,7 +47,8 @@ on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoc
  where (@after::bigint < 0 or checkpoint.epoch = @after::bigint)
    and (@cleaned::boolean or not exists (
          select from walpost.checkpoint c where slot = @slot
-            and (@system_id <> '' and system_identifier not in ('', @system_id) or written_by::xid <> c.xmin or to_jsonb(c) ->> 'advanced' is not null)))
+            and (@system_id <> '' and system_identifier not in ('', @system_id) or written_by::xid <> c.xmin
+                 or written_by is null and to_jsonb(c) ->> 'advanced' is not null)))
 returning epoch, lsn = '0/0' and to_jsonb(checkpoint) ->> 'published_before' is null as unused, {{pg.Server()}} as server;
 
 -- name: save
