@@ -28,34 +28,59 @@ select (select count(*) from pg_replication_slots), current_setting('max_replica
 // CheckServer says whether the server can have the slot of a relay, and gives
 // its server_version_num. It looks at no privilege.
 func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
-	var name, level string
-	var standby bool
-	if err := conn.QueryRow(ctx, requirementsSQL).Scan(&version, &name, &level, &standby); err != nil {
+	var b pg.Batch
+	check := AddServerCheck(&b, conn)
+	if err := b.Run(ctx, conn); err != nil {
 		return 0, describe("query the server", err)
 	}
-	conn.PgConn().CustomData()[versionKey] = version
+	if check.Err != nil {
+		return 0, check.Err
+	}
+	return check.version, nil
+}
+
+// ServerCheck is the result of CheckServer in a batch. Err is nil until the server has answered.
+type ServerCheck struct {
+	Err     error
+	version int
+}
+
+// AddServerCheck adds the query of CheckServer to a batch for conn.
+func AddServerCheck(b *pg.Batch, conn *pgx.Conn) *ServerCheck {
+	check := &ServerCheck{}
+	var name, level string
+	var standby bool
+	b.Add(requirementsSQL, nil, []any{&check.version, &name, &level, &standby}, func() error {
+		conn.PgConn().CustomData()[versionKey] = check.version
+		check.Err = judgeServer(check.version, name, level, standby)
+		return nil
+	})
+	return check
+}
+
+func judgeServer(version int, name, level string, standby bool) error {
 	switch {
 	case version < oldestVersion:
-		return 0, &Error{
+		return &Error{
 			Kind:     ErrServer,
 			Text:     "PostgreSQL " + name + " is too old",
 			HintText: "upgrade to 14 or later",
 		}
 	case standby && version < 160000:
-		return 0, &Error{
+		return &Error{
 			Kind:     ErrServer,
 			Text:     "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
 			HintText: "remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later",
 		}
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
-		return 0, &Error{
+		return &Error{
 			Kind: ErrServer,
 			Text: "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
 			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
 				Or("on a managed service, use the provider's parameter instead"),
 		}
 	}
-	return version, nil
+	return nil
 }
 
 // CheckCapacity says whether one more slot can be made.

@@ -1,6 +1,7 @@
 package start
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -41,6 +42,18 @@ func selected(ctx context.Context, conn *pgx.Conn, opt Options) (Selected, error
 	return Select(ctx, conn, opt.Spec)
 }
 
+// checkAndSelect is slot.CheckServer and selected in one round trip.
+func checkAndSelect(ctx context.Context, conn *pgx.Conn, opt Options) (Selected, error) {
+	if len(opt.Tables) > 0 {
+		_, err := slot.CheckServer(ctx, conn)
+		return Selected{Outbox: opt.Tables}, err
+	}
+	var b pg.Batch
+	server := slot.AddServerCheck(&b, conn)
+	found, err := selectWith(ctx, conn, opt.Spec, &b)
+	return found, cmp.Or(server.Err, err)
+}
+
 // Plan returns the step that Run would take for the publication, or nil if it needs none.
 func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
 	found, err := selected(ctx, conn, opt)
@@ -57,10 +70,7 @@ func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
 // Run finds the outbox tables and makes the publication where it is missing. Errors
 // that are not a *slot.Error, or of the configuration, are passing faults.
 func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error) {
-	if _, err := slot.CheckServer(ctx, conn); err != nil {
-		return nil, err
-	}
-	found, err := selected(ctx, conn, opt)
+	found, err := checkAndSelect(ctx, conn, opt)
 	if err != nil {
 		return nil, err
 	}

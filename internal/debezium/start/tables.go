@@ -52,12 +52,11 @@ type catalogFacts struct {
 	candidates []candidate
 }
 
-// readCatalog takes one round trip, because a start and every periodic check of a relay wait for it.
-func readCatalog(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (*catalogFacts, error) {
+// readCatalog takes one round trip, because a start and every periodic check of a relay wait for it. The queries of b go first.
+func readCatalog(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, b *pg.Batch) (*catalogFacts, error) {
 	f := &catalogFacts{published: make(map[slot.Table]bool)}
-	var b pg.Batch
 	var c candidate
-	f.addQueries(&b, spec.PublicationName)
+	f.addQueries(b, spec.PublicationName)
 	if spec.PublicationAutocreate != "filtered" {
 		b.Add(fmt.Sprintf(publishedSQL, pg.PublishedTables(conn)), []any{spec.PublicationName}, []any{&c.Schema, &c.Name}, func() error {
 			f.published[c.Table] = true
@@ -209,12 +208,17 @@ func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tab
 }
 
 // Select finds the tables that the connector selects. A publication that walpost leaves alone limits them further.
-func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (found Selected, err error) {
+func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (Selected, error) {
+	return selectWith(ctx, conn, spec, &pg.Batch{})
+}
+
+// selectWith is Select, and runs the queries of b in its first round trip.
+func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, b *pg.Batch) (found Selected, err error) {
 	s, err := Compile(spec)
 	if err != nil {
 		return found, err
 	}
-	facts, err := readCatalog(ctx, conn, spec)
+	facts, err := readCatalog(ctx, conn, spec, b)
 	if err != nil {
 		return found, err
 	}
