@@ -80,7 +80,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		}
 	}
 	if what == planNothing {
-		return nil, r.inherit(ctx, conn, info)
+		return nil, r.inherit(ctx, conn, info, left.Checkpoint)
 	}
 	fingerprint, err := r.readFingerprint(ctx, conn)
 	if err != nil {

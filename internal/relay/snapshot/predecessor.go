@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
@@ -33,9 +34,12 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 }
 
 // inherit finds the time from which another tool may have delivered events of the slot without confirming them.
-func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
+func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info, stored *checkpoint.Checkpoint) error {
 	if r.Outbox.Predecessor == nil || !info.Exists {
 		return nil
+	}
+	if !info.Active && stored != nil && stored.LSN > 0 && len(stored.Producers) > 0 {
+		return nil // a relay had the slot last, because a takeover leaves no producers
 	}
 	first, err := slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication, true)
 	if err != nil {
