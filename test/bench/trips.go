@@ -134,7 +134,7 @@ func (r *rig) timeHandover(ctx context.Context, name string, start launcher) (ti
 	if err := standby.awaitStandby(ctx); err != nil {
 		return 0, err
 	}
-	if err := errors.Join(retry.Wait(ctx, standbyTurn/4), syscall.Kill(standby.PID(), syscall.SIGSTOP), retry.Wait(ctx, standbyTurn)); err != nil {
+	if err := errors.Join(r.awaitWatch(ctx), syscall.Kill(standby.PID(), syscall.SIGSTOP), retry.Wait(ctx, standbyTurn)); err != nil {
 		return 0, err
 	}
 	signalled := time.Now()
@@ -150,6 +150,19 @@ func (r *rig) awaitFreeSlot(ctx context.Context, name string) error {
 	return testkit.AwaitFor(ctx, patience, time.Millisecond, "a free slot", func() (free bool, err error) {
 		err = r.sql.QueryRow(ctx, "select not active from pg_replication_slots where slot_name = $1", name).Scan(&free)
 		return free, err
+	})
+}
+
+// watchesSQL is true while a standby that watches the slot has its last answer, and waits to ask again.
+const watchesSQL = `
+select exists (select from pg_stat_activity where starts_with(query, 'select active_pid from')
+                  and clock_timestamp() - state_change between '40 ms' and '80 ms')`
+
+// awaitWatch waits for watchesSQL, so that a handover begins in the same state at every round-trip time.
+func (r *rig) awaitWatch(ctx context.Context) error {
+	return testkit.AwaitFor(ctx, patience, 5*time.Millisecond, "the standby's watch", func() (watches bool, err error) {
+		err = r.sql.QueryRow(ctx, watchesSQL).Scan(&watches)
+		return watches, err
 	})
 }
 
