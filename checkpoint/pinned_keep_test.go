@@ -145,7 +145,7 @@ func TestPinnedKeep(t *testing.T) {
 		p.ok(p.store.KeepPart(p.ctx, positionOf(other), 5, []byte("other")))
 		p.discard(1) // can be retried, and so keeps its row
 		p.ok(p.store.Found(p.ctx, p.ids(2)))
-		resultOf(p.store.InQuarantine(p.ctx, 0))(p)
+		p.ok(p.store.Forget(p.ctx))
 		p.wantRows("0/100|101|0; 0/100|101|1", "select commit_lsn, ordinal, number from walpost.quarantine_part where slot = $1 order by 3")
 	})
 

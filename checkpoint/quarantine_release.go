@@ -202,9 +202,13 @@ func (s *Store) Orphans(ctx context.Context) error {
 	})
 }
 
-// Forget deletes the events that were published more than a week ago and precede the checkpoint. Operators' decisions stay.
+// Forget deletes the events that were published more than a week ago and precede the checkpoint, and the pieces of rows
+// that nothing needs. Operators' decisions stay.
 func (s *Store) Forget(ctx context.Context) error {
 	return s.do(ctx, "remove published events from the quarantine", func(ctx context.Context, conn *pgx.Conn) error {
+		if err := s.deleteUnusedPieces(ctx, conn); err != nil {
+			return err
+		}
 		deleted, err := s.bind("deleteOldPublished", nil).affected(ctx, conn)
 		if deleted > 0 {
 			s.lastDigest, s.lastPublished = "", 0 // they may be among them

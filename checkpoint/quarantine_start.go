@@ -149,16 +149,12 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		queue(b, s.bind("listOpenEvents", args{"limit": 0}), func(*eventRow) error { return nil })
 		return q, b.Run(ctx, conn)
 	})
-	if err != nil {
+	if err != nil || len(releasing) == 0 {
 		return q, err
 	}
 	return q, s.do(ctx, "read the quarantine", func(ctx context.Context, conn *pgx.Conn) (err error) {
-		if len(releasing) > 0 {
-			if q.Releasing, err = s.readReleasing(ctx, conn, releasing); err != nil {
-				return err
-			}
-		}
-		return s.deleteUnusedPieces(ctx, conn)
+		q.Releasing, err = s.readReleasing(ctx, conn, releasing)
+		return err
 	})
 }
 
