@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -34,16 +35,19 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 }
 
 // inherit finds the time from which another tool may have delivered events of the slot without confirming them.
-func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info, stored *checkpoint.Checkpoint) error {
+func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info, stored *checkpoint.Checkpoint) (err error) {
 	if r.Outbox.Predecessor == nil || !info.Exists {
 		return nil
 	}
+	var first time.Time
 	if !info.Active && stored != nil && stored.LSN > 0 && len(stored.Producers) > 0 {
-		return nil // a relay had the slot last, because a takeover leaves no producers
+		first = stored.SavedAt // a takeover leaves no producers, so another tool can only have come after that relay
 	}
-	first, err := slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication, true)
-	if err != nil {
-		return err
+	if first.IsZero() {
+		first, err = slot.FirstUnconfirmed(ctx, conn, r.Config.Postgres.Slot, r.Config.Postgres.Publication, true)
+		if err != nil {
+			return err
+		}
 	}
 	if first.IsZero() {
 		first = info.ServerTime
