@@ -97,6 +97,7 @@ type Work struct {
 	Table      string // quoted, with its schema
 	Partitions bool   // it reads them, too
 	Deletes    bool
+	Checked    bool            // Check has just passed, so Do repeats it only under a lock
 	Policies   bool            // row_security may be on
 	Fix        *problem.Remedy // names the role that can do it in place of a powerful one
 }
@@ -152,7 +153,7 @@ func (w Work) Do(ctx context.Context, conn *pgx.Conn, do func(pgx.Tx) error) err
 		mode = "share update exclusive"
 	case isPowerful && w.Deletes: // against roles that may make triggers or foreign keys
 		mode = "row exclusive"
-	case isPowerful:
+	case isPowerful && !w.Checked:
 		if err := w.Check(ctx, conn); err != nil {
 			return err
 		}

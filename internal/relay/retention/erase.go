@@ -63,29 +63,28 @@ type extent struct {
 }
 
 // findAggregate locates the aggregate's rows with one query for each heap, so that the deleting transactions are
-// short even without an index. The queries share a transaction, because checking the table's owner is expensive.
+// short even without an index.
 func (w *walk) findAggregate(ctx context.Context) error {
 	w.extents = make(map[*heap][]extent)
-	whole := &Table{Def: w.table.Def}
-	return whole.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) (err error) {
-		for _, h := range w.state.heaps {
-			w.table.leaf = &h.leaf
-			rows, _ := tx.Query(ctx, w.extentsSQL())
-			if w.extents[h], err = pgx.CollectRows(rows, pgx.RowToStructByPos[extent]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// extentsSQL lists the extents of the current heap.
-func (w *walk) extentsSQL() string {
-	return fmt.Sprintf(`
+	for _, h := range w.state.heaps {
+		w.table.leaf = &h.leaf
+		sql := fmt.Sprintf(`
 select min(block), max(block) - min(block) + 1, array_agg(distinct xid) filter (where published)
   from (select (t.ctid::text::point)[0]::bigint as block, %s as xid, not (%s) as published from %s t where %s) found
  group by block / %d`,
-		xidAtAge(pg.RowAge("xmin")), youngerThan([]string{w.rule.bound()}), w.table.from(), w.table.aggregate, spanBlocks)
+			xidAtAge(pg.RowAge("xmin")), youngerThan([]string{w.rule.bound()}), w.table.from(), w.table.aggregate, spanBlocks)
+		work := w.table.work(false)
+		work.Checked = true // by sweepTable, with all its partitions
+		err := work.Do(ctx, w.Conn, func(tx pgx.Tx) (err error) {
+			rows, _ := tx.Query(ctx, sql)
+			w.extents[h], err = pgx.CollectRows(rows, pgx.RowToStructByPos[extent])
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // keepAggregateIfLast adds the aggregate's newest published transaction to the rule, unless the table has a newer one.
