@@ -21,15 +21,14 @@ import (
 
 // MonitorOptions say what to look at.
 type MonitorOptions struct {
-	Config           *pgx.ConnConfig
-	Slot             string
-	Publication      string
-	Tables           []Table
-	Select           Selector      // finds further outbox tables at each look; may be nil
-	Application      string        // application_name; default "walpost/<slot>/monitor"
-	Interval         time.Duration // between two looks; default 10 s
-	StatementTimeout time.Duration // default 3 s
-	Connector        bool          // the tables are those of a Debezium connector
+	Config      *pgx.ConnConfig
+	Slot        string
+	Publication string
+	Tables      []Table
+	Select      Selector      // finds further outbox tables at each look; may be nil
+	Application string        // application_name; default "walpost/<slot>/monitor"
+	Interval    time.Duration // between two looks; default 10 s
+	Connector   bool          // the tables are those of a Debezium connector
 	// Primary is how far the primary was that a standby follows, and when that was read. May be nil,
 	// and zero where it is not known. It must not wait.
 	Primary func() (pglogrepl.LSN, time.Time)
@@ -100,9 +99,6 @@ func NewMonitor(opt MonitorOptions) *Monitor {
 	if opt.Interval <= 0 {
 		opt.Interval = 10 * time.Second
 	}
-	if opt.StatementTimeout <= 0 {
-		opt.StatementTimeout = 3 * time.Second
-	}
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
 	}
@@ -110,7 +106,7 @@ func NewMonitor(opt MonitorOptions) *Monitor {
 		opt.Now = time.Now
 	}
 	m := &Monitor{opt: opt, log: opt.Log, now: opt.Now, requests: make(chan request, 16), serverMoved: make(chan struct{}, 1)}
-	m.opt.Config = m.bounded(opt.Config)
+	m.opt.Config = bounded(opt.Config)
 	return m
 }
 
@@ -240,7 +236,7 @@ func (m *Monitor) session(ctx context.Context, conn *pgx.Conn) error {
 // is closed.
 func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 	// statement_timeout is kept by the server, which may be out of reach.
-	ctx, cancel := context.WithTimeout(ctx, 3*m.opt.StatementTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 3*monitorTimeout)
 	defer cancel()
 	started := m.now()
 	failed := func(err error) error {
@@ -561,7 +557,7 @@ func (m *Monitor) Root(ctx context.Context, relOID uint32) (root Table, publishe
 		published, ok bool
 	}
 	err = m.Borrow(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, m.opt.StatementTimeout+time.Second)
+		ctx, cancel := context.WithTimeout(ctx, monitorTimeout+time.Second)
 		defer cancel()
 		found.root, found.published, found.ok, err = Root(ctx, conn, m.opt.Publication, relOID)
 		return err

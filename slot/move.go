@@ -2,8 +2,8 @@ package slot
 
 import (
 	"errors"
-	"maps"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -13,7 +13,7 @@ var errMoved = errors.New("monitoring is moving to another server")
 
 // Move makes the monitor look at the server that config leads to.
 func (m *Monitor) Move(config *pgx.ConnConfig) {
-	config = m.bounded(config)
+	config = bounded(config)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.opt.Config = config
@@ -37,16 +37,17 @@ func (m *Monitor) settings() *pgx.ConnConfig {
 	return m.opt.Config
 }
 
-// bounded adds the monitor's statement_timeout.
-func (m *Monitor) bounded(config *pgx.ConnConfig) *pgx.ConnConfig {
+// monitorTimeout is the monitor's statement_timeout.
+const monitorTimeout = 3 * time.Second
+
+// bounded returns a copy of config with the monitor's timeouts.
+func bounded(config *pgx.ConnConfig) *pgx.ConnConfig {
 	config = config.Copy()
-	params := maps.Clone(config.RuntimeParams)
-	if params == nil {
-		params = map[string]string{}
+	if config.RuntimeParams == nil {
+		config.RuntimeParams = map[string]string{}
 	}
-	params["statement_timeout"] = strconv.FormatInt(m.opt.StatementTimeout.Milliseconds(), 10)
-	params["lock_timeout"] = strconv.FormatInt(m.opt.StatementTimeout.Milliseconds()*2/3, 10)
-	config.RuntimeParams = params
+	config.RuntimeParams["statement_timeout"] = strconv.FormatInt(monitorTimeout.Milliseconds(), 10)
+	config.RuntimeParams["lock_timeout"] = strconv.FormatInt(monitorTimeout.Milliseconds()*2/3, 10)
 	return config
 }
 
