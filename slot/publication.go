@@ -289,14 +289,7 @@ select p.schemaname, p.tablename
 // OtherTables lists up to ten tables in the publication that are none of the
 // outbox tables.
 func OtherTables(ctx context.Context, conn *pgx.Conn, p *Published) ([]Table, error) {
-	oids := make([]int64, len(p.Tables))
-	for i, t := range p.Tables {
-		oids[i] = int64(t.OID)
-	}
-	rows, err := conn.Query(ctx, fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, oids)
-	if err != nil {
-		return nil, describe("look up publication "+quote(p.Name), err)
-	}
+	rows, _ := conn.Query(ctx, fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, p.OIDs())
 	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
 	if err != nil {
 		return nil, describe("look up publication "+quote(p.Name), err)
