@@ -40,7 +40,7 @@ select t.schema, t.name, c.oid, c.relpersistence = 'p',
  order by t.place`
 
 func readLayouts(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]layout, error) {
-	schemas, names := split(tables)
+	schemas, names := slot.SplitTables(tables)
 	rows, _ := conn.Query(ctx, layoutsSQL, schemas, names)
 	layouts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[layout])
 	if err != nil {

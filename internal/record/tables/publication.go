@@ -88,7 +88,7 @@ select t.schema, t.name from ` + ofTables + `, pg_publication p
 
 // addOwned adds those of the tables to the publication that the role may add, and returns them.
 func addOwned(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table, log *zap.Logger) ([]slot.Table, error) {
-	schemas, names := split(tables)
+	schemas, names := slot.SplitTables(tables)
 	rows, _ := conn.Query(ctx, ownedSQL, schemas, names, publication)
 	owned, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
 	if err != nil {
@@ -121,7 +121,7 @@ select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(c.re
 func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) (fault, err error) {
 	more := len(tables) - mostNamed
 	tables = tables[:min(len(tables), mostNamed)]
-	schemas, names := split(tables)
+	schemas, names := slot.SplitTables(tables)
 	var role string
 	var unreadable bool
 	if err := conn.QueryRow(ctx, unreadableSQL, schemas, names).Scan(&role, &unreadable); err != nil {
@@ -146,5 +146,3 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 			Then("The relay needs SELECT on the table to backfill its earlier rows"),
 	}, nil
 }
-
-func split(tables []slot.Table) (schemas, names []string) { return slot.SplitTables(tables) }
