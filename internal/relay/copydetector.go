@@ -96,14 +96,9 @@ func streamsFrom(server string) string {
 	return "another relay of this database streams from " + server + ": one of the two databases is a clone, or was replaced by the other"
 }
 
-// transactionalID is the same for all relays of one slot. A copy that is an installation
+// TransactionalID is the same for all relays of one slot or cursor. A copy that is an installation
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
-// cursor of one name, and a server that can only be polled may not tell its system identifier.
-func (t *term) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
-	return TransactionalID(h.SystemID, t.opt.SlotName, c)
-}
-
-// TransactionalID is the ID that the relays of a slot or cursor use. c may be nil.
+// cursor of one name, and a server that can only be polled may not tell its system identifier. c may be nil.
 func TransactionalID(systemID, slotName string, c *checkpoint.Checkpoint) string {
 	id := "walpost-" + systemID + "-" + slotName
 	if checkpoint.IsCursor(slotName) && c != nil && c.DatabaseID != "" {

@@ -13,8 +13,7 @@ import (
 func TestTransactionalIDOfACursor(t *testing.T) {
 	t.Parallel()
 	id := func(name, database, installation string) string {
-		r := &term{parts: &parts{env: &env{opt: Options{SlotName: name}}}}
-		return r.transactionalID(slot.History{SystemID: "7000"}, &checkpoint.Checkpoint{DatabaseID: database, Installation: installation})
+		return TransactionalID("7000", name, &checkpoint.Checkpoint{DatabaseID: database, Installation: installation})
 	}
 	if shop, billing := id("walpost.poll", "a", ""), id("walpost.poll", "b", ""); shop == billing || shop != id("walpost.poll", "a", "") || shop == id("walpost.poll", "a", "copy") {
 		t.Errorf("shop %q, billing %q, a copy of shop %q", shop, billing, id("walpost.poll", "a", "copy"))

@@ -82,7 +82,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	facts.buffer = t.sink.Status().LimitBytes
 	scan := t.adoptScan(facts, cluster, claimLater)
 	plan := &scan.Recovery
-	plan.TransactionalID, plan.Holds, plan.Rows = t.transactionalID(h, from.stored), t.confirmer.onProvenStream, from.tables
+	plan.TransactionalID, plan.Holds, plan.Rows = TransactionalID(h.SystemID, t.opt.SlotName, from.stored), t.confirmer.onProvenStream, from.tables
 	if stored != nil {
 		t.inVain.set(stored.InVain)
 	}
