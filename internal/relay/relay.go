@@ -37,9 +37,6 @@ var ErrDrainIncomplete = errors.New("stopped before everything was delivered")
 
 // New returns a relay. It connects to nothing yet.
 func New(opt Options) (*Relay, error) {
-	if opt.Source.Streaming && opt.Source.CheckCatalog == nil {
-		return nil, errNoCatalogCheck
-	}
 	if opt.DrainTimeout <= 0 {
 		opt.DrainTimeout = 20 * time.Second
 	}

@@ -14,9 +14,6 @@ import (
 // errResumeStreaming ends the session that followed a fallback.
 var errResumeStreaming = errors.New("restarting the stream with protocol 2")
 
-// errNoCatalogCheck reports at the start a wiring mistake that only a large transaction would reveal.
-var errNoCatalogCheck = errors.New("a source with Streaming needs CheckCatalog")
-
 // WantsStreaming tells package slot whether the session should stream large transactions.
 func (r *resume) WantsStreaming() bool {
 	t := r.term

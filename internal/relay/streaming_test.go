@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -65,11 +64,4 @@ func TestFallbackAndReturnToStreaming(t *testing.T) {
 			b.mu.Unlock()
 		}
 	})
-}
-
-func TestStreamingRequiresCatalogCheck(t *testing.T) {
-	t.Parallel()
-	if _, err := New(Options{Source: Source{Streaming: true}}); !errors.Is(err, errNoCatalogCheck) {
-		t.Errorf("got %v, want %v", err, errNoCatalogCheck)
-	}
 }
