@@ -20,7 +20,6 @@ type Decoder struct {
 	change   Change
 	newTuple []Value
 	oldTuple []Value
-	truncate []*Relation
 	prefix   string // of the last logical message
 }
 

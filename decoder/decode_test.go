@@ -95,7 +95,7 @@ func TestDecodeMessages(t *testing.T) {
 		{"delete by row", []msg{begin, twoColumns}, m('D').u32(7).u8('O').tuple("1", "b"),
 			Change{Kind: KindDelete, Transaction: tx, Ordinal: 1, Relation: rel, Old: text("1", "b")}},
 		{"truncate", []msg{begin, twoColumns}, m('T').u32(2).u8(3).u32(7).u32(7),
-			Change{Kind: KindTruncate, Transaction: tx, Relations: []*Relation{rel, rel}}},
+			Change{Kind: KindTruncate, Transaction: tx}},
 		{"transactional message", []msg{begin}, encMessage(1, 0x90, "outbox", "hello"),
 			Change{Kind: KindMessage, Transaction: tx, Ordinal: 1,
 				Message: LogicalMessage{Transactional: true, LSN: 0x90, Prefix: "outbox", Content: []byte("hello")}}},
@@ -356,8 +356,8 @@ func TestHugeCountsDoNotAllocate(t *testing.T) {
 		if c, err := d.Decode(testLSN, in); err == nil {
 			t.Errorf("%s: decoded as %v, want an error", name, c.Kind)
 		}
-		if cap(d.newTuple)+cap(d.truncate) != 0 || len(d.relations) != 1 {
-			t.Errorf("%s: room for %d values and %d relations was made", name, cap(d.newTuple), cap(d.truncate))
+		if cap(d.newTuple) != 0 || len(d.relations) != 1 {
+			t.Errorf("%s: room for %d values was made, and %d relations are known", name, cap(d.newTuple), len(d.relations))
 		}
 	}
 }

@@ -101,9 +101,7 @@ type Change struct {
 	Relation *Relation // Relation, Insert, Update, Delete
 	New      []Value   // Insert, Update
 	Old      []Value   // Update, Delete, when the server sends it
-	// Relations are the tables of a Truncate.
-	Relations []*Relation
-	Message   LogicalMessage
+	Message  LogicalMessage
 	// Long is the size of a message whose long values were left out; see DecodeLong.
 	Long int64
 }

@@ -93,12 +93,6 @@ func checkChange(t *testing.T, c *Change, data []byte) {
 		if c.Message.Transactional != (c.Transaction != nil) {
 			t.Fatalf("transactional %v, but the transaction is %v", c.Message.Transactional, c.Transaction)
 		}
-	case KindTruncate:
-		for _, rel := range c.Relations {
-			if rel == nil {
-				t.Fatal("truncate of no relation")
-			}
-		}
 	}
 }
 

@@ -47,15 +47,12 @@ func (d *Decoder) truncated(c *Change, r *reader) {
 	if !r.need(uint64(count)*4, "the relations") {
 		return
 	}
-	d.truncate = slices.Grow(d.truncate[:0], int(count))
 	for range count {
-		rel := d.lookup(r)
-		if rel == nil {
+		if d.lookup(r) == nil {
 			return
 		}
-		d.truncate = append(d.truncate, rel)
 	}
-	c.Kind, c.Relations = KindTruncate, d.truncate
+	c.Kind = KindTruncate
 }
 
 // row reads what every row change starts with.

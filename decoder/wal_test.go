@@ -118,9 +118,6 @@ func render(w io.Writer, c *Change) {
 			}
 		}
 	}
-	for _, rel := range c.Relations {
-		fmt.Fprintf(w, " %s.%s", rel.Namespace, rel.Name)
-	}
 	renderTuple(w, " old", c.Relation, c.Old)
 	renderTuple(w, " new", c.Relation, c.New)
 	if c.Kind == KindMessage {

@@ -153,7 +153,7 @@ func TestEventRouterSkips(t *testing.T) {
 		{"ER-07 canSkipUpdates", b.change(decoder.KindUpdate, nil, usualRow()), router.SkippedUpdate},
 		// ER-03, 05 and 06 are about records that are no changes: there are none such here.
 		{"ER-03, ER-05, ER-06 canSkipMessagesWithoutDebeziumCdcEnvelope", &decoder.Change{Kind: decoder.KindMessage}, router.SkippedOther},
-		{"truncate", &decoder.Change{Kind: decoder.KindTruncate, Relations: []*decoder.Relation{b.rel}}, router.SkippedTruncate},
+		{"truncate", &decoder.Change{Kind: decoder.KindTruncate}, router.SkippedTruncate},
 	} {
 		if got, err := b.plan.Record(test.change, &b.rec); got != test.want || err != nil {
 			t.Errorf("%s: got %s, %v", test.name, got, err)
