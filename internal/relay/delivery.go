@@ -115,8 +115,5 @@ func (e *env) withDrainTimeout(intake, delivery context.Context) (context.Contex
 }
 
 func (r *Relay) serverStopping() {
-	select {
-	case r.stopping <- struct{}{}:
-	default:
-	}
+	trySend(r.stopping, struct{}{})
 }

@@ -32,16 +32,18 @@ func (e *env) current() *term { return e.term.Load() }
 
 // takenOver ends the relay.
 func (e *env) takenOver(err error) {
-	select {
-	case e.takeover <- err:
-	default: // it is reported already
-	}
+	trySend(e.takeover, err) // a full channel has reported it already
 }
 
 // restartSession ends the session, if there is one, so that another one begins.
 func (e *env) restartSession(why error) {
+	trySend(e.restart, why)
+}
+
+// trySend sends a value, unless it would have to wait.
+func trySend[T any](c chan T, value T) {
 	select {
-	case e.restart <- why:
+	case c <- value:
 	default:
 	}
 }

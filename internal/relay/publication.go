@@ -110,10 +110,7 @@ func (p *publication) changed(change slot.PublicationChange) {
 		p.backfills.Reconsider() // ask at once whether this gap can be filled
 		p.confirmer.publicationMended()
 	}
-	select {
-	case p.mended <- struct{}{}:
-	default:
-	}
+	trySend(p.mended, struct{}{})
 }
 
 func (p *publication) set(expected *slot.Published) {

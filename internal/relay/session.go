@@ -107,10 +107,7 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	r.status.connected(r.now(), h)
 	r.status.began(r.now(), session.stored)
 	if compares { // after the status shows that we have the slot
-		select {
-		case r.maybeAdvanced <- struct{}{}:
-		default:
-		}
+		trySend(r.maybeAdvanced, struct{}{})
 	}
 	select {
 	case <-r.stopping: // that was the server before
