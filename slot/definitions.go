@@ -32,11 +32,16 @@ func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]
 // DescribeTables is FindTables for a caller that reads no rows: it does not check whether a table could run another
 // role's code.
 func DescribeTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]*Definition, error) {
+	return describeTables(ctx, conn, tables, "")
+}
+
+// describeTables is DescribeTables with the generated columns that one publication includes; see readColumns.
+func describeTables(ctx context.Context, conn *pgx.Conn, tables []Table, publication string) (map[Table]*Definition, error) {
 	defs, err := findTables(ctx, conn, tables)
 	if err != nil || len(defs) == 0 {
 		return nil, err
 	}
-	if err := readColumns(ctx, conn, defs, ""); err != nil {
+	if err := readColumns(ctx, conn, defs, publication); err != nil {
 		return nil, err
 	}
 	byName := make(map[Table]*Definition, len(defs))

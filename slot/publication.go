@@ -252,7 +252,8 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if t.Columns == nil {
 		return nil
 	}
-	def, err := lookUpIn(ctx, conn, t.Table, p.Name)
+	defs, err := describeTables(ctx, conn, []Table{t.Table}, p.Name)
+	def := defs[t.Table]
 	if err != nil || def == nil {
 		return err
 	}

@@ -95,18 +95,6 @@ func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error
 	return defs[t], err
 }
 
-// lookUpIn is FindTable for a caller that reads no rows, with the generated columns that this publication includes.
-func lookUpIn(ctx context.Context, conn *pgx.Conn, t Table, publication string) (*Definition, error) {
-	defs, err := findTables(ctx, conn, []Table{t})
-	if err != nil || len(defs) == 0 {
-		return nil, err
-	}
-	if err := readColumns(ctx, conn, defs, publication); err != nil {
-		return nil, err
-	}
-	return defs[0], nil
-}
-
 // Identify gives the OIDs and names of the tables that exist.
 func Identify(ctx context.Context, conn *pgx.Conn, tables []Table) (oids []uint32, names []string, err error) {
 	defs, err := findTables(ctx, conn, tables)
