@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -98,11 +99,5 @@ func (s *status) setAge(to *health.Snapshot, undated, ahead bool) {
 }
 
 func later(times ...time.Time) time.Time {
-	var latest time.Time
-	for _, t := range times {
-		if t.After(latest) {
-			latest = t
-		}
-	}
-	return latest
+	return slices.MaxFunc(times, time.Time.Compare)
 }
