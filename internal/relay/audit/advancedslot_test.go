@@ -22,7 +22,7 @@ import (
 // comparing completes a check for a relay that is ready, and has no checkpoint.
 func comparing(a AdvancedSlot) *AdvancedSlot {
 	a.Log = zap.NewNop()
-	a.Gaps = continuity.NewBook(continuity.BookOptions{Log: a.Log, Now: time.Now})
+	a.Gaps = continuity.NewBook(continuity.BookOptions{Describe: func(*checkpoint.Gap) {}, Log: a.Log, Now: time.Now})
 	a.Relay = func() health.Snapshot { return health.Snapshot{Ready: true} }
 	a.Published = func() *slot.Published { return nil }
 	a.CheckpointOff = func() bool { return true }

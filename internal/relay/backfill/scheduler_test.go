@@ -67,7 +67,7 @@ func (idleRelay) Passed(checkpoint.Gap) bool       { return true }
 // withGap returns a scheduler with an unwritten gap, and a store in which one call fails.
 func withGap(failing int, cause error) *Scheduler {
 	store := &failsOnce{failing: failing, err: cause}
-	gaps := continuity.NewBook(continuity.BookOptions{Store: store, Log: zap.NewNop(), Now: time.Now})
+	gaps := continuity.NewBook(continuity.BookOptions{Store: store, Describe: func(*checkpoint.Gap) {}, Log: zap.NewNop(), Now: time.Now})
 	gaps.Note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost, PublishedBefore: "700"})
 	return NewScheduler(SchedulerOptions{Source: smallSource{}, Store: store, Gaps: gaps, Relay: idleRelay{}, Log: zap.NewNop(), Now: time.Now})
 }

@@ -46,7 +46,7 @@ func CallStore(ctx context.Context, call func(context.Context) error) error {
 type BookOptions struct {
 	// Store may be nil if Sync, Reload and Change are never called.
 	Store Store
-	// Describe sets the fields of a gap that depend on the source, and that its hint needs. It may be nil.
+	// Describe sets the fields of a gap that depend on the source, and that its hint needs.
 	Describe func(*checkpoint.Gap)
 	// IdleInterval is the least time between two reads while no gap is open.
 	IdleInterval time.Duration
@@ -70,9 +70,6 @@ type Book struct {
 
 // NewBook returns an empty book.
 func NewBook(opt BookOptions) *Book {
-	if opt.Describe == nil {
-		opt.Describe = func(*checkpoint.Gap) {}
-	}
 	return &Book{opt: opt, writer: ctxlock.New()}
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 func newBook(store Store) *Book {
-	return NewBook(BookOptions{Store: store, Log: zap.NewNop(), Now: time.Now})
+	return NewBook(BookOptions{Store: store, Describe: func(*checkpoint.Gap) {}, Log: zap.NewNop(), Now: time.Now})
 }
 
 // TestLengthenedBeforeItIsWritten: the gap of a new table gets another end before it is in the database. It is still one of
