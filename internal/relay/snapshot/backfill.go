@@ -233,7 +233,7 @@ func (r outboxSource) Small(ctx context.Context, selected backfill.Selection) (s
 	if len(m.read) == 0 {
 		return selected.Partial(), nil // a role that can read no table is checked again later
 	}
-	if err := pg.InquireRow(ctx, conn, smallSQL, oidsOf(m.read), int64(r.Config.Relay.AutoBackfillBytes)).Scan(&small); err != nil {
+	if err := pg.InquireRow(ctx, conn, smallSQL, slot.OIDsOf(m.read), int64(r.Config.Relay.AutoBackfillBytes)).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
 	return small, nil

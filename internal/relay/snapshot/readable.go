@@ -52,7 +52,7 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		role                    string
 		secured, granted, above bool
 	)
-	result, _ := conn.Query(ctx, accessSQL, oidsOf(m.tables), slices.Collect(maps.Keys(selected.Tables))) // ForEachRow returns the error
+	result, _ := conn.Query(ctx, accessSQL, slot.OIDsOf(m.tables), slices.Collect(maps.Keys(selected.Tables))) // ForEachRow returns the error
 	skipped := make(map[uint32]bool)
 	_, err = pgx.ForEachRow(result, []any{&oid, &role, &secured, &granted, &above}, func() error {
 		def := m.tables[slices.IndexFunc(m.tables, func(def *slot.Definition) bool { return def.OID == oid })]
@@ -76,11 +76,4 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		return skipped[def.OID] || slices.Contains(refused, def.PublishedAs())
 	})
 	return m, nil
-}
-
-func oidsOf(tables []*slot.Definition) (oids []int64) {
-	for _, def := range tables {
-		oids = append(oids, int64(def.OID))
-	}
-	return oids
 }
