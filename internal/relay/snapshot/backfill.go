@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -212,10 +213,8 @@ func (r outboxSource) AwaitOlder(ctx context.Context, xid string, wait time.Dura
 		if time.Since(began) >= wait {
 			return xid, backfill.ErrOlder
 		}
-		select {
-		case <-time.After(40 * time.Millisecond):
-		case <-ctx.Done():
-			return xid, context.Cause(ctx)
+		if err := retry.Wait(ctx, 40*time.Millisecond); err != nil {
+			return xid, err
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
@@ -38,12 +39,8 @@ func (c *Checks) Narrow(ctx context.Context, since *dedup.Since) *dedup.Since {
 	within, cancel := context.WithTimeout(ctx, narrowWithin)
 	defer cancel()
 	coming, err := c.coming(within, used)
-	for pg.IsPassing(err) && within.Err() == nil {
-		select {
-		case <-time.After(time.Second):
-			coming, err = c.coming(within, used)
-		case <-within.Done():
-		}
+	for pg.IsPassing(err) && retry.Wait(within, time.Second) == nil {
+		coming, err = c.coming(within, used)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
