@@ -30,11 +30,9 @@ type Options struct {
 
 // Store is the part of checkpoint.Store that holds quarantined events.
 type Store interface {
+	DecisionStore
 	InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error)
 	Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
-	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
-	PayloadSum(ctx context.Context, id int64) ([]byte, error)
-	Payload(ctx context.Context, id int64) ([]byte, error)
 	Keep(context.Context, []checkpoint.Quarantined) error
 	Due(context.Context) ([]checkpoint.Group, error)
 	HeldKeys(ctx context.Context, topic string) ([]checkpoint.Group, error)
