@@ -151,9 +151,6 @@ type Kafka struct {
 
 // New checks the options and connects to nothing yet.
 func New(opt Options) (*Kafka, error) {
-	if len(opt.Brokers) == 0 {
-		return nil, errors.New("at least one broker is required")
-	}
 	if opt.Acked == nil {
 		return nil, errors.New("sink: Acked is required")
 	}
