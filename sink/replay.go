@@ -7,10 +7,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// ReplayHeader marks a record as one that was published again on purpose, and names that
-// run. It is never taken for one that a relay has delivered.
-const ReplayHeader = "walpost-replay"
-
 // Digest tells records apart by what they say.
 func Digest(r *Record) [16]byte { return dedup.NewHasher().Sum(r.content()) }
 

@@ -18,7 +18,7 @@ import (
 // replayed is the same record, published again on purpose.
 func replayed(r *Record) *Record {
 	c := r.clone()
-	c.Headers = append(c.Headers, Header{Name: ReplayHeader, Value: []byte("run")})
+	c.Headers = append(c.Headers, Header{Name: dedup.ReplayHeader, Value: []byte("run")})
 	return c
 }
 

@@ -16,10 +16,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/command/drill/judge"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
-	"github.com/walpost/walpost/sink"
 )
 
 // event is what a test writes and expects.
@@ -507,7 +507,7 @@ func (o *outbox) inOrder(aggregateType string, n int) {
 // of each partition. The header that marks the latter is taken off.
 func split(records []topic.Record) (first, again []topic.Record) {
 	for _, r := range records {
-		if n := len(r.Headers); n > 0 && r.Headers[n-1].Key == sink.ReplayHeader {
+		if n := len(r.Headers); n > 0 && r.Headers[n-1].Key == dedup.ReplayHeader {
 			r.Headers = r.Headers[:n-1]
 			again = append(again, r)
 		} else {

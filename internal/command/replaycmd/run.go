@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -133,7 +134,7 @@ func (r *Run) publish(ctx context.Context, rec *sink.Record) error {
 	if r.ToTopic != "" {
 		rec.Topic, rec.Partition = r.ToTopic, min(rec.Partition, sink.ByKey) // records without a key stay spread
 	}
-	rec.Headers = append(rec.Headers, sink.Header{Name: sink.ReplayHeader, Value: []byte(r.Name)})
+	rec.Headers = append(rec.Headers, sink.Header{Name: dedup.ReplayHeader, Value: []byte(r.Name)})
 	rec.Time, rec.Dated, rec.Tag = time.Now(), false, sink.Tag{}
 	if err := r.Sink.Submit(ctx, rec); err != nil {
 		return err

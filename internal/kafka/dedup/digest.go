@@ -12,7 +12,7 @@ import (
 const (
 	// IDHeader carries the event id.
 	IDHeader = "id"
-	// ReplayHeader marks a record that "walpost replay" has published. It never counts as a relay's delivery.
+	// ReplayHeader marks a record that "walpost replay" has published, and names that run. It never counts as a relay's delivery.
 	ReplayHeader = "walpost-replay"
 
 	// runHeaderPrefix starts the Debezium headers that name the run of the relay, and so differ between copies.
