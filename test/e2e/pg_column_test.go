@@ -96,7 +96,9 @@ func TestConnectorsPayloadColumnAddedAgain(t *testing.T) {
 	o.exec(`insert into outbox_events (payload) values ('{"n": 1}')`)
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 	o.exec(`alter table outbox_events drop payload, add payload jsonb`)
+	o.awaitOlderTransactions()
 
+	expect(0, "recover", "--plan")
 	expect(3, "recover", "--offline")
 	expect(2, "replay", "--from", "1h")
 	if records := o.read("order"); len(records) != 0 {

@@ -66,7 +66,6 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
-	m.emptied = make(map[*slot.Definition]*slot.Error)
 	return m, nil
 }
 

@@ -43,6 +43,7 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		return nil, err
 	}
 	m := &missing{tables: append(former, set.Readable()...), were: set.FormerNames(), cfg: r.Config, translator: r.Translator}
+	m.emptied = make(map[*slot.Definition]*slot.Error)
 	m.refused = set.In(tables.Unfit, tables.Refused)
 	refuse := func(def *slot.Definition, text, hint string) {
 		m.refused = append(m.refused, tables.Table{Name: def.PublishedAs(), Definition: def, State: tables.Refused, Problem: problem.New(text, hint)})
