@@ -31,7 +31,8 @@ func TestListedHeaderColumn(t *testing.T) {
 	o.awaitCount("order", 4)
 	o.exec(`create table unlisted (like outbox_events including all); alter table unlisted drop organization;
 		alter publication ` + o.slot + ` add table unlisted`)
-	o.exec(`insert into unlisted (event_id, aggregate_type, aggregate_id, event_type, payload) values (gen_random_uuid(), 'order', 'a', 'Made', '{}')`)
+	o.exec(`insert into unlisted (event_id, aggregate_type, aggregate_id, event_type, occurred_at, payload)
+		values (gen_random_uuid(), 'order', 'a', 'Made', now(), '{}')`)
 	o.wantGapOf(r, "public.unlisted")
 	r.stop()
 	for i, record := range o.read("order") {
