@@ -45,9 +45,9 @@ func TestIdleTimeout(t *testing.T) {
 	began := time.Now()
 	testkit.AwaitWithin(t, 90*time.Second, "the end of the frozen relays' connections", func() bool { return query[int](frozen, "select count(*)"+sessionsSQL) == 0 })
 	testkit.Await(t, "more than the timeout", func() bool { return time.Since(began) > 65*time.Second })
-	// The active relay has a stream, a monitor, a store and an announcement; the standby has a monitor and a store.
-	if n := query[int](stalled, "select count(*)"+sessionsSQL+" and backend_start < now() - interval '62 s'"); n != 6 {
-		t.Errorf("%d connections of a stalled relay and its standby have lasted, want 6", n)
+	// The active relay has a stream, a monitor, a store and an announcement; the standby has a monitor, a store and its watch.
+	if n := query[int](stalled, "select count(*)"+sessionsSQL+" and backend_start < now() - interval '62 s'"); n != 7 {
+		t.Errorf("%d connections of a stalled relay and its standby have lasted, want 7", n)
 	}
 
 	frozen.createTopic("order")
