@@ -350,7 +350,7 @@ func TestI9CleanupWithoutARelay(t *testing.T) {
 		t.Fatalf("without an answer of Kafka, %d of %d rows are left", o.rows(), before)
 	}
 	unasked.brokers = nil
-	unasked.says(0, "cannot check whether the topics still have their records", append(cleanup, "--plan")...)
+	unasked.says(0, "kafka.brokers", append(cleanup, "--plan")...)
 
 	o.createTopic("cart") // recover publishes all rows that Kafka lacks
 	r = o.start("--poll-interval", "1s")
