@@ -70,7 +70,7 @@ func (p *replay) match(r *Record) bool {
 	if c.Committed.IsZero() {
 		c.Committed = p.committed[r.Tag.Commit]
 	}
-	p.reuse.restrict(&c, r.Tag, p.fromTables)
+	c.ReusedID = p.reuse.Affects(r.Tag)
 	return p.matcher.Match(&c)
 }
 

@@ -4,34 +4,41 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestI11Reuse checks from which time the copies of a record count. The zero time means that none does.
-func TestI11Reuse(t *testing.T) {
-	committed, began := time.Unix(200, 0), time.Unix(100, 0)
-	unique := map[uint32]bool{0: true, 1: false}
+// TestI11ReusedID checks that an event is sent although Kafka has a record with its content and timestamp, unless its
+// table's ids are unique.
+func TestI11ReusedID(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
-		reuse             Reuse
-		source            uint32
-		fromTables, dated bool
-		reused, reread    bool
-		since             time.Time
+		unique  map[uint32]bool
+		records int
 	}{
-		"nothing is known":       {source: 1, since: committed},
-		"a unique id":            {reuse: Reuse{Unique: unique, Polled: true}, since: committed},
-		"streamed":               {reuse: Reuse{Unique: unique}, source: 1, reused: true, since: committed},
-		"an unknown table":       {reuse: Reuse{Unique: unique}, source: 2, reused: true, since: committed},
-		"after a snapshot":       {reuse: Reuse{Unique: unique, ReadUpTo: 8}, source: 1, reused: true, reread: true, since: committed},
-		"polled":                 {reuse: Reuse{Unique: unique, Polled: true}, source: 1, reused: true},
-		"a first snapshot":       {reuse: Reuse{Unique: unique}, source: 1, fromTables: true, reused: true, reread: true},
-		"an interrupted one":     {reuse: Reuse{Unique: unique, Began: began}, source: 1, fromTables: true, reused: true, reread: true, since: began},
-		"with chosen timestamps": {reuse: Reuse{Unique: unique, Began: began}, source: 1, fromTables: true, dated: true, reused: true, reread: true},
+		"a unique id":      {map[uint32]bool{0: true}, 1},
+		"a reused id":      {map[uint32]bool{0: false}, 2},
+		"an unknown table": {map[uint32]bool{1: true}, 2},
 	} {
-		c := dedup.Candidate{Committed: committed, Dated: test.dated}
-		test.reuse.restrict(&c, Tag{Source: test.source, Commit: 7}, test.fromTables)
-		if c.ReusedID != test.reused || c.Reread != test.reread || !c.Committed.Equal(test.since) {
-			t.Errorf("%s: %+v", name, c)
-		}
+		runVirtual(t, name, func(t *testing.T) {
+			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+			committed := time.Now()
+			first := event("1", "a", "v", 1)
+			first.Time = committed
+			ran(t, c, first)
+
+			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+			must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t"}: 0}}))
+			r.ExpectReuse(Reuse{Unique: test.unique})
+			second := event("1", "a", "v", 2)
+			second.Time = committed
+			second.Committed = committed
+			r.submit(t, second)
+			r.until(t, "acked", func() bool { return r.ackedTotal() == 1 })
+			if got := len(readTopic(t, c, "t")[0]); got != test.records {
+				t.Errorf("%d records, want %d", got, test.records)
+			}
+		})
 	}
 }

@@ -40,11 +40,10 @@ type chunks struct {
 	Initial
 	t *term
 
-	progress     stored.SnapshotProgress
-	earlierBegan time.Time // progress.Began of an earlier attempt, or zero
-	resumed      bool
-	begun        bool // the term has started
-	unsaved      bool // the last write of progress failed
+	progress stored.SnapshotProgress
+	resumed  bool
+	begun    bool // the term has started
+	unsaved  bool // the last write of progress failed
 
 	rows    int  // in the open chunk
 	overlap bool // the slot may bring one of them again
@@ -61,7 +60,6 @@ func (t *term) openChunks(ctx context.Context, rows Initial, left *checkpoint.Ch
 	var bookmark string
 	earlier := validProgress(left, c.progress.SystemID, c.progress.KafkaCluster)
 	if earlier != nil && earlier.Start == c.progress.Start {
-		c.earlierBegan = earlier.Began
 		intact, err := t.kafkaReaches(ctx, earlier.Partitions)
 		if err != nil {
 			return nil, err
@@ -82,7 +80,6 @@ func (t *term) openChunks(ctx context.Context, rows Initial, left *checkpoint.Ch
 		t.log.Warn("the interrupted snapshot starts over: it has no permanent slot, or the slot, tables, unread rows, topics or routing have changed",
 			zap.String("hint", "no action is needed: events that the deduplication scan finds are not sent again"))
 	}
-	c.progress.Began = cmp.Or(c.earlierBegan, rows.Taken())
 	c.progress.End = uint64(rows.History().LSN)
 	c.progress.Total = c.progress.Rows + rows.Remaining()
 	return c, nil
@@ -131,7 +128,7 @@ func (c *chunks) Rows(ctx context.Context, table *slot.Definition, each func([][
 	size := cmp.Or(c.t.opt.ChunkRows, chunkRows)
 	return c.Initial.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
 		if c.rows == 0 && c.progress.Rows == 0 && !c.t.checkpointer.disabled() {
-			_ = c.t.saveSnapshotProgress(ctx, c.progress.String()) // stores Began; save reports a lasting failure
+			_ = c.t.saveSnapshotProgress(ctx, c.progress.String()) // status shows the total; save reports a lasting failure
 		}
 		overlap := c.Overlaps()
 		if c.rows >= size || c.rows > size/shortChunks && overlap != c.overlap {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"testing"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -61,7 +60,6 @@ type seeker struct{ Initial }
 
 func (seeker) History() slot.History { return slot.History{SystemID: "s", LSN: 200} }
 func (seeker) Start() pglogrepl.LSN  { return 100 }
-func (seeker) Taken() time.Time      { return time.Unix(300, 0) }
 func (seeker) Remaining() uint64     { return 1 }
 
 func (seeker) Seek(_ context.Context, bookmark string) (bool, error) { return bookmark != "", nil }
@@ -80,16 +78,11 @@ func TestSnapshotResumesOnlyWithItsSlotAndRecords(t *testing.T) {
 		"deleted topic":     func(p *stored.SnapshotProgress) { p.Partitions[0].Topic = "gone" },
 	} {
 		p := &stored.SnapshotProgress{SystemID: "s", KafkaCluster: "k", Start: 100, Bookmark: "b", Partitions: []stored.SnapshotPartition{{Topic: "ours", End: 7}}}
-		p.Began = time.Unix(100, 0)
 		change(p)
 		c, err := b.relay.current().openChunks(t.Context(), seeker{}, &checkpoint.Checkpoint{SnapshotProgress: p.String()})
 		must.OK(t, err)
 		if c.resumed != (name == "nothing") {
 			t.Errorf("%s: resumed is %v", name, c.resumed)
-		}
-		sameSnapshot := name != "slot" && name != "server" && name != "Kafka cluster"
-		if c.earlierBegan.IsZero() == sameSnapshot || c.progress.Began.Equal(p.Began) != sameSnapshot {
-			t.Errorf("%s: the snapshot began at %v, and an earlier attempt at %v", name, c.progress.Began, c.earlierBegan)
 		}
 	}
 }

@@ -26,10 +26,7 @@ func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint
 		t.log.Warn("cannot determine whether event ids are unique; events that Kafka has may be duplicated", zap.Error(err))
 		unique = map[uint32]bool{0: false} // the tables without an entry count alike
 	}
-	reuse := sink.Reuse{
-		Unique: unique, Polled: t.opt.Source.Polls, Began: from.scan.Began,
-		ReadUpTo: uint64(max(t.inherited.overlapEnd, t.inherited.backfilledTo)),
-	}
+	reuse := sink.Reuse{Unique: unique}
 	t.kafka.ExpectReuse(reuse)
 	t.quarantine.ExpectReuse(reuse)
 	return nil

@@ -2,10 +2,10 @@ package dedup
 
 import "encoding/binary"
 
-// newestCopy says when and where an event was written last, and under which key.
+// newestCopy says where an event was written last, and under which key.
 type newestCopy struct {
 	digest  Digest
-	written stamp
+	written stamp // the lowest of all its copies
 	run     runID
 	key     keyHash
 }

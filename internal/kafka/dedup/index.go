@@ -13,7 +13,6 @@ type Index struct {
 	newest  copyTable
 	extra   map[Digest]int      // copies beyond the first, which are rare
 	matched map[Digest]struct{} // events that had several copies, of which one was taken
-	stamps  map[Digest][]stamp  // of the unused copies of those events
 	copies  int
 	full    bool // the scan has found more than TailOptions.MaxEvents
 	runs    runs
@@ -32,7 +31,7 @@ type Index struct {
 func NewIndex() *Index {
 	return &Index{
 		newest: make(copyTable), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
-		stamps: make(map[Digest][]stamp), aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
+		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
 		repeated: make(map[keyHash]bool), seed: maphash.MakeSeed(),
 	}
 }
@@ -48,7 +47,7 @@ func (x *Index) add(c newestCopy) {
 		return
 	}
 	x.extra[c.digest]++
-	x.addStamp(*known, c.written)
+	c.written = min(c.written, known.written)
 	if x.runs.precedes(c.run, known.run) {
 		c.run = known.run
 	}

@@ -13,11 +13,8 @@ type Candidate struct {
 	Time      time.Time // the record's timestamp
 	Committed time.Time // when its transaction was committed; zero if unknown
 	Dated     bool      // the application has chosen Time
-	// ReusedID says that other events can have the same id and content, so that only a copy's timestamp identifies it.
-	// Without Committed, no copy counts.
+	// ReusedID says that other events can have the same id and content, so that no copy is known to be this one's.
 	ReusedID bool
-	// Reread says that a snapshot or backfill may have published the event, with the time at which it read the table.
-	Reread bool
 	// MustSend sends the record even if Kafka has it.
 	MustSend bool
 }
@@ -69,7 +66,7 @@ func (m *Matcher) Match(c *Candidate) bool {
 		}
 		return false
 	}
-	if taken, found := m.takeCopy(c); found && m.index.inOrder(taken, m.previous[key]) {
+	if taken, found := m.takeCopy(c); found && !c.ReusedID && m.index.inOrder(taken, m.previous[key]) {
 		if m.index.runs.mixed {
 			m.previous[key] = taken.run
 		}
@@ -88,15 +85,16 @@ func (m *Matcher) Match(c *Candidate) bool {
 }
 
 // takeCopy removes one copy of a record from the index, and returns the newest one.
-func (m *Matcher) takeCopy(c *Candidate) (newest newestCopy, found bool) {
+func (m *Matcher) takeCopy(c *Candidate) (newestCopy, bool) {
 	if !c.HasID() {
 		return newestCopy{}, false
 	}
 	d := m.index.DigestOf(m.hasher, c.Content)
-	if !m.index.useStamp(d, c) {
+	found := m.index.newest.find(d)
+	if found == nil || m.index.isAnotherRows(found, c) {
 		return newestCopy{}, false
 	}
-	newest = *m.index.newest.find(d)
+	newest := *found
 	return newest, m.index.Take(d)
 }
 

@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"math"
-	"slices"
 	"time"
 )
 
@@ -22,51 +21,11 @@ func (x *Index) stampOf(t time.Time) stamp {
 	return stamp(since)
 }
 
-// addStamp adds the stamp of a further copy of an event.
-func (x *Index) addStamp(known newestCopy, written stamp) {
-	list, several := x.stamps[known.digest]
-	if !several {
-		list = []stamp{known.written}
-	}
-	x.stamps[known.digest] = append(list, written)
-}
-
-// useStamp reports whether one of the copies with a digest is the candidate's, rather than that of another row with
-// the same content. Each stamp serves one candidate.
-func (x *Index) useStamp(d Digest, c *Candidate) bool {
-	newest := x.newest.find(d)
-	if newest == nil {
+// isAnotherRows reports whether a copy's timestamp shows that another tool wrote it for an earlier row with the same
+// content. A unique index does not exclude that, because the earlier row may be deleted.
+func (x *Index) isAnotherRows(found *newestCopy, c *Candidate) bool {
+	if x.runs.isOwn(found.run) || c.Committed.IsZero() || found.written == x.stampOf(c.Time) {
 		return false
 	}
-	own := x.runs.isOwn(newest.run)
-	if !c.ReusedID && (own || c.Committed.IsZero()) {
-		return true
-	}
-	fits := func(written stamp) bool { return x.stampFits(written, own, c) }
-	list, several := x.stamps[d]
-	if !several {
-		return fits(newest.written)
-	}
-	at := slices.IndexFunc(list, fits)
-	if at < 0 {
-		return false
-	}
-	list[at] = list[0]
-	x.stamps[d] = list[1:]
-	return true
-}
-
-// stampFits reports whether a copy has the candidate's timestamp, or else a time of writing that does not precede its
-// commit. The latter does not count for an own copy from the stream: the relay writes such a time only for late
-// events, so in a backlog it would fit every later row with the same content.
-func (x *Index) stampFits(written stamp, own bool, c *Candidate) bool {
-	switch {
-	case c.Committed.IsZero():
-		return false
-	case written == x.stampOf(c.Time):
-		return true
-	case c.Dated, own && !c.Reread:
-		return false
-	}
-	return written >= max(x.stampOf(c.Committed), firstOrdered)
+	return c.Dated || found.written < max(x.stampOf(c.Committed), firstOrdered)
 }

@@ -18,18 +18,17 @@ func TestI11Timestamps(t *testing.T) {
 		committed int64
 		found     int
 	}{
-		"unique, own and older":         {own: true, copies: []int64{1}, events: []int64{5}, found: 1},
-		"unique, foreign and older":     {copies: []int64{4}, events: []int64{5}},
-		"unique, foreign and newer":     {copies: []int64{6}, events: []int64{5}, found: 1},
-		"dated ahead of the commit":     {copies: []int64{900}, like: Candidate{Dated: true}, events: []int64{905}, committed: 5},
-		"dated alike":                   {copies: []int64{1, 2}, like: Candidate{Dated: true}, events: []int64{1, 2}, committed: 5, found: 2},
-		"dated long ago":                {copies: []int64{-year, -2 * year}, like: Candidate{Dated: true}, events: []int64{-year, -3 * year}, committed: 5, found: 1},
-		"reused, own and older":         {own: true, copies: []int64{1}, like: Candidate{ReusedID: true}, events: []int64{5}},
-		"reused, own and the same":      {own: true, copies: []int64{1, 3, 5}, like: Candidate{ReusedID: true}, events: []int64{3, 5, 7}, found: 2},
-		"reused, own and sent late":     {own: true, copies: []int64{9}, like: Candidate{ReusedID: true}, events: []int64{5}},
-		"reused, foreign":               {copies: []int64{1, 9}, like: Candidate{ReusedID: true}, events: []int64{3, 5}, found: 1},
-		"reused, since a snapshot":      {own: true, copies: []int64{-year, 1, 6}, like: Candidate{ReusedID: true, Reread: true}, events: []int64{9, 9}, committed: 5, found: 1},
-		"reused, a commit of last year": {copies: []int64{-2 * year}, like: Candidate{ReusedID: true}, events: []int64{-year}},
+		"own and older":             {own: true, copies: []int64{1}, events: []int64{5}, found: 1},
+		"foreign and older":         {copies: []int64{4}, events: []int64{5}},
+		"foreign and newer":         {copies: []int64{6}, events: []int64{5}, found: 1},
+		"foreign, older and newer":  {copies: []int64{1, 9}, events: []int64{3, 5}},
+		"a commit of last year":     {copies: []int64{-2 * year}, events: []int64{-year}},
+		"dated ahead of the commit": {copies: []int64{900}, like: Candidate{Dated: true}, events: []int64{905}, committed: 5},
+		"dated alike":               {copies: []int64{1}, like: Candidate{Dated: true}, events: []int64{1}, committed: 5, found: 1},
+		"dated long ago":            {copies: []int64{-year}, like: Candidate{Dated: true}, events: []int64{-year}, committed: 5, found: 1},
+		"dated a year apart":        {copies: []int64{-2 * year}, like: Candidate{Dated: true}, events: []int64{-year}, committed: 5},
+		"reused, own and the same":  {own: true, copies: []int64{5}, like: Candidate{ReusedID: true}, events: []int64{5}},
+		"reused, foreign and newer": {copies: []int64{9}, like: Candidate{ReusedID: true}, events: []int64{5}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(60 * 24 * time.Hour) // stamps must not depend on how long the process has run
@@ -38,15 +37,17 @@ func TestI11Timestamps(t *testing.T) {
 			for _, written := range test.copies {
 				tail.addEvent(at("t", 0), entry{digest: digest("a1"), time: after(written)}, test.own)
 			}
+			m := NewMatcher(tail.Index, 9, false)
 			var found []int64
 			for _, ms := range test.events {
 				c := test.like
+				c.Content = event("a1")
 				c.Time = after(ms)
 				c.Committed = c.Time
 				if test.committed != 0 {
 					c.Committed = after(test.committed)
 				}
-				if tail.Index.useStamp(digest("a1"), &c) {
+				if m.Match(&c) {
 					found = append(found, ms)
 				}
 			}

@@ -1,9 +1,6 @@
 package stored
 
-import (
-	"encoding/json"
-	"time"
-)
+import "encoding/json"
 
 // SnapshotProgress is checkpoint.snapshot_progress: how far the initial snapshot is settled, and where its records are.
 type SnapshotProgress struct {
@@ -13,8 +10,6 @@ type SnapshotProgress struct {
 	End          uint64 `json:"end"`   // the position at which the last attempt saw the tables
 	Rows         uint64 `json:"rows"`
 	Total        uint64 `json:"total"` // zero if it is not known
-	// Began is when the first attempt saw the tables, by the server's clock.
-	Began time.Time `json:"began,omitzero"`
 	// Bookmark tells the reader of the tables where to resume. It is empty if the snapshot has to start over.
 	Bookmark   string              `json:"bookmark"`
 	Partitions []SnapshotPartition `json:"partitions"`

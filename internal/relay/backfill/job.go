@@ -50,8 +50,6 @@ type Scan struct {
 	Whole *dedup.Since
 	// AnyProducer says that others may have written these events, as to a mirrored topic.
 	AnyProducer bool
-	// Began is a time since which only earlier attempts to read these rows have published their tables' events, or zero.
-	Began time.Time
 }
 
 // UndecidedError says that nothing shows which rows were published, so an operator has to choose them.
@@ -96,35 +94,8 @@ func Prepare(ctx context.Context, plan Plan, rows Rows, opt Options) (*Job, erro
 	if err := j.planSearch(ctx); err != nil {
 		return nil, err
 	}
-	if err := j.findEarlierAttempt(ctx); err != nil {
-		return nil, err
-	}
 	j.separateUnread()
 	return j, nil
-}
-
-// findEarlierAttempt sets Scan.Began if the backfill starts over, and the stream has not passed its gaps.
-func (j *Job) findEarlierAttempt(ctx context.Context) error {
-	if slices.ContainsFunc(j.Gaps, func(g checkpoint.Gap) bool { return g.Read == 0 }) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	saved, err := j.opt.Store.Load(ctx)
-	if err != nil || saved == nil {
-		return err
-	}
-	var began time.Time
-	for _, g := range j.Gaps {
-		if saved.LSN > max(g.From, g.To) {
-			return nil
-		}
-		if g.NotedAt.After(began) {
-			began = g.NotedAt
-		}
-	}
-	j.Scan.Began = began
-	return nil
 }
 
 // addParents selects the partitioned table above each selected partition: the snapshot reads partitions through it.
