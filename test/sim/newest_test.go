@@ -12,6 +12,7 @@ import (
 func TestI2NewestEventLast(t *testing.T) {
 	t.Parallel()
 	const s, ms = time.Second, time.Millisecond
+	const produce = 6 // as step.N: delay only Produce requests
 	late := func(steps ...step) []step {
 		return append(steps, step{At: 8 * s, For: 3 * s, Kind: "slot-advance", N: 2}, step{At: 30 * s, Kind: "recover"})
 	}
@@ -45,6 +46,12 @@ func TestI2NewestEventLast(t *testing.T) {
 			{At: 22 * s, For: 3 * s, Kind: "outage"},
 			{At: 23 * s, Kind: "recover"},
 		}),
+		"the slot is advanced while events wait behind a late write": changed(script([]step{
+			{At: 5900 * ms, For: 200 * ms, Kind: "delay", N: produce, Delay: 13 * s},
+			{At: 6200 * ms, Kind: "topic-lost"},
+			{At: 6300 * ms, Kind: "kill"},
+			{At: 22 * s, For: 3 * s, Kind: "slot-advance", N: 5},
+		}), func(p *plan) { p.Transactions = append(p.Transactions[:24], p.Transactions[66], p.Transactions[76]) }),
 		"a second loss interrupts a backfill":    drawIncidents(333686476),
 		"a kill in the backfill of a lost topic": drawIncidents(333694428),
 		"a restore follows a refused repeat":     drawIncidents(700236),

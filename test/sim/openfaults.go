@@ -43,14 +43,11 @@ const (
 	releasedInFlight openFault = "released-in-flight"
 	// A backfill quarantines an event that the stream brings too, an operator replaces it, and a restore loses its release. It repeats.
 	replacedAndRestored openFault = "replaced-and-restored"
-	// The backfill of a recreated topic repeats a replaced relay's records, so the key's quarantined events are sent again. A newer
-	// one does not follow them, because an operator has advanced the slot past it.
-	advancedWhileWaiting openFault = "advanced-while-waiting"
 )
 
 var openFaults = []openFault{
 	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight,
-	expiredProducer, scanPastRecreated, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored, advancedWhileWaiting,
+	expiredProducer, scanPastRecreated, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }

@@ -65,12 +65,6 @@ func TestOpenFaults(t *testing.T) {
 		}), 3, 2300*ms), func(p *plan) { p.Polls = true })},
 		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
 		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
-		advancedWhileWaiting: {[]string{"last"}, changed(script([]step{
-			{At: 5900 * ms, For: 200 * ms, Kind: "delay", N: produce, Delay: 13 * s},
-			{At: 6200 * ms, Kind: "topic-lost"},
-			{At: 6300 * ms, Kind: "kill"},
-			{At: 22 * s, For: 3 * s, Kind: "slot-advance", N: 5},
-		}), func(p *plan) { p.Transactions = append(p.Transactions[:24], p.Transactions[66], p.Transactions[76]) })},
 	}
 	for _, fault := range openFaults {
 		t.Run(string(fault), func(t *testing.T) {

@@ -22,8 +22,8 @@ type Index struct {
 	// aliases has the digests of copies by their digests without schemaIDs. A copy is counted under the former alone.
 	aliases   map[Digest]Digest
 	schemaIDs codec.SchemaIDs
-	// repeated are the keys of which this installation has written an event twice; see order.go.
-	repeated map[keyHash]bool
+	// repeated has the keys whose repetition may be unfinished, each with the run of the copy that was repeated; see order.go.
+	repeated map[keyHash]runID
 	seed     maphash.Seed
 }
 
@@ -32,7 +32,7 @@ func NewIndex() *Index {
 	return &Index{
 		newest: make(copyTable), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
 		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
-		repeated: make(map[keyHash]bool), seed: maphash.MakeSeed(),
+		repeated: make(map[keyHash]runID), seed: maphash.MakeSeed(),
 	}
 }
 

@@ -69,7 +69,7 @@ func TestI11Matcher(t *testing.T) {
 }
 
 // TestI2CopyBeforeAnOlderEvent resends the events whose copies an interrupted predecessor has left before an older event.
-// After a repeat, all events of the key are sent.
+// After a repeat, all events of the key are sent, unless a new one has followed.
 func TestI2CopyBeforeAnOlderEvent(t *testing.T) {
 	type session struct {
 		partition int32
@@ -81,14 +81,17 @@ func TestI2CopyBeforeAnOlderEvent(t *testing.T) {
 		scanned []session
 		sent    string
 	}{
-		"a late backfill":             {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}}, "a3 a4"},
-		"it has repeated some events": {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a1 a2 a3 a4"},
-		"it has repeated all events":  {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2 a3 a4"}}, "a1 a2 a3 a4"},
-		"the stream has gone on":      {[]session{{0, 1, 1, "a1 a3 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a4"}}, "a3 a4"},
-		"without a transactional id":  {[]session{{0, 7, 0, "a1 a3 a4 b1"}, {0, 5, 0, "a2"}}, "a3 a4"},
-		"the topic has grown":         {[]session{{1, 1, 2, "a2"}, {0, 1, 1, "a1 a3 a4 b1"}}, "a3 a4"},
-		"a backfill in time":          {[]session{{0, 1, 1, "a1 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a4"},
-		"the table has another order": {[]session{{0, 1, 1, "a2 a1"}, {0, 2, 0, "b1"}, {0, 1, 1, "a4 a3"}}, ""},
+		"a late backfill":                 {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}}, "a3 a4"},
+		"it has repeated some events":     {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a1 a2 a3 a4"},
+		"it has repeated all events":      {[]session{{0, 1, 1, "a1 a3 a4 b1"}, {0, 1, 2, "a2 a3 a4"}}, "a1 a2 a3 a4"},
+		"a new event follows the repeats": {[]session{{0, 1, 1, "a2 a3 b1"}, {0, 1, 2, "a1 a2 a3 a4"}}, ""},
+		"a missing one follows them":      {[]session{{0, 1, 1, "a2 a4 b1"}, {0, 1, 2, "a1 a2 a3"}}, "a4"},
+		"a repeat in a new partition":     {[]session{{1, 1, 2, "a1"}, {0, 1, 1, "a1 a2 a3 a4 b1"}}, "a1 a2 a3 a4"},
+		"the stream has gone on":          {[]session{{0, 1, 1, "a1 a3 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a4"}}, "a3 a4"},
+		"without a transactional id":      {[]session{{0, 7, 0, "a1 a3 a4 b1"}, {0, 5, 0, "a2"}}, "a3 a4"},
+		"the topic has grown":             {[]session{{1, 1, 2, "a2"}, {0, 1, 1, "a1 a3 a4 b1"}}, "a3 a4"},
+		"a backfill in time":              {[]session{{0, 1, 1, "a1 b1"}, {0, 1, 2, "a2"}, {0, 1, 3, "a3"}}, "a4"},
+		"the table has another order":     {[]session{{0, 1, 1, "a2 a1"}, {0, 2, 0, "b1"}, {0, 1, 1, "a4 a3"}}, ""},
 	} {
 		tail := newTail(TailOptions{MaxEvents: 99})
 		for _, s := range test.scanned {

@@ -10,11 +10,12 @@ import (
 //
 //   - A later session has written an older event of the key, as a late backfill does before it repeats the newer ones.
 //   - This installation has written an event of the key twice, as after a predecessor's late batch. A relay that is killed
-//     while it repeats those events may have confirmed the older ones, so they need not come again.
+//     while it repeats those events may have confirmed the older ones, so they need not come again. The sign ends when a
+//     later session writes a new event of the key, because that session has first repeated all the others.
 
 // inOrder reports whether no older event may follow a copy. older is the run that has its key's previous event, or zero.
 func (x *Index) inOrder(c newestCopy, older runID) bool {
-	return !x.repeated[c.key] && !x.runs.precedes(c.run, older)
+	return x.repeated[c.key] == 0 && !x.runs.precedes(c.run, older)
 }
 
 // RepeatedKeys returns the number of keys whose events are all sent again.
@@ -67,7 +68,7 @@ func (x *Index) Superseded(events []Digest) map[Digest]bool {
 	return superseded
 }
 
-// keyHash identifies a key in a topic. A collision costs duplicates at most.
+// keyHash identifies a key in a topic. Two keys that collide are treated as one.
 type keyHash uint32
 
 func (x *Index) hashKey(topic string, key []byte) keyHash {

@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -265,8 +266,9 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
 		return
 	}
-	if _, otherForm := t.Index.aliases[e.alias]; own && (otherForm || t.Index.Has(e.digest)) {
-		t.Index.repeated[e.key] = true
+	earlier := t.Index.newest.find(cmp.Or(t.Index.aliases[e.alias], e.digest))
+	if own && earlier != nil {
+		t.Index.repeated[e.key] = earlier.run
 	}
 	if t.Index.Len() == t.opt.MaxEvents {
 		t.Index.full = true
@@ -278,6 +280,9 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 	}
 	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
 	in := t.Index.runs.add(run{partition: p, producer: session, own: own, anonymous: !t.opt.selects(p, e.ProducerID)})
+	if own && earlier == nil && t.Index.runs.precedes(t.Index.repeated[e.key], in) {
+		delete(t.Index.repeated, e.key)
+	}
 	t.Index.add(newestCopy{digest: e.digest, written: written, run: in, key: e.key})
 	if e.alias != (Digest{}) {
 		t.Index.aliases[e.alias] = e.digest
