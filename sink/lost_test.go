@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -291,7 +290,7 @@ func testNotShownIsNotLost(t *testing.T) {
 	ours := r.topics.lane(p).written
 	r.Kafka.mu.Unlock()
 	showNothing(c, math.MaxInt32)
-	if there, end, err := r.dedup.HasWrite(r.ctx, p, -1, dedup.Write{Offset: ours.offset, ProducerID: ours.producer}); !there && err == nil {
+	if there, end, err := r.dedup.HasWrite(r.ctx, p, -1, ours.Write); !there && err == nil {
 		t.Errorf("the batch %+v counts as lost: the partition ends at %d", ours, end)
 	}
 }

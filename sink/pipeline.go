@@ -19,6 +19,9 @@ import (
 //
 // When a batch fails, the lane ignores the responses to its later ones, and treats them all as possibly stored.
 // It sends them again one at a time, with the same records. If the broker refuses such a retry, see readback.go.
+//
+// No request can demand that state. So a topic that is recreated between two batches can refuse the first and store
+// the second. It then refuses the retry too: a new epoch repeats both in order, and written.go finds the loss.
 
 const (
 	// maxInFlight is the default and the upper limit of Options.MaxInFlight. A broker

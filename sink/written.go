@@ -11,18 +11,17 @@ import (
 
 // A partition that ends where it should can have other records than it had acknowledged: the topic was made
 // anew, and others have filled it; or another cluster had answered in the place of this one. The last batch of
-// ours tells. It has to be there, with our producer id.
+// ours tells. It has to be there, with our producer id and its sequence number.
 
 // written is the last batch that a partition has acknowledged.
 type written struct {
-	offset   int64
-	producer int64
-	known    bool
+	dedup.Write
+	known bool
 }
 
 // onAcked remembers an acknowledged batch. The mutex is held.
 func (d *lossDetector) onAcked(l *lane, offset int64) {
-	l.written = written{offset, l.producer.id, l.producer.id >= 0}
+	l.written = written{dedup.Write{Offset: offset, ProducerID: l.producer.id, Sequence: l.seq, Numbered: true}, l.producer.id >= 0}
 	if l.looked = d.expectedBatch(Partition{Topic: l.topic.name, Number: l.partition}); !l.looked.known {
 		l.looked = l.written
 	}
@@ -35,7 +34,7 @@ func (d *lossDetector) expectedBatch(p Partition) written {
 		return l.looked
 	}
 	w, known := d.atStart[p]
-	return written{w.Offset, w.ProducerID, known}
+	return written{w, known}
 }
 
 // suspected is one after which the broker did not know our sequence any more, or we have begun a new one.
@@ -88,17 +87,17 @@ func (d *lossDetector) verifyBatches(ctx context.Context, ends map[client.Partit
 			if shared = l.shared; l.written.known {
 				next = l.written
 			}
-			if at.offset < b.First { // it went by retention
+			if at.Offset < b.First { // it went by retention
 				at, l.looked = next, next
 			}
 		}
-		if shared && at.known && at.offset >= b.First {
+		if shared && at.known && at.Offset >= b.First {
 			list = append(list, look{Partition: p, written: at, leader: b.Leader, next: next})
 		}
 	}
 	d.mu.Unlock()
 	for _, at := range list {
-		there, end, err := d.reader.HasWrite(ctx, at.Partition, at.leader, dedup.Write{Offset: at.offset, ProducerID: at.producer})
+		there, end, err := d.reader.HasWrite(ctx, at.Partition, at.leader, at.Write)
 		if err != nil {
 			d.limiter.logger.Debug("cannot verify that the partition still has the last acknowledged batch", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
 			continue // a later look tells
@@ -117,7 +116,7 @@ func (d *lossDetector) onVerified(p Partition, was, next written, suspect, there
 	case suspect && !waits, !suspect && d.expectedBatch(p) != was:
 		// the loss was found meanwhile
 	case !there:
-		d.limiter.logger.Error("an acknowledged batch is missing from its partition", zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("offset", was.offset))
+		d.limiter.logger.Error("an acknowledged batch is missing from its partition", zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("offset", was.Offset))
 		d.onLost(p, end)
 	case !suspect:
 		if l != nil {

@@ -98,6 +98,17 @@ func (r *Reader) CheckEnds(ctx context.Context, expected map[Partition]int64) (E
 type Write struct {
 	Offset     int64
 	ProducerID int64
+	// Sequence tells the record from a later one of the same producer at the same offset. It counts only if Numbered.
+	Sequence int32
+	Numbered bool
+}
+
+// matches reports whether the record at w's offset may be w. A record without a producer id proves nothing.
+func (w Write) matches(r *codec.Record) bool {
+	if r.Producer.ID == unknownProducer || w.ProducerID == unknownProducer {
+		return true
+	}
+	return r.Producer.ID == w.ProducerID && (!w.Numbered || r.Sequence == w.Sequence)
 }
 
 // HasWrite reports whether the partition still has w, and returns its end offset. A record that retention or
@@ -106,7 +117,7 @@ func (r *Reader) HasWrite(ctx context.Context, p Partition, leader int32, w Writ
 	present = true
 	end, err = r.Peek(ctx, &client.Cursor{Partition: p, Leader: leader, MaxBytes: 1}, w.Offset, func(rec *codec.Record) error {
 		if rec.Offset == w.Offset {
-			present = rec.Producer.ID == w.ProducerID || rec.Producer.ID == unknownProducer || w.ProducerID == unknownProducer
+			present = w.matches(rec)
 		}
 		return nil
 	})
