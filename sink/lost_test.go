@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -382,4 +383,35 @@ func testBrokerThatKnowsNothing(t *testing.T) {
 	reached.Store(true)
 	r.send(t, "t", ByKey, "a")
 	r.drained(t)
+}
+
+// TestI9LostTailAtStop truncates a partition after the sink's first batch, and lets another producer refill it. The
+// one check of a stopping relay must find that, because the next relay cannot.
+func TestI9LostTailAtStop(t *testing.T) { virtual(t, testI9LostTailAtStop) }
+func testI9LostTailAtStop(t *testing.T) {
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	r := newRig(t, c, nil).start(t)
+	sent := make(chan sentBatch, 10)
+	observe(c, func(b sentBatch) { sent <- b })
+	for range 2 {
+		r.send(t, "t", 0, "")
+		r.drained(t)
+	}
+
+	must.OK(t, c.DeleteTopic("t"))
+	must.OK(t, c.CreateTopic("t", 1, nil))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.Dialer(dialVirtual), kgo.MaxVersions(kversion.V3_9_0()))
+	must.OK(t, err)
+	defer client.Close()
+	first := kmsg.NewPtrProduceRequest()
+	first.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: (<-sent).raw}}}}
+	response, err := first.RequestWith(t.Context(), client)
+	must.OK(t, err)
+	must.OK(t, kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
+	ran(t, c, event("other1", "a", "v", 1), event("other2", "a", "v", 1))
+
+	r.LookAtEnds(r.ctx)
+	if !r.Status().Lost {
+		t.Error("the loss of the newest batch was not found")
+	}
 }

@@ -59,8 +59,8 @@ func (d *lossDetector) suspect(l *lane) {
 	signal(d.doubts)
 }
 
-// verifyBatches fetches the suspected batches, and the expected ones of those partitions in ends that other
-// producers write too.
+// verifyBatches fetches the suspected batches, and the expected and the newest ones of those partitions in ends that
+// other producers write too.
 func (d *lossDetector) verifyBatches(ctx context.Context, ends map[client.Partition]client.Bounds) {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
@@ -68,7 +68,7 @@ func (d *lossDetector) verifyBatches(ctx context.Context, ends map[client.Partit
 		Partition
 		written
 		leader  int32
-		next    written // is looked for the next time
+		next    written // the newest batch, which takes the place of written if both are there
 		suspect bool
 	}
 	var list []look
@@ -98,6 +98,9 @@ func (d *lossDetector) verifyBatches(ctx context.Context, ends map[client.Partit
 	d.mu.Unlock()
 	for _, at := range list {
 		there, end, err := d.reader.HasWrite(ctx, at.Partition, at.leader, at.Write)
+		if there && at.next.known && at.next != at.written { // a truncation can spare the older batch
+			there, end, err = d.reader.HasWrite(ctx, at.Partition, at.leader, at.next.Write)
+		}
 		if err != nil {
 			d.limiter.logger.Debug("cannot verify that the partition still has the last acknowledged batch", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
 			continue // a later look tells
