@@ -22,7 +22,7 @@ import (
 //
 //   - A partition has grown past its old end again, and the topic id does not show it (unclean election, Kafka before
 //     2.8, a topic first written seconds ago), while no relay ran, or one that may not read the topic.
-//   - The lost records were written only by "walpost replay".
+//   - The lost records were written only by a "walpost replay" that has ended.
 //   - The relay is killed, or loses PostgreSQL, before it has recorded the loss or the backfill that wrote the records.
 //   - Retention deletes records at once, because the broker's clock is ahead by more than retention.ms.
 

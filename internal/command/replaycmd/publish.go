@@ -78,11 +78,15 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if e := command.Coded(err); e != nil && e.Code == cli.Decision {
 		return "", e // a relay has started: to resume would not help
 	}
+	const startOver = "replay the same selection without --resume; events that were already republished are sent again"
+	if errors.Is(err, errLost) {
+		return "", &problem.Error{Code: cli.Findings, Err: err, HintText: startOver}
+	}
 	if err == nil && state.Events < of {
 		return "", &problem.Error{
 			Code:     cli.Findings,
 			Err:      fmt.Errorf("only %d of %d events were republished: the other rows were deleted, updated or moved during the replay, for example by VACUUM FULL", state.Events, of),
-			HintText: "replay the same selection without --resume; events that were already republished are sent again",
+			HintText: startOver,
 		}
 	}
 	if err == nil {

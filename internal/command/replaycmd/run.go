@@ -16,6 +16,7 @@ import (
 type Sink interface {
 	Submit(context.Context, *sink.Record) error
 	Status() sink.Status
+	LookAtEnds(context.Context)
 }
 
 // Run publishes what a Source gives.
@@ -45,6 +46,9 @@ type Run struct {
 
 // ErrInterrupted says that the run was stopped, and can go on.
 var ErrInterrupted = errors.New("interrupted")
+
+// errLost says that Kafka has lost records of the run. No relay knows of those, and the run cannot go on.
+var errLost = errors.New("a partition has lost records that it had acknowledged during the replay")
 
 const (
 	// saveInterval is how often it is noted how far the run is. After a crash it repeats
@@ -101,6 +105,10 @@ func (r *Run) Do(intake context.Context) error {
 		_ = r.save(work, at, false) // else it repeats a little
 		return err
 	}
+	if err := r.awaitAcks(work); err != nil {
+		return err
+	}
+	r.Sink.LookAtEnds(work)
 	if saveErr := r.save(work, at, err == nil); saveErr != nil {
 		return saveErr
 	}
@@ -145,12 +153,23 @@ func (r *Run) publish(ctx context.Context, rec *sink.Record) error {
 
 // save notes the place when everything before it is in Kafka.
 func (r *Run) save(ctx context.Context, at Place, finished bool) error {
+	if err := r.awaitAcks(ctx); err != nil {
+		return err
+	}
+	if r.Sink.Status().Lost {
+		return errLost
+	}
+	return r.Save(ctx, at, r.Events+r.submitted, finished)
+}
+
+// awaitAcks waits until Kafka has acknowledged all submitted records.
+func (r *Run) awaitAcks(ctx context.Context) error {
 	for r.acked.Load() < r.submitted {
 		if err := retry.Wait(ctx, 2*time.Millisecond); err != nil {
 			return err
 		}
 	}
-	return r.Save(ctx, at, r.Events+r.submitted, finished)
+	return nil
 }
 
 // watch ends the run when Kafka refuses a record for good.

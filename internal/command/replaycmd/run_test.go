@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,6 +43,10 @@ type slow struct {
 	sent  []string
 	acked int
 	holds []sink.Hold
+
+	lost      bool // an acknowledgement shows a loss
+	truncated bool // only LookAtEnds does
+	looked    atomic.Bool
 }
 
 func (s *slow) Submit(ctx context.Context, r *sink.Record) error {
@@ -60,7 +66,11 @@ func (s *slow) Submit(ctx context.Context, r *sink.Record) error {
 	return nil
 }
 
-func (s *slow) Status() sink.Status { return sink.Status{Holds: s.holds} }
+func (s *slow) Status() sink.Status {
+	return sink.Status{Holds: s.holds, Lost: s.lost || s.truncated && s.looked.Load()}
+}
+
+func (s *slow) LookAtEnds(context.Context) { s.looked.Store(true) }
 
 // start makes a run that notes what is saved, and demands that it is in Kafka by then.
 func start(t *testing.T, s *slow, change func(*Run)) (r *Run, saved *[]string) {
@@ -100,6 +110,19 @@ func TestRun(t *testing.T) {
 		}
 		if last := (*saved)[len(*saved)-1]; last != "100 100 true" || len(*saved) < 5 {
 			t.Errorf("saved %q", *saved)
+		}
+	})
+}
+
+// TestI9RunFailsAfterLoss checks that a run does not finish if an acknowledgement or its last check shows a loss.
+func TestI9RunFailsAfterLoss(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, s := range []*slow{{lost: true}, {truncated: true}} {
+			r, saved := start(t, s, nil)
+			if err := r.Do(t.Context()); !errors.Is(err, errLost) || slices.Contains(*saved, "100 100 true") {
+				t.Errorf("got %v after saving %q, want %v", err, *saved, errLost)
+			}
 		}
 	})
 }
