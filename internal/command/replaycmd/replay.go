@@ -308,7 +308,7 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 // unnoted refuses a replay into a partition that has lost records while no relay runs. Only its end tells the next relay of
 // the loss, and the replay would move that.
 func (r *replaying) unnoted(ctx context.Context) error {
-	if r.left == nil || r.before != nil || len(r.plan.gaps) > 0 {
+	if r.left == nil || len(r.plan.gaps) > 0 {
 		return nil
 	}
 	had := command.HadRecords(r.left)
