@@ -82,10 +82,6 @@ var twoClusters = Verdict{Class: Permanent, Reason: "two_clusters", Hint: proble
 // request cannot have been sent.
 func Classify(err error) Verdict {
 	var code kafka.Error
-	var dns *net.DNSError
-	var quota *QuotaError
-	var malformed *responsecheck.Error
-	var foreign *foreignError
 	var certificate *certificateError
 	var noToken *tokenError
 	var refusedToken *tokenRefusedError
@@ -98,18 +94,18 @@ func Classify(err error) Verdict {
 		v := ClassifyCode(kafka.SASLAuthenticationFailed)
 		v.Hint = problem.Plain(refusedToken.hint)
 		return v
-	case errors.As(err, &foreign):
+	case errors.As(err, new(*foreignError)):
 		return Verdict{Class: Passing, Reason: ReasonAnotherCluster, StaleMetadata: true,
 			Hint: problem.Do("point the address back at the original cluster").
 				Or("If the new cluster replaces it permanently, stop the old one: walpost then switches over and reports what is missing")}
 	case errors.Is(err, ErrNoProducers):
 		return Verdict{Class: Permanent, Reason: "no_idempotent_producers",
 			Hint: problem.Do("use a Kafka version or service tier that supports idempotent producers, which walpost requires")}
-	case errors.As(err, &malformed):
+	case errors.As(err, new(*responsecheck.Error)):
 		return Verdict{Class: Passing, Reason: "wrong_answer", MaybeStored: true, StaleMetadata: true,
 			Hint: problem.Do("check that kafka.brokers and the broker's advertised.listeners point to a broker and that no proxy alters its responses").
 				Or("if both are true, please report this as a bug")}
-	case errors.As(err, &quota):
+	case errors.As(err, new(*QuotaError)):
 		return Verdict{Class: Passing, Reason: ReasonThrottled,
 			Hint: problem.Do("raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage")}
 	case errors.As(err, &code):
@@ -133,7 +129,7 @@ func Classify(err error) Verdict {
 			Hint: problem.Do("check kafka.tls: the CA, the server name and the listener's port").
 				Then(`A "remote error" can mean that the broker requires a client certificate from an issuer in its truststore ` +
 					"(kafka.tls.cert_file and key_file)")}
-	case errors.As(err, &dns):
+	case errors.As(err, new(*net.DNSError)):
 		return Verdict{Class: Passing, Reason: ReasonDNS, StaleMetadata: true,
 			Hint: problem.Do("check DNS on this host, or correct the host name in kafka.brokers or in the broker's advertised.listeners")}
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -196,14 +192,9 @@ func NoCoordinator(err error) bool {
 }
 
 func isTLS(err error) bool {
-	var verification *tls.CertificateVerificationError
-	var authority x509.UnknownAuthorityError
-	var host x509.HostnameError
-	var record tls.RecordHeaderError
-	var alert tls.AlertError
 	var op *net.OpError
-	return errors.As(err, &verification) || errors.As(err, &authority) || errors.As(err, &host) ||
-		errors.As(err, &record) || errors.As(err, &alert) ||
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(x509.UnknownAuthorityError)) ||
+		errors.As(err, new(x509.HostnameError)) || errors.As(err, new(tls.RecordHeaderError)) || errors.As(err, new(tls.AlertError)) ||
 		errors.As(err, &op) && op.Op == "remote error" ||
 		strings.Contains(err.Error(), "expecting TLS") // kafka-go has no type for this
 }

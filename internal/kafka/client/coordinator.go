@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"io"
 
 	"github.com/segmentio/kafka-go"
@@ -65,10 +64,7 @@ func (c *connections) findCoordinator(ctx context.Context, of coordinated) (lead
 	if err != nil {
 		return anyBroker, err
 	}
-	found, ok := response.(*findcoordinator.Response)
-	if !ok {
-		return anyBroker, fmt.Errorf("find coordinator: unexpected response %T", response)
-	}
+	found := response.(*findcoordinator.Response)
 	if found.ErrorCode != 0 {
 		return anyBroker, nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -129,10 +128,7 @@ func (c *Client) sendFetch(ctx context.Context, request *fetchRequest) (*fetchRe
 	if err != nil {
 		return nil, err
 	}
-	response, ok := message.(*fetchResponse)
-	if !ok {
-		return nil, fmt.Errorf("unexpected response %T", message)
-	}
+	response := message.(*fetchResponse)
 	if !response.decode() {
 		return nil, response.blameBroker(codec.WrongLength)
 	}

@@ -36,10 +36,7 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*metadata.Respo
 	if err != nil {
 		return nil, fmt.Errorf("metadata: %w", err)
 	}
-	cluster, ok := response.(*metadata.Response)
-	if !ok {
-		return nil, fmt.Errorf("metadata: unexpected response %T", response)
-	}
+	cluster := response.(*metadata.Response)
 	if len(cluster.Brokers) == 0 {
 		return nil, errNoBrokers
 	}

@@ -202,10 +202,7 @@ func (c *Client) queryLeader(ctx context.Context, id int32, partitions []Partiti
 	if err != nil {
 		return failAll(fmt.Errorf("list offsets: %w", err))
 	}
-	response, ok := message.(*listoffsets.Response)
-	if !ok {
-		return failAll(fmt.Errorf("list offsets: unexpected response %T", message))
-	}
+	response := message.(*listoffsets.Response)
 	offsets := failAll(ErrPartitionOmitted)
 	for i := range response.Topics {
 		t := &response.Topics[i]

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net"
 	"sync/atomic"
@@ -97,11 +96,7 @@ func (p *ProduceConn) Receive() (*produce.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, ok := message.(*produce.Response)
-	if !ok {
-		return nil, fmt.Errorf("unexpected response %T to Produce", message)
-	}
-	return response, nil
+	return message.(*produce.Response), nil
 }
 
 // Interrupt makes Send and Receive fail with a timeout. Any goroutine may call it.

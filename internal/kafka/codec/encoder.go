@@ -2,6 +2,7 @@ package codec
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -35,17 +36,7 @@ type Encoder struct {
 // NewEncoder returns an encoder for a compression: none or empty, gzip, snappy, lz4 or zstd.
 func NewEncoder(compression string) (*Encoder, error) {
 	e := &Encoder{}
-	switch compression {
-	case "", "none":
-	case "gzip":
-		e.compression = compress.Gzip
-	case "snappy":
-		e.compression = compress.Snappy
-	case "lz4":
-		e.compression = compress.Lz4
-	case "zstd":
-		e.compression = compress.Zstd
-	default:
+	if e.compression.UnmarshalText([]byte(cmp.Or(compression, "none"))) != nil {
 		return nil, fmt.Errorf("compression %q: want none, gzip, snappy, lz4 or zstd", compression)
 	}
 	return e, nil
