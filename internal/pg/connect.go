@@ -63,7 +63,7 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	}
 	cfg.Tracer = locks{pooled: shared}
 	var conn *pgx.Conn
-	begun, err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
+	_, begun, err := open(ctx, &cfg.Config, func(ctx context.Context, _ *pgconn.Config) (_ *pgconn.PgConn, err error) {
 		if conn, err = pgx.ConnectConfig(ctx, cfg); err != nil {
 			return nil, err
 		}
@@ -122,11 +122,7 @@ func ConnectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn
 
 func connectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn, error) {
 	cfg = cfg.Copy()
-	var conn *pgconn.PgConn
-	begun, err := open(ctx, cfg, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
-		conn, err = pgconn.ConnectConfig(ctx, cfg)
-		return conn, err
-	})
+	conn, begun, err := open(ctx, cfg, pgconn.ConnectConfig)
 	if err != nil {
 		return nil, describeConnect(err, cfg, false)
 	}

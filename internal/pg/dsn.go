@@ -122,9 +122,6 @@ func dsnFault(err error) (reason, hint string) {
 
 // Address names the server of a DSN, for people.
 func Address(cfg *pgx.ConnConfig) string {
-	if cfg == nil {
-		return "PostgreSQL"
-	}
 	return addresses(&cfg.Config)
 }
 

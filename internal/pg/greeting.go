@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -83,7 +84,7 @@ func (g *greeting) hear(p []byte) error {
 }
 
 // open connects. All that the server says counts as its greeting, until the caller calls begun.
-func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context) (*pgconn.PgConn, error)) (begun func(), err error) {
+func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context, *pgconn.Config) (*pgconn.PgConn, error)) (conn *pgconn.PgConn, begun func(), err error) {
 	build, most := cfg.BuildFrontend, cfg.MaxProtocolMessageBodyLen
 	var said *greeting // of the address that was tried last
 	var arriving *notifyingReader
@@ -99,15 +100,15 @@ func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context)
 		said = &greeting{Reader: r, left: greetingBytes}
 		return build(said, w)
 	}
-	conn, err := connect(ctx)
+	conn, err = connect(ctx, cfg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	conn.CustomData()[notifyingKey] = arriving
 	if most == 0 || most == greetingBytes {
 		most = messageBytes
 	}
-	return func() {
+	return conn, func() {
 		said.left = math.MaxInt
 		conn.Frontend().SetMaxBodyLen(most)
 	}, nil
@@ -139,12 +140,9 @@ func verified(c *tls.Config) bool {
 
 // Unverified says whether a connection uses TLS without checking the server's certificate.
 func Unverified(cfg *pgconn.Config) bool {
-	for _, at := range attempts(cfg) {
-		if at.TLSConfig != nil && !verified(at.TLSConfig) && !isLocal(at.Host) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(attempts(cfg), func(at *pgconn.FallbackConfig) bool {
+		return at.TLSConfig != nil && !verified(at.TLSConfig) && !isLocal(at.Host)
+	})
 }
 
 // wantsSecret recognises a server that asked for what keepSecret does not let go.

@@ -120,11 +120,7 @@ func look(ctx context.Context, t target, application, slot string) found {
 	prepare(&cfg.Config, application, IsPooled(cfg))
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
-	var conn *pgconn.PgConn
-	_, err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) { // its answers are short
-		conn, err = pgconn.ConnectConfig(ctx, &cfg.Config)
-		return conn, err
-	})
+	conn, _, err := open(ctx, &cfg.Config, pgconn.ConnectConfig) // its answers are short
 	if err != nil {
 		f.err = err
 		return f

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -83,10 +84,5 @@ func dialed(cfg *pgconn.Config, conn *tls.Conn) string {
 
 // Verified says whether every connection with cfg uses TLS and checks the server's certificate.
 func Verified(cfg *pgconn.Config) bool {
-	for _, at := range attempts(cfg) {
-		if !verified(at.TLSConfig) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(attempts(cfg), func(at *pgconn.FallbackConfig) bool { return !verified(at.TLSConfig) })
 }

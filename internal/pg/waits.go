@@ -125,11 +125,7 @@ func waitsFor(ctx context.Context, cfg *pgconn.Config, pid int) *Error {
 func askAside(ctx context.Context, cfg *pgconn.Config, columns int, sql string, params ...[]byte) [][][]byte {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	var conn *pgconn.PgConn
-	_, err := open(ctx, cfg, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
-		conn, err = pgconn.ConnectConfig(ctx, cfg)
-		return conn, err
-	})
+	conn, _, err := open(ctx, cfg, pgconn.ConnectConfig)
 	if err != nil {
 		return nil
 	}
