@@ -182,22 +182,11 @@ func KnowsPosition(ctx context.Context, db Executor, slot string, p Position) (k
 const NewerInKafka = "newer_in_kafka"
 
 // ErrNewerInKafka is NewerInKafka as an error.
-var ErrNewerInKafka newerInKafkaError
-
-type newerInKafkaError struct{}
-
-func (newerInKafkaError) Error() string {
-	return "Kafka has newer events of the same key: the database may have lost a discard, as in a restore or a failover"
-}
-
-// Hint returns the operator's next step.
-func (e newerInKafkaError) Hint() string { return e.Remedy().String() }
-
-// Remedy returns the hint as steps, for walpost's own output.
-func (e newerInKafkaError) Remedy() *problem.Remedy {
-	return problem.Do("review them with %q", walpost.QuarantineListCode.With("newer_in_kafka")).
+var ErrNewerInKafka = &problem.Error{
+	Text: "Kafka has newer events of the same key: the database may have lost a discard, as in a restore or a failover",
+	Fix: problem.Do("review them with %q", walpost.QuarantineListCode.With("newer_in_kafka")).
 		Or("If an event was never discarded, %q publishes it after the newer ones; "+
-			`for the others, see "A restore lost a quarantine decision" in docs/troubleshooting.md`, walpost.RetryEvent)
+			`for the others, see "A restore lost a quarantine decision" in docs/troubleshooting.md`, walpost.RetryEvent),
 }
 
 // Overtaken is an open event that Kafka lacks although it has a record of the same key.

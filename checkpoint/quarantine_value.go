@@ -143,22 +143,11 @@ func (s *Store) deleteUnusedPieces(ctx context.Context, conn *pgx.Conn) error {
 const RowMissing = "row_missing"
 
 // ErrRowMissing is RowMissing as an error.
-var ErrRowMissing rowMissingError
-
-type rowMissingError struct{}
-
-func (rowMissingError) Error() string {
-	return "the payload was left in the outbox table, and its row is deleted, changed or unreadable"
-}
-
-// Hint returns the operator's next step.
-func (e rowMissingError) Hint() string { return e.Remedy().String() }
-
-// Remedy returns the hint as steps, for walpost's own output.
-func (e rowMissingError) Remedy() *problem.Remedy {
-	return problem.Do("revert the change to the row, the SELECT privilege or the payload's mapping, then run %q",
+var ErrRowMissing = &problem.Error{
+	Text: "the payload was left in the outbox table, and its row is deleted, changed or unreadable",
+	Fix: problem.Do("revert the change to the row, the SELECT privilege or the payload's mapping, then run %q",
 		walpost.RetryCode.With("row_missing")).
-		Or("If the row is deleted, restore the payload from a backup with %q", walpost.ReplacePayload)
+		Or("If the row is deleted, restore the payload from a backup with %q", walpost.ReplacePayload),
 }
 
 // Values reads the outbox rows with some event ids, within an open transaction, and calls each with the value of each

@@ -14,12 +14,7 @@ import (
 
 // isPlain reports whether every database can store a text. None accepts NUL, and most encodings lack most characters.
 func isPlain(text string) bool {
-	for i := range len(text) {
-		if text[i] == 0 || text[i] >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(text, func(r rune) bool { return r == 0 || r >= utf8.RuneSelf })
 }
 
 // storable returns a message without secrets, and without the characters that this database would refuse. One refused
