@@ -29,28 +29,24 @@ const conditionHint = `compare columns with constants, using and, or, not, in an
 func (c *Config) RetentionCondition(schema, table string) (*Condition, error) {
 	entry, _ := c.Postgres.Table(schema, table)
 	inFile, _ := findEntry(c.Postgres.InFile, schema, table)
-	text := cmp.Or(entry.RetentionCondition, inFile.RetentionCondition, c.Retention.Condition)
-	if text == "" {
-		return nil, nil
-	}
-	condition, bad := parseCondition(text)
-	if bad != nil {
-		return nil, &Error{Text: "retention condition: " + bad.what, HintText: bad.hint}
-	}
-	return condition, nil
+	return optionalCondition("retention condition", cmp.Or(entry.RetentionCondition, inFile.RetentionCondition, c.Retention.Condition))
 }
 
 // SnapshotCondition returns the condition that selects a table's rows for the initial snapshot, or nil if none is configured.
 func (c *Config) SnapshotCondition(schema, table string) (*Condition, error) {
 	entry, _ := c.Postgres.Table(schema, table)
 	inFile, _ := findEntry(c.Postgres.InFile, schema, table)
-	text := cmp.Or(entry.SnapshotCondition, inFile.SnapshotCondition)
+	return optionalCondition("snapshot_condition", cmp.Or(entry.SnapshotCondition, inFile.SnapshotCondition))
+}
+
+// optionalCondition parses the condition of a setting, and returns nil for an empty text.
+func optionalCondition(setting, text string) (*Condition, error) {
 	if text == "" {
 		return nil, nil
 	}
 	condition, bad := parseCondition(text)
 	if bad != nil {
-		return nil, &Error{Text: "snapshot_condition: " + bad.what, HintText: bad.hint}
+		return nil, &Error{Text: setting + ": " + bad.what, HintText: bad.hint}
 	}
 	return condition, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -42,11 +43,8 @@ func (l *loader) checkDSN() {
 		return
 	}
 	conn, err := ParseDSN(l.cfg.Postgres.DSN)
-	if e, ok := errors.AsType[*pg.Error](err); ok {
-		l.failAt(name, e.Text, e.Hint())
-		return
-	} else if err != nil {
-		l.failAt(name, err.Error(), "")
+	if err != nil {
+		l.failAt(name, err.Error(), problem.Hint(err))
 		return
 	}
 	if l.cfg.origins[name].place == "--dsn" && hasPassword(l.cfg.Postgres.DSN) {

@@ -250,7 +250,7 @@ func TestEveryKeyIsAVariable(t *testing.T) {
 			owners[name] = o.Name
 		}
 		name := "WALPOST_" + strings.ToUpper(strings.ReplaceAll(o.Name, ".", "_"))
-		l := &loader{env: map[string]string{name: "x"}, cfg: &Config{origins: map[string]Origin{}}}
+		l := newLoader(Sources{Environ: []string{name + "=x"}})
 		l.option(&o)
 		if got := l.cfg.Origin(o.Name); got != "env "+name {
 			t.Errorf("%s: origin %q with %s set", o.Name, got, name)

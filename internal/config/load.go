@@ -112,7 +112,7 @@ type loader struct {
 }
 
 func newLoader(src Sources) *loader {
-	return &loader{src: src, env: environment(src.Environ), cfg: &Config{origins: map[string]Origin{}, reread: map[string]func() string{}}}
+	return &loader{src: src, env: environment(src.Environ), bad: map[string]bool{}, cfg: &Config{origins: map[string]Origin{}, reread: map[string]func() string{}}}
 }
 
 // note warns that a source may not say what its author meant.
@@ -208,9 +208,6 @@ func (l *loader) place(name string) string {
 }
 
 func (l *loader) spoil(name string) {
-	if l.bad == nil {
-		l.bad = map[string]bool{}
-	}
 	l.bad[name] = true
 }
 
@@ -252,9 +249,8 @@ func (l *loader) readFile(options []Option) {
 
 // fileFault says what is wrong with a file, naming it.
 func fileFault(err error) string {
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) {
-		return fmt.Sprintf("%s %s: %v", pathErr.Op, pathErr.Path, pathErr.Err)
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return pathErr.Error()
 	}
 	return err.Error()
 }

@@ -68,12 +68,8 @@ func (o *Option) Kind() Kind {
 
 // repeats says whether a flag adds to what it was given before.
 func (o *Option) repeats() bool {
-	switch o.Kind() {
-	case List, Pairs, Tables:
-		return true
-	default:
-		return false
-	}
+	kind := o.Kind()
+	return kind == List || kind == Pairs || kind == Tables
 }
 
 // enumValue returns the allowed value that text spells, or else text.
@@ -90,13 +86,3 @@ func (o *Option) enumValue(text string) string {
 func (o *Option) fileName() string { return o.Name + "_file" }
 func (o *Option) fileFlag() string { return o.Flag + "-file" }
 func (o *Option) fileEnv() string  { return o.Env() + "_FILE" }
-
-// refused are keys that look like options and are none, with the reason.
-func refused(name string) (hint string, ok bool) {
-	switch name {
-	case "kafka.acks":
-		return "walpost always waits for all in-sync replicas (acks=all), and this cannot be changed; remove the key", true
-	default:
-		return "", false
-	}
-}

@@ -17,18 +17,16 @@ type unit struct {
 }
 
 // units in the order in which a size is printed: the first that divides it.
-func units() []unit {
-	return []unit{
-		{"TiB", 1 << 40}, {"TB", 1e12},
-		{"GiB", 1 << 30}, {"GB", 1e9},
-		{"MiB", 1 << 20}, {"MB", 1e6},
-		{"KiB", 1 << 10}, {"kB", 1e3},
-	}
+var units = []unit{
+	{"TiB", 1 << 40}, {"TB", 1e12},
+	{"GiB", 1 << 30}, {"GB", 1e9},
+	{"MiB", 1 << 20}, {"MB", 1e6},
+	{"KiB", 1 << 10}, {"kB", 1e3},
 }
 
 // String gives the size with the largest unit that holds it exactly.
 func (s Size) String() string {
-	for _, u := range units() {
+	for _, u := range units {
 		if s > 0 && int64(s)%u.bytes == 0 {
 			return strconv.FormatInt(int64(s)/u.bytes, 10) + u.name
 		}
@@ -57,7 +55,7 @@ func parseSize(text string) (Size, *fault) {
 	if (suffix == "" || suffix == "B") && !strings.Contains(number, ".") {
 		bytes = 1
 	}
-	for _, u := range units() {
+	for _, u := range units {
 		if strings.EqualFold(suffix, u.name) || strings.EqualFold(suffix+"B", u.name) { // Kubernetes writes Gi
 			bytes = u.bytes
 		}

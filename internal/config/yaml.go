@@ -168,8 +168,8 @@ func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
 		return // suggestions are expensive, and this one would not be shown
 	}
 	name := prefix + key.Value
-	if hint, ok := refused(name); ok {
-		f.fail(key.Line, name+" cannot be set", hint)
+	if name == "kafka.acks" {
+		f.fail(key.Line, name+" cannot be set", "walpost always waits for all in-sync replicas (acks=all), and this cannot be changed; remove the key")
 		return
 	}
 	var siblings, leaves []string

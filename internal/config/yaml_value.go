@@ -37,18 +37,11 @@ func (f *file) value(name string, at any, n *yaml.Node) {
 
 // scalar reads a value of one of the tags by its text, as a flag is read.
 func (f *file) scalar(name, expected, hint string, at any, n *yaml.Node, tags ...string) {
-	if n.Kind == yaml.ScalarNode {
-		for _, tag := range tags {
-			if n.ShortTag() != tag {
-				continue
-			}
-			if bad := parseText(at, bare(n.Value)); bad != nil {
-				f.fail(n.Line, name+": "+bad.what, bad.hint)
-			}
-			return
-		}
+	if n.Kind != yaml.ScalarNode || !slices.Contains(tags, n.ShortTag()) {
+		f.fail(n.Line, fmt.Sprintf("%s: expected %s, found %s", name, expected, found(n)), hint)
+	} else if bad := parseText(at, bare(n.Value)); bad != nil {
+		f.fail(n.Line, name+": "+bad.what, bad.hint)
 	}
-	f.fail(n.Line, fmt.Sprintf("%s: expected %s, found %s", name, expected, found(n)), hint)
 }
 
 func (f *file) text(name string, n *yaml.Node, at *string) bool {

@@ -1,6 +1,7 @@
 package cloudlogin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -42,10 +43,7 @@ func Kafka(cfg *config.Kafka, env Env) *Source {
 	case config.TokenGoogle:
 		return cachedSource(googleService, env, googleKafkaToken(o), "grant roles/managedkafka.client to the identity, and check kafka.sasl.oauth.google_principal")
 	case config.TokenAzure:
-		scope := o.Scope
-		if scope == "" {
-			scope = "https://" + broker + "/.default"
-		}
+		scope := cmp.Or(o.Scope, "https://"+broker+"/.default")
 		return cachedSource(azureService, env, azureToken(scope), "give the identity the roles Azure Event Hubs Data Sender and Data Receiver")
 	}
 	return cachedSource(oidcService(o.TokenEndpoint), env, oidcToken(o, env), checkClaims)
@@ -55,18 +53,13 @@ const checkClaims = "compare the token's issuer, audience and scope with what th
 
 // Postgres returns the source of database passwords. host is that of the first server.
 func Postgres(cfg config.DatabaseToken, host string, env Env) *Source {
-	scope := cfg.Scope
 	switch cfg.Source {
 	case config.TokenGoogle:
-		if scope == "" {
-			scope = "https://www.googleapis.com/auth/sqlservice.login"
-		}
+		scope := cmp.Or(cfg.Scope, "https://www.googleapis.com/auth/sqlservice.login")
 		return cachedSource(googleService, env, googleDatabaseToken(scope),
 			"check that the instance has IAM authentication turned on, that the role is the identity's IAM database user, and that the identity has roles/cloudsql.instanceUser")
 	case config.TokenAzure:
-		if scope == "" {
-			scope = "https://ossrdbms-aad.database.windows.net/.default"
-		}
+		scope := cmp.Or(cfg.Scope, "https://ossrdbms-aad.database.windows.net/.default")
 		return cachedSource(azureService, env, azureToken(scope),
 			"check that the server has Microsoft Entra authentication turned on, and that the role was created for this identity with pgaadauth_create_principal")
 	}
