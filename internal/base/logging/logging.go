@@ -34,12 +34,9 @@ type Options struct {
 
 // New builds a logger.
 func New(o Options) (*zap.Logger, error) {
-	level := zapcore.InfoLevel
-	if o.Level != "" {
-		var err error
-		if level, err = zapcore.ParseLevel(o.Level); err != nil {
-			return nil, fmt.Errorf("unknown log level %q", o.Level)
-		}
+	level, err := zapcore.ParseLevel(o.Level)
+	if err != nil {
+		return nil, fmt.Errorf("unknown log level %q", o.Level)
 	}
 	encoder, err := newEncoder(o.Format, o.Terminal)
 	if err != nil {
