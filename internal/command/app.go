@@ -86,3 +86,12 @@ func (a *App) Say(text string) error {
 	_, err := fmt.Fprintln(a.Stdout, text)
 	return err
 }
+
+// PrintSQL prints a script without masking anything in it, or the same as JSON.
+func (a *App) PrintSQL(script string) error {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, map[string]string{"sql": script})
+	}
+	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), script)
+	return err
+}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -79,9 +80,7 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 	if opt.Worker == "" {
 		opt.Worker, opt.WorkerData = found.address, found.worker
 	}
-	if opt.Version == "" {
-		opt.Version = found.version
-	}
+	opt.Version = cmp.Or(opt.Version, found.version)
 	return opt, nil
 }
 

@@ -123,16 +123,13 @@ func (a *arena) handler() outbox.Handler {
 }
 
 // tally counts what consumers did.
-type tally struct{ seen, applied, known, parked atomic.Int64 }
+type tally struct{ seen, known atomic.Int64 }
 
 func (t *tally) observe(r outbox.Result) {
 	switch r.Outcome {
-	case outbox.Applied:
-		t.applied.Add(1)
+	case outbox.Applied, outbox.Parked, outbox.Held, outbox.TooOld:
 	case outbox.Duplicate, outbox.Stale:
 		t.known.Add(1)
-	case outbox.Parked, outbox.Held, outbox.TooOld:
-		t.parked.Add(1)
 	default:
 		return // an error: it comes again
 	}

@@ -146,9 +146,7 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 		if err != nil {
 			return command.WithExitCode(err)
 		}
-		for _, w := range warnings {
-			a.Warn(w.Text, w.Remedy())
-		}
+		warnAll(a, warnings)
 		return printScript(a, sql, f.consumer)
 	}
 	result, err := Run(cmd.Context(), a, cfg, opt, f.reason)
@@ -194,13 +192,7 @@ func printScript(a *command.App, sql string, withConsumer bool) error {
 		}
 		sql = strings.TrimPrefix(sql+"\n"+consumer, "\n")
 	}
-	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, struct {
-			SQL string `json:"sql"`
-		}{sql})
-	}
-	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), sql)
-	return err
+	return a.PrintSQL(sql)
 }
 
 func printSetup(a *command.App, result *setup.Report, next string) error {

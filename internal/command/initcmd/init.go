@@ -97,8 +97,8 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	}
 	_ = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { // the set-up is done, so a failed connection is no error
 		warnAfterSetup(ctx, s, opt, result)
-		if s.Connector == nil {
-			warnOfMapping(ctx, s, opt.Tables)
+		if s.Connector == nil { // a connector maps the columns itself
+			warnAll(s.App, tablecheck.Warnings(ctx, s.Conn, s.Config, opt.Tables))
 			reportTopics(ctx, s, opt.Tables)
 		} else {
 			warnOfNarrowing(ctx, s)
@@ -126,9 +126,7 @@ func awaitsFirstDecision(ctx context.Context, s *command.Session) bool {
 func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Desired, result *setup.Report) {
 	warnOfColumns(ctx, s, opt.Tables)
 	warnings, err := setup.Review(ctx, s.Conn, opt, result)
-	for _, w := range slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)) {
-		s.Warn(w.Text, w.Remedy())
-	}
+	warnAll(s.App, slices.Concat(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables), tablecheck.TraceWarnings(ctx, s.Conn, s.Config, opt.Tables)))
 	if err != nil {
 		s.Warn("could not "+err.Error(), problem.Do("run init again"))
 	}
@@ -215,10 +213,9 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table)
 	}
 }
 
-// warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
-func warnOfMapping(ctx context.Context, s *command.Session, tables []slot.Table) {
-	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config, tables) {
-		s.Warn(w.Text, w.Remedy())
+func warnAll(a *command.App, warnings []*slot.Error) {
+	for _, w := range warnings {
+		a.Warn(w.Text, w.Remedy())
 	}
 }
 
@@ -231,9 +228,7 @@ func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) 
 	if report.Illegal != nil {
 		s.Warn(report.Illegal.Text, report.Illegal.Remedy())
 	}
-	for _, w := range report.Warnings {
-		s.Warn(w.Text, w.Remedy())
-	}
+	warnAll(s.App, report.Warnings)
 }
 
 // ProposeMapping prints a configuration to stdout if a command has failed for want of a mapping. It returns the error to report.

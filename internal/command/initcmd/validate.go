@@ -33,8 +33,8 @@ func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error 
 				return err
 			}
 		}
-		if s.Connector == nil {
-			warnOfMapping(ctx, s, opt.Tables)
+		if s.Connector == nil { // a connector maps the columns itself
+			warnAll(s.App, tablecheck.Warnings(ctx, s.Conn, s.Config, opt.Tables))
 		}
 		return nil
 	})

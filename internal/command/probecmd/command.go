@@ -3,7 +3,6 @@ package probecmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -43,13 +42,7 @@ process, so it needs none of its own.`,
 			if err != nil {
 				return err
 			}
-			if a.JSON() {
-				return cli.WriteJSON(a.Stdout, struct {
-					Result string `json:"result"`
-				}{result})
-			}
-			_, err = fmt.Fprintln(a.Stdout, result)
-			return err
+			return a.Say(result)
 		},
 	}
 	cmd.Flags().BoolVar(&ready, "ready", false, "check readiness instead of liveness")

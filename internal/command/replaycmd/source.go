@@ -161,7 +161,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 		if !found && r.Lost != nil {
 			r.Lost(def)
 		}
-		if r.After != nil && passed > 0 {
+		if passed > 0 {
 			if err := r.After(Place{def.String(), from}, passed); err != nil {
 				return err
 			}
@@ -176,10 +176,8 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 		if err != nil || passed == 0 {
 			return err
 		}
-		if r.After != nil {
-			if err := r.After(Place{def.String(), cursor.Place()}, passed); err != nil {
-				return err
-			}
+		if err := r.After(Place{def.String(), cursor.Place()}, passed); err != nil {
+			return err
 		}
 	}
 }

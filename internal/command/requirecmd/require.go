@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,12 +104,7 @@ func (o Options) generate(cfg *config.Config, outboxes []slot.Table) ([]string, 
 }
 
 func printSQL(a *command.App, statements []string) error {
-	text := strings.Join(statements, ";\n\n") + ";\n"
-	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, map[string]string{"sql": text})
-	}
-	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), text)
-	return err
+	return a.PrintSQL(strings.Join(statements, ";\n\n") + ";\n")
 }
 
 func (o Options) describe() (step, outcome string) {

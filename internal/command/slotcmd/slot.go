@@ -289,10 +289,7 @@ func (r *slotRun) end(ctx context.Context, op command.Operation, outcome string,
 	}
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 		err := checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
-		if err != nil {
-			return "", err
-		}
-		return outcome, nil
+		return outcome, err
 	})
 }
 
@@ -397,10 +394,7 @@ func (r *slotRun) skip(ctx context.Context, op command.Operation, given, reason,
 			outcome, err = act(ctx)
 			return err
 		})
-		if err != nil {
-			return "", err
-		}
-		return outcome, nil
+		return outcome, err
 	})
 }
 

@@ -1,6 +1,7 @@
 package takeovercmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -67,7 +68,7 @@ type planProtection struct {
 
 func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
-		File: file, Result: "possible", Findings: []planFinding{}, Steps: p.Steps,
+		File: file, Result: "possible", Findings: []planFinding{}, Steps: append([]takeover.Step{}, p.Steps...),
 		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
 		Publication: planPublication{Name: p.Publication.Name, Others: slot.TableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      slot.TableNames(p.Tables),
@@ -75,7 +76,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
 			FlushedLSN: admin.Position(p.Stored.Flushed), DeliveredLSN: admin.Position(p.Stored.Delivered),
 		},
-		Protection: planProtection{Usable: p.Protection.Usable, Text: p.Protection.Text, Statements: p.Protection.Statements},
+		Protection: planProtection{Usable: p.Protection.Usable, Text: p.Protection.Text, Statements: append([]string{}, p.Protection.Statements...)},
 	}
 	if level := p.Worst(); level != "" {
 		r.Result = map[takeover.Level]string{takeover.LevelDecision: "decision", takeover.LevelFinding: "findings"}[level]
@@ -91,12 +92,6 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 	}
 	for _, s := range p.Publication.Steps {
 		r.Publication.Statements = append(r.Publication.Statements, s.Statement)
-	}
-	if r.Protection.Statements == nil {
-		r.Protection.Statements = []string{}
-	}
-	if r.Steps == nil {
-		r.Steps = []takeover.Step{}
 	}
 	return r
 }
@@ -141,11 +136,7 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 	}
 	t.Row("tables", strings.Join(slot.TableNames(p.Tables), ", "))
 	t.Row("publication", publicationText(&p.Publication))
-	place := p.Stored.Place
-	if place == "" {
-		place = "not checked"
-	}
-	t.Row("stored offset", string(p.Stored.State)+", "+place)
+	t.Row("stored offset", string(p.Stored.State)+", "+cmp.Or(p.Stored.Place, "not checked"))
 	t.Row("", p.Stored.Text)
 	t.Row("protection", p.Protection.Text)
 }
