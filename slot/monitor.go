@@ -140,10 +140,14 @@ type PublicationChange struct {
 
 // Expect sets what the publication was when streaming began, and what was read just
 // before it. From then on every difference that loses rows is told once. The monitor looks at
-// once, while the relay still waits for Kafka: the first row needs that look.
+// once, while the relay still waits for Kafka: the first row needs that look. A nil p ends the comparison, and
+// an earlier change is not reported again.
 func (m *Monitor) Expect(p *Published, before *Info) {
 	m.mu.Lock()
 	m.expected, m.lastGood, m.brokenReported, m.latest.ChangesKnownTo = p, before, false, 0
+	if p == nil {
+		m.openChange = nil
+	}
 	m.mu.Unlock()
 	select {
 	case m.requests <- request{context.Background(), m.lookUnlessKnown(1), make(chan error, 1)}:

@@ -279,3 +279,16 @@ func TestMonitorServesBeforeItsFirstLook(t *testing.T) {
 		}
 	})
 }
+
+// TestMonitorForgetsAChangeAtAYield checks that a change is not reported again to a relay that has left it to another.
+func TestMonitorForgetsAChangeAtAYield(t *testing.T) {
+	t.Parallel()
+	cfg, err := pg.ParseDSN("postgres://127.0.0.1/shop")
+	must.OK(t, err)
+	m := NewMonitor(MonitorOptions{Config: cfg})
+	m.Outlast(PublicationChange{newest: 1})
+	m.Expect(nil, nil)
+	if m.openChange != nil {
+		t.Errorf("the monitor would report %+v again", m.openChange)
+	}
+}

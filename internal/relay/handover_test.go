@@ -128,6 +128,48 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 	}
 }
 
+// TestI9ChangeBeforeTheYield lets the monitor report a change before the relay notices that another instance has
+// claimed the checkpoint, as after a freeze. The checkpoint decides whether that change is a gap.
+func TestI9ChangeBeforeTheYield(t *testing.T) {
+	t.Parallel()
+	before := slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+	after := before
+	after.OID = 2
+	for name, test := range map[string]struct {
+		owner, fingerprint string // of the checkpoint
+		gaps               int
+	}{
+		"the successor has seen the change": {"another", after.Mark(), 0},
+		"the successor has missed it":       {"another", before.Mark(), 1},
+		"there is no successor":             {"me", after.Mark(), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100)}
+				b := withLeft(t, l)
+				store := sharedStore{refilling{l}}
+				b.relay.opt.Instance = "me"
+				b.useStore(store)
+				b.tables = before
+				b.start()
+				synctest.Wait()
+
+				claimed, err := store.ClaimAfter(t.Context(), checkpoint.AnyEpoch, checkpoint.Checkpoint{}, test.owner)
+				must.OK(t, err)
+				claimed.Publication = test.fingerprint
+				b.mu.Lock()
+				b.tables = after
+				b.mu.Unlock()
+				b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &after})
+				time.Sleep(time.Second) // for the next session
+				if s := b.relay.Snapshot(); len(s.Gaps) != test.gaps || s.Publication != after.Mark() {
+					t.Errorf("got the gaps %+v and the fingerprint %q, want %d and the new one", s.Gaps, s.Publication, test.gaps)
+				}
+			})
+		})
+	}
+}
+
 // TestI9YieldWithoutACheckpoint checks that a relay keeps watching the publication if it has no checkpoint to compare with later.
 func TestI9YieldWithoutACheckpoint(t *testing.T) {
 	t.Parallel()

@@ -40,6 +40,7 @@ type publication struct {
 	// outdated says that the instance has yielded the slot since its last comparison. It is a flag, and not a nil
 	// expected, because a report of the monitor that is under way can still set expected.
 	outdated atomic.Bool
+	epoch    atomic.Int64 // of the checkpoint that the last session found
 
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
@@ -82,6 +83,14 @@ func (p *publication) changed(change slot.PublicationChange) {
 	if p.outdated.Load() {
 		return
 	}
+	if p.isClaimedByAnother() { // this relay has not noticed yet, as when it was frozen
+		p.forget()
+		if stream, _ := p.confirmer.current(); stream != nil {
+			stream.Abort()
+		}
+		trySend(p.mended, struct{}{})
+		return
+	}
 	p.changesEnd.Store(uint64(change.After))
 	if before := change.Before; before != nil && !change.Again {
 		p.noteAttached(change.Now, slot.Looked{LSN: before.CurrentLSN, OldestXID: before.OldestXID}, change.After)
@@ -113,6 +122,15 @@ func (p *publication) changed(change slot.PublicationChange) {
 	trySend(p.mended, struct{}{})
 }
 
+// isClaimedByAnother reports whether another instance has claimed the checkpoint since the last session began.
+// After an error it reports false, because a gap that is recorded twice costs only a backfill.
+func (p *publication) isClaimedByAnother() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
+	defer cancel()
+	c, err := p.opt.Store.Load(ctx)
+	return err == nil && epochOf(c) > p.epoch.Load() && c.Owner != p.opt.Instance && !p.checkpointer.disabled()
+}
+
 func (p *publication) set(expected *slot.Published) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,9 +140,10 @@ func (p *publication) set(expected *slot.Published) {
 // forget leaves the publication to the slot's holder. The next session compares the catalog with the checkpoint, as a
 // new process does.
 func (p *publication) forget() {
-	if !p.outdated.Swap(true) { // each Expect costs a check of the catalog
+	if !p.outdated.Load() { // each Expect costs a check of the catalog
 		p.monitor.Expect(nil, p.monitor.Latest().Good)
 		p.setGrowing(nil)
+		p.outdated.Store(true) // last, so that the Expect of a session that clears it comes later
 	}
 }
 
@@ -173,6 +192,7 @@ func (p *publication) current() *slot.Published {
 // compareCatalog runs before a session streams or gives way to a backfill. The first call, also after a yield, records a
 // gap for each change since the checkpoint was written. The monitor finds the later changes.
 func (p *publication) compareCatalog(now *slot.Published, session *resume) {
+	p.epoch.Store(epochOf(session.stored))
 	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
 		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
 	}

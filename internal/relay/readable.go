@@ -46,12 +46,13 @@ func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.
 
 // keepsRows says that the server counts deleted rows, and that it has counted only those of walpost's cleanup.
 func (r *Relay) keepsRows(ctx context.Context) bool {
-	if r.gaps.Sync(ctx) != nil {
+	published := r.publication.current()
+	if published == nil || r.gaps.Sync(ctx) != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	d, err := r.opt.Store.Deleted(ctx, r.publication.current().OIDs())
+	d, err := r.opt.Store.Deleted(ctx, published.OIDs())
 	return err == nil && d.In != "" && d.Rows <= 0 && !slices.ContainsFunc(r.gaps.Open(), func(g checkpoint.Gap) bool { return g.Deletes })
 }
 

@@ -114,8 +114,8 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	default:
 	}
 	r.confirmer.confirm()
-	if r.confirmer.publicationError() != nil {
-		stream.Abort() // it was found broken before there was a stream to end
+	if r.confirmer.publicationError() != nil || r.publication.outdated.Load() {
+		stream.Abort() // the monitor found that before there was a stream to end
 	}
 }
 
