@@ -1,6 +1,10 @@
 package relay
 
-import "github.com/jackc/pglogrepl"
+import (
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/relay/continuity"
+)
 
 // With archive_timeout, PostgreSQL switches to a new WAL segment after any write. That moves the mark beyond the
 // reserve, and the save that its confirmation waits for (I4) is the next write. To let the server come to rest, such a
@@ -46,12 +50,28 @@ func (c *checkpointer) nextIdleReserve(mark pglogrepl.LSN, progress bool) pglogr
 }
 
 // lowerLimit withdraws an idle reserve before a smaller one is saved, so that the slot never exceeds the stored reserve.
-// It returns the reserve to save, which includes what was confirmed since the mark was read.
+// It returns the reserve to save, which includes what was confirmed since the mark was read, or for a save
+// without a position, since the stored one.
 func (c *checkpointer) lowerLimit(mark, ahead pglogrepl.LSN) pglogrepl.LSN {
+	if mark == 0 && c.idleReserve == 0 {
+		return max(ahead, c.aheadOfStored())
+	}
 	limit := c.confirmLimit.Load()
 	if c.idleReserve == 0 || mark == 0 || limit <= uint64(mark+ahead) {
 		return ahead
 	}
 	c.confirmLimit.CompareAndSwap(limit, uint64(mark+ahead)) // keeps a concurrent confirmNone
 	return max(mark+ahead, c.confirmer.newest()) - mark
+}
+
+// aheadOfStored returns the reserve that accounts for what was confirmed beyond the stored position, or zero.
+func (c *checkpointer) aheadOfStored() pglogrepl.LSN {
+	stored, slotAt := pglogrepl.LSN(c.saved.Load()), c.confirmer.newest()
+	if claim := c.lastClaim.Load(); claim != nil {
+		stored = max(stored, claim.LSN)
+	}
+	if stored == 0 || slotAt <= stored {
+		return 0
+	}
+	return continuity.AheadFor(stored, slotAt, c.opt.Source.Reserve)
 }

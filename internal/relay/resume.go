@@ -81,7 +81,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 	p := &continuity.Prior{
 		Stored: stored, Last: t.pump.proof.newest, MaxConfirmed: t.confirmer.newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
-		Reserve: t.opt.Source.Reserve, UnrecordedFrom: pglogrepl.LSN(t.checkpointer.unrecordedFrom.Load()),
+		Reserve: t.opt.Source.Reserve, Polls: t.opt.Source.Polls, UnrecordedFrom: pglogrepl.LSN(t.checkpointer.unrecordedFrom.Load()),
 	}
 	if s := t.suspicion(); !t.opt.Source.Polls { // a cursor is restored with the rows
 		p.Restored = s.restored && !s.slotKnown

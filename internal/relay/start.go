@@ -237,7 +237,7 @@ func (t *term) claimCheckpoint(ctx context.Context, after int64, h slot.History,
 	if err != nil {
 		return nil, err
 	}
-	made := continuity.Claim{Instance: t.opt.Instance, Epoch: epochOf(stored), Uncontested: stored == nil || stored.Epoch == epochOf(before)+1}
+	made := continuity.Claim{Instance: t.opt.Instance, Epoch: epochOf(stored), LSN: lsnOf(stored), Uncontested: stored == nil || stored.Epoch == epochOf(before)+1}
 	if last := t.checkpointer.lastClaim.Load(); last != nil && stored == nil {
 		made.Epoch = last.Epoch
 	}

@@ -259,7 +259,7 @@ func (s *pollSession) look() error {
 	c := s.pg.cursor
 	read := make(chan []polledRow, 1)
 	err := s.write(s.ctx, "look for rows", func() {
-		if s.mayOpenWindow() && c.openWindow(s.pg.wal, s.leaps) {
+		if c.openWindow(s.pg.wal, s.leaps) {
 			s.leaps = false
 		} else if c.position >= c.end {
 			c.open = false

@@ -92,8 +92,6 @@ type instance struct {
 	shutdown func()
 	stream   atomic.Pointer[relay.Stream] // the newest, or nil
 
-	stopping <-chan struct{} // closed by stop
-
 	relay *relay.Relay
 	stop  context.CancelFunc
 	kill  context.CancelFunc
@@ -113,7 +111,6 @@ func (w *world) start(name string) *instance {
 	intake, stop := context.WithCancel(context.Background())
 	hard, kill := context.WithCancel(context.Background())
 	i.stop, i.kill = stop, kill
-	i.stopping = intake.Done()
 	w.postgres.with(func() { w.postgres.instances = append(w.postgres.instances, i) })
 	w.log(name, "started")
 	w.spawn(func() {

@@ -30,12 +30,6 @@ const (
 	// A relay is replaced after it has written to a recreated topic, and before it has recorded the gap. If the partition has
 	// grown to its old offset, the successor's scan begins there, and the events before that offset repeat.
 	scanPastRecreated openFault = "scan-past-recreated"
-	// A relay writes its checkpoint after a crash of PostgreSQL, and is replaced before it streams again. The crash has
-	// reset the slot's statistics, so the successor takes the slot for a new one, and records a false gap.
-	savedBeforeStream openFault = "saved-before-stream"
-	// A polling relay that is stopping opens a window after a leap. The cursor passes its last checkpoint, and the successor
-	// records a false gap.
-	leapAtStop openFault = "leap-at-stop"
 
 	// The steps do not avoid the following ones, which few schedules meet.
 
@@ -47,7 +41,7 @@ const (
 
 var openFaults = []openFault{
 	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight,
-	expiredProducer, scanPastRecreated, savedBeforeStream, leapAtStop, releasedInFlight, replacedAndRestored,
+	expiredProducer, scanPastRecreated, releasedInFlight, replacedAndRestored,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
@@ -98,10 +92,6 @@ func (w *world) replaceable() bool {
 	if pg.checkpoint == nil {
 		return true
 	}
-	looksUnused := !w.plan.Polls && w.calm() && pg.resets > 0 && !pg.used && pg.checkpoint.SavedAt.After(pg.resetAt)
-	if w.avoids(savedBeforeStream) && looksUnused && pg.checkpoint.LSN > 0 && pg.confirmed > pg.checkpoint.LSN {
-		return false
-	}
 	// A polling relay does not pause a recreated topic, so its delayed request can be the write.
 	mayWrite := w.plan.Polls && w.plan.has("topic-lost") && w.cluster.delayed.Load() > 0
 	return !w.avoids(scanPastRecreated) || !mayWrite && !pg.hidesUnconfirmed()
@@ -123,14 +113,4 @@ func (pg *postgres) hidesUnconfirmed() (hides bool) {
 		}
 	})
 	return hides
-}
-
-// mayOpenWindow reports whether the session sees new rows at this moment.
-func (s *pollSession) mayOpenWindow() bool {
-	select {
-	case <-s.who.stopping:
-		return !s.leaps || !s.pg.world.avoids(leapAtStop)
-	default:
-		return true
-	}
 }

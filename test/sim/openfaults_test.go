@@ -13,12 +13,6 @@ func changed(p *plan, change func(*plan)) *plan {
 	return p
 }
 
-// endingWith keeps the first n events of a script, and adds one for a new topic at the given time.
-func endingWith(p *plan, n int, at time.Duration) *plan {
-	p.Transactions = append(p.Transactions[:n], transaction{At: at, Events: []row{{ID: "last", Topic: "new", Aggregate: "k", Payload: 1}}})
-	return p
-}
-
 // TestOpenFaults plays a schedule for each open fault. The first of its rules must break, and none but its rules may.
 func TestOpenFaults(t *testing.T) {
 	t.Parallel()
@@ -50,19 +44,7 @@ func TestOpenFaults(t *testing.T) {
 			{At: 21*s + 900*ms, For: 500 * ms, Kind: "delay", N: produce, Delay: 3 * s},
 			{At: 22*s + 300*ms, Kind: "kill"},
 		}), func(p *plan) { p.Expiry = ms })},
-		scanPastRecreated: {[]string{"duplicate"}, drawIncidents(652)},
-		savedBeforeStream: {[]string{"I9"}, endingWith(script([]step{
-			{At: 2790 * ms, Kind: "pg-save"},
-			{At: 2802 * ms, For: 1200 * ms, Kind: "pg-crash"},
-			{At: 3500 * ms, For: 2 * s, Kind: "pg-hold"},
-			{At: 5501 * ms, Kind: "kill"},
-		}), 10, 2800*ms)},
-		leapAtStop: {[]string{"I9"}, changed(endingWith(script([]step{
-			{At: 560 * ms, For: s, Kind: "kafka-hold"},
-			{At: 570 * ms, Kind: "stop"},
-			{At: 2290 * ms, For: s, Kind: "kafka-hold"},
-			{At: 2300 * ms, Kind: "stop"},
-		}), 3, 2300*ms), func(p *plan) { p.Polls = true })},
+		scanPastRecreated:   {[]string{"duplicate"}, drawIncidents(652)},
 		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
 		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
 	}

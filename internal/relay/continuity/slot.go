@@ -20,6 +20,22 @@ func Parked(end pglogrepl.LSN) pglogrepl.LSN { return end - 3 }
 // IsParked reports whether a relay left the slot at this position.
 func IsParked(lsn pglogrepl.LSN) bool { return lsn%8 == 5 }
 
+// AheadFor returns the Ahead of a checkpoint at lsn whose relay has had the slot at a later position. The reserve
+// then begins at a parked position, which tells the next relay that a slot up to there is no stranger's.
+func AheadFor(lsn, slotAt, reserve pglogrepl.LSN) pglogrepl.LSN {
+	return Parked((slotAt+10)/8*8) - lsn + reserve // the first parked position from slotAt on
+}
+
+// isAccountedFor reports whether the last relay had the slot at this position or a later one: see AheadFor. A claim
+// of a parked slot says so too.
+func (b *Prior) isAccountedFor(slotAt pglogrepl.LSN) bool {
+	if b.Stored.Ahead == nil || b.Reserve == 0 {
+		return false
+	}
+	limit := b.Stored.LSN + pglogrepl.LSN(*b.Stored.Ahead)
+	return slotAt+b.Reserve <= limit && IsParked(limit-b.Reserve)
+}
+
 // formerAhead is how far a slot can be ahead of a checkpoint without saved_at, as in schema version 1.
 const formerAhead = 64 << 20
 
@@ -30,6 +46,9 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 	if c.SavedAt.IsZero() || b.gapKnown(found) {
 		return "", "", nil // these rules do not hold for a checkpoint without saved_at; or the gap is known
 	}
+	if b.Polls {
+		return "", "", nil // positions jump when a window opens, and the statement that recreates a cursor records its gap
+	}
 	promoted, younger, err := createdAfterPromotion(c.Timeline, found)
 	switch {
 	case err != nil:
@@ -39,8 +58,8 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 	case b.LostQuarantine >= c.LSN:
 		// The relay confirmed these events because they were in quarantine. A standby's slot can have that position without the entries.
 		return checkpoint.SlotMissing, "the database has lost entries of the quarantine, and the slot may have passed their events", nil
-	case IsParked(found.Slot) && c.Ahead != nil && found.Slot+b.Reserve == c.LSN+pglogrepl.LSN(*c.Ahead):
-		return "", "", nil // the last relay found the slot there, claimed the checkpoint, and saved nothing
+	case IsParked(found.Slot) && b.isAccountedFor(found.Slot):
+		return "", "", nil // the last relay found the slot there, and saved no position
 	case IsParked(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
 		// A relay writes its last checkpoint, with Ahead zero, before it parks the slot.
 		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {
@@ -67,8 +86,8 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 		return checkpoint.SlotMoved, "the slot is ahead of the last position that a relay confirmed", nil
 	case c.Ahead != nil && *c.Ahead == 0 && found.Slot > c.LSN:
 		return checkpoint.SlotMoved, "the slot was advanced or recreated while no relay was running", nil
-	case found.Slot <= b.BackfilledTo:
-		return "", "", nil // a backfill writes the checkpoint without reading the slot, which looks unused after a server crash
+	case found.Slot <= b.BackfilledTo, b.isAccountedFor(found.Slot):
+		return "", "", nil // the checkpoint was written without reading the slot, which looks unused after a server crash
 	}
 	if unused, err := found.Unused(c.SavedAt); err != nil || !unused {
 		return "", "", err

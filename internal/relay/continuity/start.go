@@ -38,12 +38,16 @@ type Prior struct {
 	BackfilledTo pglogrepl.LSN
 	// Reserve is how far beyond the slot's position a claim lets a relay confirm.
 	Reserve pglogrepl.LSN
+	// Polls says that the slot is a polling cursor.
+	Polls bool
 }
 
 // Claim is a process's claim of the checkpoint. The zero value is no claim.
 type Claim struct {
 	Instance string
 	Epoch    int64
+	// LSN is the position of the claimed checkpoint.
+	LSN pglogrepl.LSN
 	// Uncontested says that no other instance claimed the checkpoint between the session's start and this claim.
 	Uncontested bool
 }

@@ -105,7 +105,7 @@ on conflict do nothing returning *),
 //
 // If a checkpoint shows that the cursor existed before, the rows that were waiting become a gap (I9); the relay records
 // that gap if the checkpoint is another server's. The new positions are far from the old ones, which quarantined events
-// keep. The first is never 5 modulo 8, which would mean that a relay had confirmed it and no operator had moved it.
+// keep. The first is never 5 modulo 8, which older builds take for a position that a relay has confirmed.
 func CreateSQL(name string, table slot.Table, marks, systemID string) string {
 	start := "pg_current_snapshot()"
 	if marks != "" {
