@@ -83,6 +83,9 @@ func TestStandbyWithWrongKafkaPassword(t *testing.T) {
 func (o *outbox) freezeAndHandOver(holder, standby *relay) {
 	o.t.Helper()
 	o.awaitWaiting(standby)
+	testkit.Await(o.t, "a checkpoint at rest", func() bool { // a woken relay whose save is refused exits instead of waiting
+		return query[bool](o, `select saved_at < now() - interval '3 seconds' from walpost.checkpoint where slot = $1`, o.slot)
+	})
 	holder.signal(syscall.SIGSTOP)
 	o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
 	standby.awaitReady()

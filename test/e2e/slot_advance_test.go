@@ -47,8 +47,7 @@ func TestI9SlotAdvancedAfterAKill(t *testing.T) {
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
 		r := o.publishTen()
-		o.awaitAhead()
-		r.kill()
+		o.killAhead(r)
 		o.insertMany("order", 11, 5, 3)
 		r = o.start()
 		testkit.Await(t, "a comparison that finds nothing", func() bool { return strings.Contains(r.logText(), "the slot was not advanced") })

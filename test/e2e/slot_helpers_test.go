@@ -131,6 +131,24 @@ func (o *outbox) awaitAhead() {
 	})
 }
 
+// killAhead kills a relay that has confirmed more than its checkpoint says. A lock keeps the checkpoint from catching up.
+func (o *outbox) killAhead(r *relay) {
+	o.t.Helper()
+	testkit.Await(o.t, "a slot that is further than the locked checkpoint", func() bool {
+		o.exec(`select pg_logical_emit_message(true, 'noise', repeat('x', 1000))`)
+		o.exec(`begin`)
+		defer o.exec(`rollback`)
+		saved := query[string](o, `select lsn::text from walpost.checkpoint where slot = $1 for update`, o.slot)
+		if !query[bool](o, `select confirmed_flush_lsn > nullif($2::text::pg_lsn, '0/0') is true from pg_replication_slots where slot_name = $1`, o.slot, saved) {
+			return false
+		}
+		r.kill()
+		// The server would still run a save that the relay has sent.
+		o.exec(`select pg_terminate_backend(pid, 60000) from pg_stat_activity where datname = current_database() and application_name like 'walpost/%'`)
+		return true
+	})
+}
+
 // advance moves the slot of a relay that was killed to the end of the WAL.
 func (o *outbox) advance() {
 	o.t.Helper()
