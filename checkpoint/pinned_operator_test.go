@@ -2,6 +2,7 @@ package checkpoint_test
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -155,8 +156,15 @@ func TestPinnedOperator(t *testing.T) {
 			p.wantEvent(i+1, want)
 		}
 		p.wantEntries("t|fixed; t|fixed; t|fixed", "resolved_by = session_user, resolved_because")
-		p.want(int64(0))(checkpoint.ReplacedAgain(p.ctx, p.db, p.slot, p.numbered(2, 3).Numbers, "fixed"))
-		p.want(p.event(2).Number)(checkpoint.ReplacedAgain(p.ctx, p.db, p.slot, p.numbered(2, 3).Numbers, "another reason"))
+		p.ok(checkpoint.CheckReplaced(p.ctx, p.db, p.slot, map[int64]int{p.event(2).Number: 1, p.event(3).Number: 1}))
+
+		stale := p.event(2)
+		p.replace(2)
+		_, err := checkpoint.Replace(p.ctx, p.db, p.slot, []checkpoint.Replacement{{Quarantined: p.event(1)}, {Quarantined: stale}}, "stale")
+		if replaced, ok := errors.AsType[*checkpoint.ReplacedError](err); !ok || replaced.Number != stale.Number {
+			p.Errorf("replacing an event that was replaced since it was read: %v", err)
+		}
+		p.wantEntries("fixed; fixed; fixed", "resolved_because")
 	})
 
 	p.bothSources("replaced_before_a_restore", func(p *pinned) {

@@ -2,7 +2,9 @@ package checkpoint
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -114,10 +116,31 @@ type Replacement struct {
 	SameValue bool // the stored value stays, and Value is ignored
 }
 
+// TimesReplaced counts the earlier replacements of the event, each of which has added a header.
+func (r *Replacement) TimesReplaced() (times int) {
+	for _, h := range r.Headers {
+		if h.Name == "walpost-replaced" {
+			times++
+		}
+	}
+	return times
+}
+
+// ReplacedError reports that another command has replaced an event since it was read.
+type ReplacedError struct{ Number int64 }
+
+func (e *ReplacedError) Error() string {
+	return fmt.Sprintf("another command replaced event %d concurrently", e.Number)
+}
+
 // Replace changes refused events, makes them due, and returns their numbers. Each gets a header with the SHA-256 of its
-// original value.
+// original value. If one of them has been replaced since it was read, Replace changes none and returns a ReplacedError.
 func Replace(ctx context.Context, db Beginner, slot string, list []Replacement, because string) (numbers []int64, err error) {
-	return changeEvents(ctx, db, slot, bind("replaceEvents", args{
+	times := make(map[int64]int, len(list))
+	for i := range list {
+		times[list[i].Number] = list[i].TimesReplaced()
+	}
+	change := bind("replaceEvents", args{
 		"slot": slot, "because": because,
 		"ids":         column(list, func(r *Replacement) int64 { return r.ID }),
 		"topic":       column(list, func(r *Replacement) string { return r.Topic }),
@@ -127,7 +150,30 @@ func Replace(ctx context.Context, db Beginner, slot string, list []Replacement, 
 		"new_value":   column(list, func(r *Replacement) bool { return !r.SameValue }),
 		"headers":     column(list, func(r *Replacement) string { return encodeHeaders(r.Headers) }),
 		"record_time": column(list, func(r *Replacement) time.Time { return storableTime(r.Time) }),
+	})
+	err = withQuarantineLock(ctx, db, slot, func(tx pgx.Tx) error {
+		if err := CheckReplaced(ctx, tx, slot, times); err != nil {
+			return err
+		}
+		numbers, err = changeEvents(ctx, tx, slot, change)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return numbers, nil
+}
+
+// CheckReplaced returns a ReplacedError if an event has been replaced more often than times has for its number.
+func CheckReplaced(ctx context.Context, db Executor, slot string, times map[int64]int) error {
+	numbers := slices.Collect(maps.Keys(times))
+	number, err := one[int64](ctx, db, bind("findReplacedAgain", args{
+		"slot": slot, "numbers": numbers, "times": column(numbers, func(n *int64) int { return times[*n] }),
 	}))
+	if err != nil || number == 0 {
+		return err
+	}
+	return &ReplacedError{number}
 }
 
 // changeEvents runs a statement that returns the numbers of the events that it changes, and then makes the events due
@@ -221,9 +267,4 @@ func OutcomeOf(ctx context.Context, db Executor, slot string, numbers []int64) (
 	}
 	row.Published = len(numbers) - row.Waiting - row.Refused - row.Discarded
 	return row.Outcome, nil
-}
-
-// ReplacedAgain returns the number of one of the events that has since been replaced with another reason, or 0.
-func ReplacedAgain(ctx context.Context, db Executor, slot string, numbers []int64, because string) (number int64, err error) {
-	return one[int64](ctx, db, bind("findReplacedAgain", args{"slot": slot, "numbers": numbers, "because": because}))
 }

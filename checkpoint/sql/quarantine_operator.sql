@@ -113,9 +113,11 @@ update walpost.quarantine q set topic = g.topic, partition = g.partition, key = 
 returning coalesce(q.number, q.id);
 
 -- name: findReplacedAgain
--- findReplacedAgain returns the number of one of the events that has been replaced with another reason than @because, or 0.
-select coalesce(min(coalesce(number, id)), 0) from walpost.quarantine
- where slot = @slot and coalesce(number, id) = any (@numbers) and state <> 'discarded' and resolved_because not in (@because, 'found in Kafka');
+-- findReplacedAgain returns the number of one of the events that has been replaced more often than its entry of @times, or 0.
+select coalesce(min(known.number), 0)
+  from walpost.quarantine q join unnest(@numbers::bigint[], @times::integer[]) known (number, times) on known.number = coalesce(q.number, q.id)
+ where q.slot = @slot and coalesce(q.number, q.id) = any (@numbers)
+   and (select count(*) from jsonb_array_elements(q.headers) header where header ->> 'name' = 'walpost-replaced') > known.times;
 
 -- name: readOutcome
 -- readOutcome counts the events among @numbers that are not published, by what has become of them.

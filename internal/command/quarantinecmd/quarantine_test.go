@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
@@ -113,6 +114,44 @@ func TestBeingTried(t *testing.T) {
 		`the request remains queued for the current or next relay; if no relay is running, add --offline; "walpost status" shows the progress. The replacement is stored`)
 	if key := first().Key; key == nil || *key != "other" {
 		t.Errorf("the key was not replaced: %v", key)
+	}
+}
+
+// TestConcurrentReplace stores another replacement while the command, which has made its plan, waits for the operator log.
+func TestConcurrentReplace(t *testing.T) {
+	t.Parallel()
+	r := commandtest.NewWithStore(t)
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		values ('walpost', 'refused', '0/10', 1, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', '1', 'public.outbox_events', 'order', 0, 'a', 'v', false, '[]', now())`)
+	read := func() checkpoint.Quarantined {
+		q, err := checkpoint.ReadQuarantined(t.Context(), r.Conn, "walpost", 1)
+		must.OK(t, err)
+		return *q
+	}
+	blocker := testkit.Connect(t, r.DSN)
+	testkit.ExecOn(t, blocker, `begin; lock walpost.operator_log`)
+	second := Options{Key: "b", HasKey: true, Reason: "test", Wait: time.Millisecond}
+	done := make(chan error, 1)
+	go func() { done <- run(t, r, (*Selected).Replace, second, "1") }()
+	testkit.Await(t, "a command that waits", func() bool {
+		var waits bool
+		err := blocker.QueryRow(t.Context(), `select exists (select from pg_locks where pg_backend_pid() = any (pg_blocking_pids(pid)))`).Scan(&waits)
+		return err == nil && waits
+	})
+	first := checkpoint.Replacement{Quarantined: read()}
+	first.Value = []byte("first")
+	_, err := checkpoint.Replace(t.Context(), r.Conn, "walpost", []checkpoint.Replacement{first}, "test")
+	must.OK(t, err)
+	testkit.ExecOn(t, blocker, `rollback`)
+	err = <-done
+	if _, refused := errors.AsType[*checkpoint.ReplacedError](err); !refused || string(read().Key) != "a" {
+		t.Errorf("got %v and the key %s", err, read().Key)
+	}
+	r.Expect(t, err, cli.Findings, "")
+
+	r.Expect(t, run(t, r, (*Selected).Replace, second, "1"), cli.Failure, "") // no relay runs
+	if q := read(); string(q.Key) != "b" || string(q.Value) != "first" {
+		t.Errorf("a later command left the key %s and the value %s", q.Key, q.Value)
 	}
 }
 

@@ -38,6 +38,7 @@ type replacing struct {
 	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
 	schemaID   codec.SchemaID // of the connector's values
 	converts   bool           // payload is a column's value, which a registry's converter has to serialize
+	earlier    map[int64]int  // how often each event had been replaced when the plan was made, by number; zeros are left out
 	// For the plan:
 	bare    bool   // an event is made of the flags alone
 	moved   bool   // an event leaves its topic or its key
@@ -49,7 +50,7 @@ func (r *Selected) Replace(ctx context.Context) error {
 	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
-	f := &replacing{run: r}
+	f := &replacing{run: r, earlier: map[int64]int{}}
 	if err := f.read(); err != nil {
 		return err
 	}
@@ -77,22 +78,21 @@ func (r *Selected) Replace(ctx context.Context) error {
 	}
 	op.GivesUp = true // what they were
 	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
-		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
-			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
-				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.Reason)
-				numbers = append(numbers, done...)
-				return err
-			})
-			return numbers, err
-		})
+		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) ([]int64, error) { return f.store(ctx, db) })
+		if other, ok := errors.AsType[*checkpoint.ReplacedError](err); ok {
+			return "", &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("%w, so this command has stopped without changing that event", other),
+				Fix: problem.Do("%q shows that replacement; run this command again to apply it on top", walpost.QuarantineShow.With(other.Number)),
+			}
+		}
 		if err != nil {
 			return "", err
 		}
 		outcome, err := r.await(ctx, numbers)
-		if other, _ := checkpoint.ReplacedAgain(ctx, r.Conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
+		if other := f.findOverruled(ctx, numbers); other != nil {
 			return "", &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("another command replaced event %d concurrently, and the later replacement applies", other),
-				Fix: problem.Do("%q shows that replacement and whether it is published", walpost.QuarantineShow.With(other)),
+				Code: cli.Findings, Err: fmt.Errorf("%w, and the later replacement applies", other),
+				Fix: problem.Do("%q shows that replacement and whether it is published", walpost.QuarantineShow.With(other.Number)),
 			}
 		}
 		if e := command.Coded(err); e != nil && len(numbers) > 0 && e.Remedy() != nil {
@@ -100,6 +100,32 @@ func (r *Selected) Replace(ctx context.Context) error {
 		}
 		return outcome, err
 	})
+}
+
+// store stores the replacements, and returns their numbers. It stops at an event that was replaced since the plan was made.
+func (f *replacing) store(ctx context.Context, db checkpoint.Beginner) (numbers []int64, err error) {
+	_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
+		for i := range list {
+			if list[i].TimesReplaced() > f.earlier[list[i].Number] {
+				return &checkpoint.ReplacedError{Number: list[i].Number}
+			}
+		}
+		done, err := checkpoint.Replace(ctx, db, f.run.slot, list, f.run.flags.Reason)
+		numbers = append(numbers, done...)
+		return err
+	})
+	return numbers, err
+}
+
+// findOverruled returns one of the stored replacements that another has followed. It returns nil if there is none, or
+// if that cannot be read.
+func (f *replacing) findOverruled(ctx context.Context, numbers []int64) *checkpoint.ReplacedError {
+	times := make(map[int64]int, len(numbers))
+	for _, number := range numbers {
+		times[number] = f.earlier[number] + 1
+	}
+	other, _ := errors.AsType[*checkpoint.ReplacedError](checkpoint.CheckReplaced(ctx, f.run.Conn, f.run.slot, times))
+	return other
 }
 
 // read takes the flags.
@@ -202,6 +228,9 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	n, unfit, err := f.each(ctx, func(list []checkpoint.Replacement) error {
 		for i := range list {
 			topics[list[i].Topic]++
+			if times := list[i].TimesReplaced(); times > 0 {
+				f.earlier[list[i].Number] = times
+			}
 			if len(types) < mostTypes {
 				types[aggregateType(&list[i].Quarantined)] = true
 			}
@@ -218,6 +247,9 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		steps = append(steps, fmt.Sprintf("publish %s to topic %s, with the header walpost-replaced", words.Plural(topics[name], "replacement event"), name))
+	}
+	if len(f.earlier) > 0 {
+		steps = append(steps, fmt.Sprintf("apply this on top of the earlier replacement of %s, whose other changes stay", words.Plural(len(f.earlier), "event")))
 	}
 	if f.joins && len(types) > 1 {
 		steps = append(steps, fmt.Sprintf("publish events of several aggregate types to that topic, such as %q: --aggregate-type selects one", slices.Sorted(maps.Keys(types))))
