@@ -48,7 +48,7 @@ with recursive tree (root, relid, link, xid, command) as (
          case when later then i.cmin::text::bigint else t.command end
     from tree t join pg_inherits i on i.inhparent = t.relid and ` + notDetachingSQL + `,
          lateral (select ` + pg.RowAge("i.xmin") + ` < ` + pg.RowAge("t.xid") + ` or i.xmin = t.xid and i.cmin::text::bigint > t.command) link (later))
-select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, t.command, made.xmin = t.xid,
+select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, t.command, made.xmin::text, made.xmin = t.xid,
        ` + pg.RowAge("t.xid") + ` <= since.age, ` + pg.RowAge("root.xmin") + ` <= since.age,
        coalesce(has_table_privilege(t.root, 'select') and not row_security_active(t.root), false)
   from tree t join pg_class c on c.oid = t.relid and c.relkind = 'r' and c.relispartition join pg_namespace n on n.oid = c.relnamespace
@@ -67,6 +67,7 @@ type attachment struct {
 	Link    int64
 	XID     string // the transaction that attached the partition
 	Command int64  // the number of that command
+	Creator string // the transaction that created the partition
 	Created bool   // the same transaction created the partition
 	// Recent and RecentRoot report that the partition was attached, and the outbox table created, since the look of the
 	// previous Mark. Both hold if there is no such look.

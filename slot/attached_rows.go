@@ -122,7 +122,8 @@ func (p *partitionRows) read(ctx context.Context, conn *pgx.Conn) error {
 	case p.root.Tx != 0: // polling finds the rows of the attaching transaction
 		writer, older = "tx::xid", earlier
 	case !p.Created: // otherwise an older transaction can only have written to the table after the attachment
-		older += " or " + earlier
+		// The creator had ended before the attachment even if its id is the higher one, as that of a savepoint is.
+		older += " or " + earlier + " or r.writer = " + pg.QuoteLiteral(p.Creator) + "::xid"
 	}
 	pages := p.size.Pages
 	if p.Created {

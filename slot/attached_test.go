@@ -59,6 +59,14 @@ func TestI9AttachedPartitions(t *testing.T) {
 			"filled":                 {sql: []string{createPart, fillPart, attachPart, writeEvent}, filled: true, omittedOn14: true},
 			"filled, blind":          {sql: []string{createPart, fillPart, attachPart}, blind: true, filled: true, omittedOn14: true},
 			"many new rows":          {sql: []string{createPart, attachPart, fillMany}, omittedOn14: true},
+			"created and filled in a savepoint": {
+				sql:    []string{"begin; savepoint s;" + createPart + ";" + fillPart + "; release s;" + attachPart + "; commit"},
+				filled: true, omittedOn14: true,
+			},
+			"created in a savepoint": {
+				sql:         []string{"begin; savepoint s;" + createPart + "; release s;" + attachPart + ";" + writeEvent + "; commit", writeEvent},
+				omittedOn14: true,
+			},
 			"first pages reused": {
 				sql:    []string{createPart, fillMany, `delete from part where id <= 5000`, `vacuum part`, attachPart, `insert into box (day) select 1 from generate_series(1, 1000)`},
 				filled: true, omittedOn14: true,
