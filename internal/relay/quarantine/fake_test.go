@@ -29,6 +29,7 @@ func (f *fakeTerm) WentBackAt() pglogrepl.LSN          { return f.wentBackAt }
 func (*fakeTerm) PassesWaitingTopics() bool            { return false }
 func (*fakeTerm) Proven() bool                         { return true }
 func (*fakeTerm) Ended() bool                          { return false }
+func (*fakeTerm) Replayed() bool                       { return true }
 func (f *fakeTerm) BeginRelease(int) (uint32, bool)    { return f.tracker.Begin(0, time.Now()), true }
 func (*fakeTerm) EndRelease(uint32, int)               {}
 func (*fakeTerm) NoteStandbyRow(context.Context) error { return nil }

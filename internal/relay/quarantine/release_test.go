@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -165,4 +167,26 @@ func TestReleaseLostByAFailover(t *testing.T) {
 			t.Error("the term goes on")
 		}
 	})
+}
+
+// unforgetting is a quarantine from which nothing can be deleted.
+type unforgetting struct{ counted }
+
+func (*unforgetting) Forget(context.Context) error { return errors.New("permission denied") }
+
+// TestFailedForgetIsLogged checks that the failure, which delays an erasure, is a warning and does not end the round.
+func TestFailedForgetIsLogged(t *testing.T) {
+	t.Parallel()
+	q := newKeeper(t)
+	q.opt.Store = &unforgetting{}
+	core, logs := observer.New(zap.WarnLevel)
+	q.Releaser.log = zap.New(core)
+	var history History
+	for range 2 {
+		_, err := q.beginRound(t.Context(), &history)
+		must.OK(t, err)
+	}
+	if logs.Len() != 1 {
+		t.Errorf("got the warnings %v, want one", logs.All())
+	}
 }

@@ -105,14 +105,17 @@ func (r *Releaser) beginRound(ctx context.Context, history *History) ([]checkpoi
 		return nil, err
 	}
 	due, err := r.schedule.dueGroups(ctx)
-	if err == nil && r.now().Sub(history.forgotAt) > forgetInterval {
+	if err != nil {
+		return nil, err
+	}
+	history.interrupted = false
+	if r.now().Sub(history.forgotAt) > forgetInterval {
 		history.forgotAt = r.now()
-		err = continuity.CallStore(ctx, r.opt.Store.Forget)
+		if err := continuity.CallStore(ctx, r.opt.Store.Forget); err != nil && ctx.Err() == nil {
+			r.log.Warn("a background job failed", zap.String("job", "quarantine cleanup"), zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
+		}
 	}
-	if err == nil {
-		history.interrupted = false
-	}
-	return due, err
+	return due, nil
 }
 
 // awaitsOlder reports whether older events may still be quarantined, and restores their order once all have arrived.
