@@ -174,15 +174,16 @@ func (t *term) runBackfill(intake, delivery context.Context, streamed *term, pla
 	if err != nil {
 		return 0, t.backfillFailed(intake, plan.Gaps, err)
 	}
-	job.Postponed = postponed
+	job.Postponed = postponed.tables
 	var result backfill.Result
 	if len(job.Gaps) > 0 || slices.ContainsFunc(rows.Tables(), job.HasTable) {
 		if result, err = t.publishMissing(intake, delivery, rows, job); err != nil {
 			return 0, t.backfillFailed(intake, plan.Gaps, err)
 		}
 	}
-	if len(postponed) > 0 {
-		t.postpone(plan.Gaps, postponed)
+	result.Published += postponed.published
+	if len(postponed.tables) > 0 {
+		t.postpone(plan.Gaps, postponement{tables: postponed.tables, published: result.Published})
 		return 0, nil
 	}
 	if err := t.recordFailures(intake, job, result); err != nil || len(job.Gaps) == 0 {
@@ -355,16 +356,7 @@ func (s scheduling) Passed(g checkpoint.Gap) bool {
 	stream, _ := t.confirmer.current()
 	postponed, _ := t.isPostponed(g)
 	waits := postponed || s.opt.WaitOnLoss && g.HoldsTopics()
-	return stream != nil && !t.starting() && !waits && !t.verdicts.isPending(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g) || s.othersOvertake(g))
-}
-
-// othersOvertake reports whether the stream is inside a gap of several tables whose backfill waits for the last events
-// of a replaced one. Newer events of the other tables are published meanwhile.
-func (s scheduling) othersOvertake(g checkpoint.Gap) bool {
-	t := s.current()
-	now := t.publication.current()
-	inside := !backfill.Limited(g) && pglogrepl.LSN(t.taken.Load()) > g.From
-	return inside && followsReplaced(g, t.tables.entries(), now, t.nextTable.Load()) && len(now.Tables) > 1
+	return stream != nil && !t.starting() && !waits && !t.verdicts.isPending(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))
 }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
@@ -383,21 +375,10 @@ func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 }
 
 // followsReplaced reports whether one of a gap's own tables took the name of an older one, whose events the stream may
-// still have. They are over when the stream's next row is of the new table.
-func followsReplaced(g checkpoint.Gap, known []string, now *slot.Published, next uint32) (follows bool) {
-	if now == nil {
-		return false
-	}
-	if !backfill.Limited(g) { // its entries lack the tables that were dropped before it began
-		known = slices.DeleteFunc(slices.Clone(known), func(e string) bool { return !slices.Contains(g.Entries, e) })
-	}
-	for _, t := range now.Tables {
-		if _, own := stored.FindTable(g.Entries, t.OID); (own || !backfill.Limited(g)) && replacement(known, t) {
-			if t.OID == next {
-				return false
-			}
-			follows = true
-		}
-	}
-	return follows
+// still have. They are over when the stream's next row is of the new table. A gap of several tables does not wait as a
+// whole, because the stream would pass the others' missing events: see tablesToPostpone.
+func followsReplaced(g checkpoint.Gap, known []string, now *slot.Published, next uint32) bool {
+	tables := successorsIn(g, known, now)
+	isNext := func(t slot.PublishedTable) bool { return t.OID == next }
+	return len(tables) > 0 && !coversSeveral(g, now) && !slices.ContainsFunc(tables, isNext)
 }

@@ -370,11 +370,15 @@ func TestI2OnlyOwnReplacementsDelayAGap(t *testing.T) {
 		"gap of a, at a row of b":          {checkpoint.Gap{Only: true, Entries: known[1:2]}, 3, true},
 		"gap of a, at its first row":       {checkpoint.Gap{Only: true, Entries: known[1:2]}, 2, false},
 		"gap of all, replaced before":      {checkpoint.Gap{Entries: known[1:]}, 0, false},
-		"gap of all, replaced during that": {checkpoint.Gap{Entries: known[:1]}, 0, true},
+		"gap of all, replaced during that": {checkpoint.Gap{Entries: known[:1]}, 0, false}, // only a is postponed
 	} {
 		if got := followsReplaced(tt.gap, known, now, tt.next); got != tt.follows {
 			t.Errorf("%s: got %t", name, got)
 		}
+	}
+	onlyA := &slot.Published{Tables: now.Tables[:1]}
+	if !followsReplaced(checkpoint.Gap{Entries: known[:1]}, known, onlyA, 0) || followsReplaced(checkpoint.Gap{Entries: known[1:]}, known, onlyA, 0) {
+		t.Error("a gap of the only table must wait exactly if that table was replaced during the gap")
 	}
 }
 

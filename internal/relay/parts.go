@@ -65,7 +65,7 @@ type parts struct {
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
 	scanWhole    atomic.Bool // see restoredtable.go
-	postponed    sync.Map    // table names by gap id; see successors.go
+	postponed    sync.Map    // postponements by gap id; see successors.go
 	verdicts     *verdicts
 	census       quarantine.Census
 	recent       recent

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -217,6 +218,53 @@ func TestI2TableRecreatedBeforeBackfill(t *testing.T) {
 			o.awaitConfirmed()
 			r.stop()
 			o.noRepeats("order", o.events)
+		})
+	}
+}
+
+// TestI2TableReplacedDuringAGapOfAllTables replaces one tenant's table while the stream is inside a gap. The other tenant's
+// missing event must precede its newer ones, and the summary must count it although the backfill runs twice.
+func TestI2TableReplacedDuringAGapOfAllTables(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	for name, remove := range map[string]string{
+		"dropped": "drop schema tenant_b cascade",
+		"renamed": "alter schema tenant_b rename to former",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newTenants(t, 0)
+			o.create("tenant_b")
+			writeBoth := func() {
+				o.write("tenant_a")
+				o.write("tenant_b")
+			}
+			flags := o.own()
+			o.command(0, flags, "init")
+			r := o.relay(flags)
+			writeBoth()
+			o.arrived(r)
+			r.stop()
+			o.statements("alter publication PUB set (publish = 'update')")
+			o.write("tenant_a")
+			o.statements("alter publication PUB set (publish = 'insert')")
+			writeBoth()
+			o.exec("begin; " + remove)
+			o.create("tenant_b")
+			o.statements("alter publication PUB add table tenant_b.outbox; commit")
+			writeBoth()
+			r = o.relay(flags)
+			o.awaitCount("order", o.events)
+			testkit.Await(t, "the end of the backfills", func() bool {
+				return query[bool](o.outbox, `select bool_and(closed_at is not null or problem <> '') from walpost.gap`)
+			})
+			o.awaitConfirmed()
+			r.stop()
+			o.noRepeats("order", o.events)
+			summary := query[string](o.outbox, `select coalesce(closed_because, problem) from walpost.gap order by id limit 1`)
+			if got := stored.ParseGapProblem(summary).Summary.Events; got < 3 {
+				t.Errorf("the summary counts %d events, fewer than the first run has published: %s", got, summary)
+			}
 		})
 	}
 }
