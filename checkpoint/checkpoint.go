@@ -53,6 +53,8 @@ type Checkpoint struct {
 	Recent []string
 	// Unpublished is the age of the oldest event that may be unpublished. If it is nil, Save keeps the stored time.
 	Unpublished *time.Duration
+	// OnlyKafkaChanged limits a fresh Save to the offsets: the stored position and transaction ids still hold.
+	OnlyKafkaChanged bool
 
 	// Save ignores the remaining fields.
 
@@ -314,6 +316,7 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", args{
 			"system_id": c.SystemID, "timeline": c.Timeline, "lsn": lsn.String(), "kafka_cluster": c.KafkaCluster, "fresh": fresh,
 			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent, "unpublished": unpublished,
+			"fresh_position":     fresh && !c.OnlyKafkaChanged,
 			"producers":          c.producerEntries(),
 			"topics":             column(offsets, func(o *partitionOffset) string { return o.Topic }),
 			"partitions":         column(offsets, func(o *partitionOffset) int32 { return o.Number }),

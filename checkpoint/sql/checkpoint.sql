@@ -56,7 +56,7 @@ returning epoch, lsn = '0/0' and to_jsonb(checkpoint) ->> 'published_before' is 
 -- successor needs. If the epoch has changed, even while the statement waited, it writes nothing.
 with saved as (
   update walpost.checkpoint set system_identifier = @system_id, timeline = @timeline, kafka_cluster = @kafka_cluster,
-         lsn = case when @fresh::boolean then @lsn::pg_lsn else greatest(lsn, @lsn::pg_lsn) end,
+         lsn = case when @fresh_position::boolean then @lsn::pg_lsn else greatest(lsn, @lsn::pg_lsn) end,
          updated_at = coalesce(now() - make_interval(secs => @unpublished::float8), updated_at), saved_at = now(),
          role = session_user, producers = @producers, ahead = @ahead, ahead_epoch = epoch, written_by = pg_current_xact_id(),
          -- With many tables these two are stored out of line, and keeping the old value writes no WAL for them.
@@ -65,14 +65,14 @@ with saved as (
          -- The given transactions replace those of their tables. Other tables keep theirs within one history. Rows always stay.
          recent = @recent::text[] || array(
            select kept.entry from {{stored.Recent(recent)}} kept
-            where kept.is_row or not @fresh::boolean and (written_by is null or written_by::xid = checkpoint.xmin)
+            where kept.is_row or not @fresh_position::boolean and (written_by is null or written_by::xid = checkpoint.xmin)
               and kept.xid_table not in (select newer.xid_table from {{stored.Recent(@recent::text[])}} newer)),
          -- Once the mark has reached next_lsn, next_before takes effect and a new pair is taken. A mark on another timeline
          -- does not count: the relay may still be reading from a standby of the old primary.
          (published_before, next_before, next_lsn) = (
-           select case when @fresh::boolean then null when reached then next_before else published_before end,
-                  case when @fresh::boolean or reached is not false then pg_snapshot_xmin(pg_current_snapshot()) else next_before end,
-                  case when @fresh::boolean or reached is not false
+           select case when @fresh_position::boolean then null when reached then next_before else published_before end,
+                  case when @fresh_position::boolean or reached is not false then pg_snapshot_xmin(pg_current_snapshot()) else next_before end,
+                  case when @fresh_position::boolean or reached is not false
                        then {{if wal}}pg_current_wal_insert_lsn(){{else}}'FFFFFFFF/FFFFFFFF'::pg_lsn{{end}} else next_lsn end
              from (select nullif(next_lsn, 'FFFFFFFF/FFFFFFFF') <= @lsn::pg_lsn
                           {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = @timeline{{end}}) mark (reached))

@@ -88,6 +88,7 @@ type checkpointer struct {
 	producers        []checkpoint.Producer  // that may have written after the offsets
 	foreign          []checkpoint.Partition // the stored checkpoint has them, and need not
 	otherHistory     bool                   // the stored checkpoint is of another history, and is replaced
+	otherServer      bool                   // its position is void too, and not only its offsets
 	otherTimeline    bool                   // the server is on another timeline than the checkpoint says
 	oneMoreSave      bool                   // write again when the mark has moved, to cover the last events
 	ending           bool                   // the last checkpoint is being written, or is written

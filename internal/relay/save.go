@@ -137,7 +137,7 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 	next := checkpoint.Checkpoint{
 		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: c.cluster, Offsets: maps.Clone(saving), Foreign: c.foreign,
 		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: new(int64(ahead)), Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
-		InFlightBytes: c.inFlightAfter(mark),
+		InFlightBytes: c.inFlightAfter(mark), OnlyKafkaChanged: c.otherHistory && !c.otherServer,
 	}
 	if err := continuity.CallStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
 		return c.notSaved(fmt.Errorf("checkpoint: %w", err))
@@ -153,6 +153,7 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 		return ok && saved == offset
 	})
 	c.otherHistory, c.foreign, c.savedTables, c.savedPublication = false, nil, tables, publication
+	c.otherServer = false
 	c.otherTimeline, c.oneMoreSave, c.savedAt = false, progress, c.now()
 	if mark > 0 && !c.ending {
 		c.idleReserve = idleReserve

@@ -41,6 +41,8 @@ type scanPlan struct {
 	producers []checkpoint.Producer
 	// otherHistory says that the checkpoint is of another server or Kafka cluster, and is to be replaced.
 	otherHistory bool
+	// otherServer says that its position is not one of this server.
+	otherServer bool
 	// keepOffsets says that its offsets hold all the same.
 	keepOffsets bool
 	// inFlight is the checkpoint's InFlightBytes while it covers both the scanned records and this term's.
@@ -54,6 +56,8 @@ func planScan(f scanFacts) scanPlan {
 	if c != nil {
 		missing := stored.ParseInVain(c.InVain)
 		plan.InVain.Coordinator, plan.InVain.Leader, plan.InVain.Topics = missing.TransactionCoordinator, missing.Leader, missing.DeletedTopics
+		// A position that the server does not have must not stay until the WAL has grown to it.
+		plan.otherServer = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
 	}
 	switch {
 	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID && !c.Original:
@@ -61,9 +65,8 @@ func planScan(f scanFacts) scanPlan {
 	case c != nil:
 		maps.Copy(plan.Offsets, c.Offsets)
 		plan.producers = c.Producers
-		// A position that the server does not have must not stay until the WAL has grown to it.
 		// After pg_upgrade the offsets still show what Kafka has lost meanwhile.
-		plan.otherHistory = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
+		plan.otherHistory = plan.otherServer
 		plan.keepOffsets = plan.otherHistory
 	}
 	plan.Producers = slices.Concat(plan.producers, f.unstored)
@@ -103,6 +106,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
 	}
 	c.otherHistory = c.otherHistory || plan.otherHistory
+	c.otherServer = c.otherServer || plan.otherServer
 	// The next term scans what a backfill sends, so it needs the backfill's offsets in place of the dropped ones.
 	if plan.keepOffsets || c.otherHistory && len(facts.older) > 0 {
 		t.claim.unsaved = maps.Clone(plan.Offsets)

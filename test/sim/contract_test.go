@@ -220,8 +220,8 @@ func (c *caller) save() {
 	c.did(fmt.Sprint("save fresh=", fresh), c.writer().Save(c.ctx, checkpoint.Checkpoint{
 		SystemID: "7000", Timeline: 1, LSN: pick(c.r, c.lsn, c.lsn, c.lsn-512, 0), KafkaCluster: pick(c.r, "k", "k", "k", "other"),
 		Offsets: c.offsets(), Foreign: pick(c.r, nil, []checkpoint.Partition{{Topic: "b", Number: 2}}), Producers: []checkpoint.Producer{{ID: c.r.Int64N(9)}},
-		InFlightBytes: c.r.Int64N(3),
-		Tables:        pick(c.r, nil, []string{"1259 pg_catalog.pg_class"}), Recent: pick(c.r, nil, []string{fmt.Sprint(c.r.IntN(9), " t")}), Ahead: new(c.r.Int64N(9)),
+		InFlightBytes: c.r.Int64N(3), OnlyKafkaChanged: c.lsn%128 == 0,
+		Tables: pick(c.r, nil, []string{"1259 pg_catalog.pg_class"}), Recent: pick(c.r, nil, []string{fmt.Sprint(c.r.IntN(9), " t")}), Ahead: new(c.r.Int64N(9)),
 	}, fresh))
 }
 

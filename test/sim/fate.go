@@ -14,7 +14,7 @@ type cause uint8
 
 const (
 	slotRecreated cause = 1 << iota // the slot was lost, and the relay backfills before it streams
-	slotTooLarge                    // the slot was lost, and there is no automatic backfill: the table is too large, or the gap has no beginning
+	slotTooLarge                    // the slot was lost, and the table is too large for an automatic backfill
 	slotAdvanced                    // an operator has advanced or recreated the slot behind walpost's back
 	slotAhead                       // after a failover the slot has passed it, and the quarantine lacks it
 	topicLost                       // its topic was recreated

@@ -39,10 +39,6 @@ func (pg *postgres) initSlot(why cause) {
 		}
 		pg.noteGap(gap, nil)
 	}
-	if p := pg.world.plan; (p.Snapshot > 0 || p.has("kafka-moved")) &&
-		slices.ContainsFunc(pg.openGaps(), func(g checkpoint.Gap) bool { return g.To == 0 && g.PublishedBefore == "" }) {
-		why = slotTooLarge // the checkpoint began anew a moment before the slot was lost
-	}
 	pg.createSlot(why)
 	pg.begin(pg.confirmed)
 	if c.Known() {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // script is a plan with an event every 300 ms for 24 seconds, on two topics. One large event is added at each of the given times.
@@ -132,5 +134,23 @@ func TestScripted(t *testing.T) {
 				t.Log(w.history(failure{}))
 			}
 		})
+	}
+}
+
+// TestI2SlotLostJustAfterAKafkaMove checks that the slot's gap has a beginning, without which it waits for an operator
+// while newer events flow. The judge excuses that, because the gap of the move is open too.
+func TestI2SlotLostJustAfterAKafkaMove(t *testing.T) {
+	t.Parallel()
+	p := script([]step{
+		{At: 10 * time.Second, Kind: "kafka-moved"},
+		{At: 11 * time.Second, For: 2 * time.Second, Kind: "slot-drop", N: 2},
+	})
+	p.Continue = true
+	w := bubble(t, p)
+	if len(w.failures) > 0 {
+		t.Errorf("%v\n%s", w.failures[0], w.history(w.failures[0]))
+	}
+	if !slices.ContainsFunc(w.postgres.gaps, func(g *gapRow) bool { return g.Reason == checkpoint.SlotMissing && g.PublishedBefore != "" }) {
+		t.Errorf("no gap of the slot has a beginning\n%s", w.history(failure{}))
 	}
 }

@@ -176,6 +176,10 @@ func (s *snapshot) MakeSlot(ctx context.Context) error {
 		if err == nil {
 			pg.check("new slot", s.conn.who, s.start)
 			pg.replicationSlot, pg.snapshotDone = replicationSlot{confirmed: s.start, saved: s.start}, true
+			if !pg.knowsSlot() { // the transaction id is read before the snapshot is taken
+				pg.begin(s.start)
+				pg.checkpoint.publishedBefore, pg.checkpoint.nextBefore = s.start, s.start
+			}
 		}
 		return err
 	})

@@ -225,7 +225,7 @@ func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) e
 			pg.check("checkpoint", s.who, c.LSN)
 		}
 		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v %v", s.who.name, c.LSN, fresh, c.Offsets)
-		pg.savePosition(&c, fresh)
+		pg.savePosition(&c, fresh && !c.OnlyKafkaChanged)
 		pg.checkpoint.saveOffsets(&c, fresh)
 		if pg.world.plan.Backlog != nil {
 			pg.checkOffsets()
