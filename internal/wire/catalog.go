@@ -41,25 +41,33 @@ func (w *wiring) checkCatalog() error {
 }
 
 // fittingLayout is Outbox.FittingLayout on the relay's server.
-func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) (layout []decoder.Column, err error) {
-	err = w.queryCatalog(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
+	var layout []decoder.Column
+	err := w.queryCatalog(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		layout, err = w.outbox.FittingLayout(ctx, conn, rel)
 		return err
 	})
-	return layout, err
+	if err != nil {
+		return nil, err
+	}
+	return layout, nil
 }
 
 // uniqueIDs implements relay.Options.UniqueIDs. A polling relay has no monitor, so it uses the checkpoint's connection.
-func (w *wiring) uniqueIDs(ctx context.Context) (unique map[uint32]bool, err error) {
+func (w *wiring) uniqueIDs(ctx context.Context) (map[uint32]bool, error) {
 	lend := w.queryCatalog
 	if w.slotMonitor == nil {
 		lend = w.store.Lend
 	}
-	err = lend(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+	var unique map[uint32]bool
+	err := lend(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		unique, err = w.outbox.UniqueSources(ctx, conn, w.translator)
 		return err
 	})
-	return unique, err
+	if err != nil {
+		return nil, err
+	}
+	return unique, nil
 }
 
 // presentColumns implements relay.Options.PresentColumns.
