@@ -203,12 +203,12 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin": {"checkpoint", "internal/kafka/client", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
+	"internal/observe/admin": {"checkpoint", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
 	"internal/observe/diagnosis": {
 		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
 		"internal/relay/guard", "internal/relay/health", "internal/relay/retention", "sink", "slot",
 	},
-	"internal/observe/metrics": {"sink", "slot"},
+	"internal/observe/metrics": {"internal/kafka/client", "internal/observe/diagnosis", "internal/relay/health", "sink", "slot"},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
 		"checkpoint", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",

@@ -85,7 +85,7 @@ func (e *Endpoint) newServer() (*admin.Server, error) {
 		opt.Shares = make(map[string]func() health.Snapshot)
 		for _, name := range e.shares {
 			opt.Shares[name] = func() health.Snapshot { return e.shareSnapshot(name) }
-			admin.Observe(e.opt.Metrics[name], opt.Shares[name])
+			e.opt.Metrics[name].Observe(opt.Shares[name])
 		}
 	}
 	return admin.New(opt)

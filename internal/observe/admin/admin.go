@@ -35,7 +35,7 @@ type Options struct {
 	RelayFlags problem.Flags // completes the commands in a hint; nil: they stay
 	WALGuard   func() *WALGuard
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
-	// gives each to Observe.
+	// gives each to its Metrics.
 	Shares map[string]func() health.Snapshot
 	Page   Page // nil: there is none
 	// TrustLoopback says that only this machine can connect from and to the loopback address; see isLocal.
@@ -88,7 +88,7 @@ func New(opt Options) (*Server, error) {
 		s.shares[name] = &singleflight.Query[health.Snapshot]{Ask: snapshot, Timeout: patience}
 	}
 	if opt.Shares == nil {
-		Observe(opt.Metrics, opt.Snapshot)
+		opt.Metrics.Observe(opt.Snapshot)
 	}
 	listener, err := net.Listen("tcp", opt.Listen)
 	if err != nil {
@@ -111,11 +111,6 @@ func New(opt Options) (*Server, error) {
 		ErrorLog:          newErrorLog(s.log),
 	}
 	return s, nil
-}
-
-// Observe lets the gauges tell of a relay.
-func Observe(m *metrics.Metrics, snapshot func() health.Snapshot) {
-	m.Observe(func() metrics.Values { return values(snapshot()) })
 }
 
 // Addr is where the server listens.

@@ -17,13 +17,10 @@ func (m *Metrics) RowsDeleted(n int64) {
 	m.counters["cleanup_deleted_rows_total"].WithLabelValues().Add(float64(n))
 }
 
-func (c *Cleanup) samples() []sample {
-	s := []sample{{"cleanup_last_success_timestamp_seconds", float64(c.At.UnixMicro()) / 1e6, nil}}
-	if !c.Oldest.IsZero() {
-		s = append(s, sample{"cleanup_oldest_row_timestamp_seconds", float64(c.Oldest.UnixMicro()) / 1e6, nil})
-	}
+func (l *samples) addCleanup(c *Cleanup) {
+	l.addTime("cleanup_last_success_timestamp_seconds", c.At)
+	l.addTime("cleanup_oldest_row_timestamp_seconds", c.Oldest)
 	for reason, rows := range c.Kept {
-		s = append(s, sample{"cleanup_kept_rows", float64(rows), []string{reason}})
+		l.add("cleanup_kept_rows", float64(rows), reason)
 	}
-	return s
 }

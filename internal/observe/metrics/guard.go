@@ -16,13 +16,12 @@ func (m *Metrics) Guarded(g Guard) { m.guard.Store(&g) }
 // StandbysSeen is called after each look at the standbys of the DSN; nil: it names none.
 func (m *Metrics) StandbysSeen(wrong *int) { m.standbys.Store(wrong) }
 
-func (g *Guard) samples() []sample {
-	s := []sample{{"wal_guard_stage", float64(g.Stage), nil}}
+func (l *samples) addGuard(g *Guard) {
+	l.add("wal_guard_stage", float64(g.Stage))
 	if g.Left >= 0 {
-		s = append(s, sample{"wal_limit_reached_seconds", g.Left.Seconds(), nil})
+		l.add("wal_limit_reached_seconds", g.Left.Seconds())
 	}
 	if g.Budget > 0 {
-		s = append(s, sample{"wal_budget_bytes", float64(g.Budget), nil})
+		l.add("wal_budget_bytes", float64(g.Budget))
 	}
-	return s
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
 // Options of Metrics.
 type Options struct {
-	Slot      string // constant label of every series
-	Version   string
-	Revision  string
-	MaxTopics int  // distinct topic labels; the rest is "other". Default 200
-	NoTopics  bool // all of them are "other"
+	Slot     string // constant label of every series
+	Version  string
+	Revision string
+	NoTopics bool // every topic label is "other"
 	// Beside are the metrics of another relay in this process. They serve these, too, and they alone tell of the process.
 	Beside *Metrics
 }
@@ -46,7 +46,7 @@ type Metrics struct {
 
 	topics  *bounded[*topicCounters]
 	reasons *bounded[string] // the label as it is used
-	source  atomic.Pointer[func() Values]
+	source  atomic.Pointer[func() health.Snapshot]
 	cleanup atomic.Pointer[Cleanup]
 	guard   atomic.Pointer[Guard]
 	// standbys is how many of them have something wrong with the slot.
@@ -59,11 +59,11 @@ type topicCounters struct{ events, bytes prometheus.Counter }
 // above the number of all that are known.
 const maxReasons = 100
 
+// maxTopics bounds the distinct topic labels.
+const maxTopics = 200
+
 // New makes the registry from the table.
 func New(opt Options) *Metrics {
-	if opt.MaxTopics <= 0 {
-		opt.MaxTopics = 200
-	}
 	m := &Metrics{
 		opt:        opt,
 		registry:   prometheus.NewRegistry(),
@@ -101,7 +101,7 @@ func New(opt Options) *Metrics {
 	m.latency = m.histograms["commit_to_ack_seconds"]
 	m.produce = m.histograms["produce_seconds"]
 	m.batch = m.histograms["batch_records"]
-	most := opt.MaxTopics
+	most := maxTopics
 	if opt.NoTopics {
 		most = 0
 	}
@@ -115,7 +115,7 @@ func New(opt Options) *Metrics {
 }
 
 // Observe sets where the gauges come from.
-func (m *Metrics) Observe(source func() Values) { m.source.Store(&source) }
+func (m *Metrics) Observe(source func() health.Snapshot) { m.source.Store(&source) }
 
 // ClearJobGauges removes the gauges that the jobs of an instance have set, after that instance's end.
 func (m *Metrics) ClearJobGauges() {
@@ -136,13 +136,13 @@ func (m *Metrics) Handler(errorLog *log.Logger) http.Handler {
 	if errorLog != nil {
 		opt.ErrorLog = errorLog
 	}
-	return promhttp.HandlerFor(sharing(m.registry.Gather), opt)
+	return promhttp.HandlerFor(shared(m.registry), opt)
 }
 
 // Registry is for tests.
 func (m *Metrics) Registry() *prometheus.Registry { return m.registry }
 
-// gauges is the collector of everything that comes from Values.
+// gauges is the collector of all values that are read at scrape time.
 type gauges Metrics
 
 // Describe implements prometheus.Collector.
@@ -154,22 +154,20 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (g *gauges) Collect(ch chan<- prometheus.Metric) {
-	samples := []sample{{"build_info", 1, []string{g.opt.Version, g.opt.Revision, runtime.Version()}}}
+	l := samples{{"build_info", 1, []string{g.opt.Version, g.opt.Revision, runtime.Version()}}}
 	if source := g.source.Load(); source != nil {
-		v := (*source)()
-		samples = append(samples, v.samples()...)
-		samples = append(samples, v.waitingSamples(g.opt.NoTopics)...)
+		l.addRelay(new((*source)()), g.opt.NoTopics)
 	}
 	if c := g.cleanup.Load(); c != nil {
-		samples = append(samples, c.samples()...)
+		l.addCleanup(c)
 	}
 	if d := g.guard.Load(); d != nil {
-		samples = append(samples, d.samples()...)
+		l.addGuard(d)
 	}
 	if wrong := g.standbys.Load(); wrong != nil {
-		samples = append(samples, sample{"standby_slot_problems", float64(*wrong), nil})
+		l.add("standby_slot_problems", float64(*wrong))
 	}
-	for _, s := range samples {
+	for _, s := range l {
 		for i := range s.labels {
 			s.labels[i] = utf8Text(s.labels[i])
 		}

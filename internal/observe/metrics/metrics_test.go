@@ -17,8 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -29,14 +31,14 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func ptr[T any](v T) *T { return &v }
 
 // full has a value for everything.
-func full() metrics.Values {
+func full() health.Snapshot {
 	now := time.Unix(1_800_000_000, 0)
-	return metrics.Values{
-		Findings: map[metrics.Finding]bool{{Code: "gap", Severity: "page"}: true}, State: "streaming", States: []string{"starting", "streaming"}, Ready: true, SlotStreaming: true,
-		Age: ptr(time.Second), PublishedThrough: now, LastEvent: now, LastServerMessage: now, ClockSkew: ptr(time.Millisecond),
-		InFlightEvents: 1, InFlightBytes: 2, InFlightLimitBytes: 3, Received: 4, LowWater: 5,
-		Refused: ptr(int64(1)), Behind: ptr(int64(2)), OldestRefused: now, WaitingByTopic: map[string]int64{"carts": 1},
-		PollSuccess: true, PollAt: now, PublicationOK: ptr(true), MaintenanceKnown: true, Cursor: &metrics.Cursor{Held: true, Windows: 2},
+	return health.Snapshot{
+		State: health.Streaming, Ready: true, SlotStreaming: true, At: now, Gaps: []checkpoint.Gap{{ID: 1}, {ID: 2}},
+		Age: time.Second, AgeKnown: true, LastEventCommit: now, LastServerMessage: now, ClockSkew: time.Millisecond, SkewKnown: true,
+		Sink: sink.Status{InFlightRecords: 1, InFlightBytes: 2, LimitBytes: 3}, Received: 4, LowWater: 5,
+		Quarantine: &checkpoint.QuarantineSummary{Events: 3, Behind: 2, Oldest: now, Reasons: []checkpoint.QuarantineReason{{Topic: "carts", Events: 1, WholeTopic: true}}},
+		SlotAt:     now, PublicationOK: ptr(true), MaintenanceKnown: true, Cursor: &checkpoint.Cursor{Held: true, Windows: 2},
 		Slot: &slot.Info{
 			Exists: true, Plugin: "pgoutput", Database: "shop", WALStatus: "reserved", CurrentLSN: 9,
 			ConfirmedFlushLSN: ptr(slot.Info{}.CurrentLSN + 7), LagBytes: ptr(int64(1)), RetainedBytes: ptr(int64(2)),
@@ -138,8 +140,8 @@ func golden(t *testing.T, file, got string) {
 func TestUnknownHasNoSeries(t *testing.T) {
 	t.Parallel()
 	m := metrics.New(metrics.Options{Slot: "orders"})
-	m.Observe(func() metrics.Values {
-		return metrics.Values{State: "starting", States: []string{"starting"}, Slot: &slot.Info{Exists: true, WALStatus: "lost"}}
+	m.Observe(func() health.Snapshot {
+		return health.Snapshot{State: health.Starting, Slot: &slot.Info{Exists: true, WALStatus: "lost"}}
 	})
 	families, err := m.Registry().Gather()
 	must.OK(t, err)
@@ -154,17 +156,17 @@ func TestUnknownHasNoSeries(t *testing.T) {
 
 func TestTopicsAreBounded(t *testing.T) {
 	t.Parallel()
-	m := metrics.New(metrics.Options{Slot: "orders", MaxTopics: 10})
+	m := metrics.New(metrics.Options{Slot: "orders"})
 	for range 2 {
 		for i := range 1000 {
 			m.EventsAcked(fmt.Sprintf("topic-%d", i), 1, 0)
 			m.BatchAcked(fmt.Sprintf("topic-%d", i), 1, 50)
 		}
 	}
-	for name, want := range map[string]float64{"walpost_events_published_total": 1980, "walpost_published_bytes_total": 99_000} {
+	for name, want := range map[string]float64{"walpost_events_published_total": 1600, "walpost_published_bytes_total": 80_000} {
 		series := family(t, m, name)
-		if len(series) != 11 {
-			t.Errorf("%s has %d series; want 10 topics and other", name, len(series))
+		if len(series) != 201 {
+			t.Errorf("%s has %d series; want 200 topics and other", name, len(series))
 		}
 		if got := series["topic=other"].GetCounter().GetValue(); got != want {
 			t.Errorf("%s of other is %v, want %v", name, got, want)
@@ -221,8 +223,8 @@ func TestSeriesBound(t *testing.T) {
 func TestHostileLabels(t *testing.T) {
 	t.Parallel()
 	m := metrics.New(metrics.Options{Slot: "orders"})
-	m.Observe(func() metrics.Values {
-		return metrics.Values{Slot: &slot.Info{Exists: true, Database: "sh\xffop\n\"x\""}}
+	m.Observe(func() health.Snapshot {
+		return health.Snapshot{Slot: &slot.Info{Exists: true, Database: "sh\xffop\n\"x\""}}
 	})
 	m.EventsAcked("\xff", 1, 0)
 	m.EventIgnored("\xff", 1)
@@ -236,10 +238,10 @@ func TestHangingSourceIsBounded(t *testing.T) {
 	t.Parallel()
 	m := metrics.New(metrics.Options{Slot: "orders"})
 	entered, release := make(chan struct{}, 100), make(chan struct{})
-	m.Observe(func() metrics.Values {
+	m.Observe(func() health.Snapshot {
 		entered <- struct{}{}
 		<-release
-		return metrics.Values{}
+		return health.Snapshot{}
 	})
 	h := m.Handler(nil)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -269,8 +271,9 @@ func TestTopicsCanBeLeftOut(t *testing.T) {
 func TestWaitingTopicsAreSummedWithoutNames(t *testing.T) {
 	t.Parallel()
 	m := metrics.New(metrics.Options{Slot: "orders", NoTopics: true})
-	m.Observe(func() metrics.Values {
-		return metrics.Values{WaitingByTopic: map[string]int64{"secret.a": 2, "secret.b": 3}}
+	m.Observe(func() health.Snapshot {
+		reasons := []checkpoint.QuarantineReason{{Topic: "secret.a", Events: 2, WholeTopic: true}, {Topic: "secret.b", Events: 3, WholeTopic: true}}
+		return health.Snapshot{Quarantine: &checkpoint.QuarantineSummary{Reasons: reasons}}
 	})
 	w := httptest.NewRecorder()
 	m.Handler(nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -301,7 +304,7 @@ func TestMissingSlot(t *testing.T) {
 	if s := present(); s != nil {
 		t.Errorf("before the first look: %v", s)
 	}
-	m.Observe(func() metrics.Values { return metrics.Values{Slot: &slot.Info{}} })
+	m.Observe(func() health.Snapshot { return health.Snapshot{Slot: &slot.Info{}} })
 	if s := present(); s == nil || s.GetGauge().GetValue() != 0 {
 		t.Errorf("when it is missing: %v", s)
 	}
@@ -334,13 +337,13 @@ func TestEventsAcked(t *testing.T) {
 func TestConcurrentUse(t *testing.T) {
 	t.Parallel()
 	const workers, rounds = 8, 500
-	m := metrics.New(metrics.Options{Slot: "orders", MaxTopics: 5})
+	m := metrics.New(metrics.Options{Slot: "orders"})
 	m.Observe(full)
 	var group sync.WaitGroup
 	for range workers {
 		group.Go(func() {
 			for i := range rounds {
-				m.EventsAcked(fmt.Sprintf("topic-%d", i%9), 1, time.Millisecond)
+				m.EventsAcked(fmt.Sprintf("topic-%d", i%300), 1, time.Millisecond)
 				m.EventIgnored("other_table", 1)
 			}
 			if _, err := m.Registry().Gather(); err != nil {
@@ -395,8 +398,11 @@ func family(t *testing.T, m *metrics.Metrics, name string) map[string]*dto.Metri
 func BenchmarkEventsAcked(b *testing.B) {
 	for name, topic := range map[string]string{"known": "orders", "other": "payments"} {
 		b.Run(name, func(b *testing.B) {
-			m := metrics.New(metrics.Options{Slot: "orders", MaxTopics: 1})
+			m := metrics.New(metrics.Options{Slot: "orders"})
 			m.EventsAcked("orders", 1, 0)
+			for i := range 200 {
+				m.EventsAcked(fmt.Sprintf("topic-%d", i), 1, 0)
+			}
 			b.ReportAllocs()
 			for b.Loop() {
 				m.EventsAcked(topic, 1, 3*time.Millisecond)

@@ -5,37 +5,30 @@ import (
 	"errors"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
 	"github.com/walpost/walpost/internal/base/singleflight"
 )
 
-// shared gives all who ask within a second the same answer, so that many scrapes cost what one
-// does, and none keeps another out. What hangs does so once.
-type shared[F any] struct {
-	answer singleflight.Query[gathered[F]]
-}
-
-type gathered[F any] struct {
-	families F
+type gathered struct {
+	families []*dto.MetricFamily
 	err      error
 }
 
-var errStuck = errors.New("the relay did not report its status in time")
-
-func sharing[F any](gather func() (F, error)) *shared[F] {
-	return &shared[F]{singleflight.Query[gathered[F]]{
-		Ask: func() gathered[F] {
-			families, err := gather()
-			return gathered[F]{families, err}
-		},
-		Timeout: 5 * time.Second, MaxAge: time.Second,
-	}}
-}
-
-// Gather implements prometheus.Gatherer.
-func (s *shared[F]) Gather() (F, error) {
-	g, ok := s.answer.Get(context.Background())
-	if !ok {
-		return g.families, errStuck
+// shared gives all who ask within a second the same answer, so that many scrapes cost what one
+// does, and none keeps another out. What hangs does so once.
+func shared(source prometheus.Gatherer) prometheus.GathererFunc {
+	answer := &singleflight.Query[gathered]{Timeout: 5 * time.Second, MaxAge: time.Second}
+	answer.Ask = func() gathered {
+		families, err := source.Gather()
+		return gathered{families, err}
 	}
-	return g.families, g.err
+	return func() ([]*dto.MetricFamily, error) {
+		g, ok := answer.Get(context.Background())
+		if !ok {
+			g.err = errors.New("the relay did not report its status in time")
+		}
+		return g.families, g.err
+	}
 }

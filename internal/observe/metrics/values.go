@@ -4,67 +4,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
-
-// Values are what the gauges show, at one instant. Zero times and nil pointers
-// are unknown and give no series.
-type Values struct {
-	State  string
-	States []string // all of them
-	Ready  bool
-	// Waiting says that another instance has the slot, and so the values that only that one keeps up.
-	Waiting bool
-	// Findings is the set of open findings.
-	Findings map[Finding]bool
-
-	SlotStreaming     bool
-	Age               *time.Duration
-	PublishedThrough  time.Time
-	LastEvent         time.Time
-	LastServerMessage time.Time
-	ClockSkew         *time.Duration
-
-	InFlightEvents     int
-	InFlightBytes      int64
-	InFlightLimitBytes int64
-	Held               int
-	Poison             bool
-	DeletedTopics      int
-	Gaps               int
-	GapsUnproven       int
-	Maintenance        bool
-	MaintenanceKnown   bool // MaintenanceEnd was read; zero: there is none
-	MaintenanceEnd     time.Time
-	KafkaOnly          int64
-	FenceOff           bool
-	TailOff            bool
-	CheckpointOff      bool
-	CopyOff            bool
-	Refused, Behind    *int64 // in quarantine; nil: there is none
-	OldestRefused      time.Time
-	WaitingByTopic     map[string]int64 // events that are quarantined with their whole topic
-
-	Received uint64 // WAL positions; 0 is unknown
-	LowWater uint64
-
-	Cursor        *Cursor // nil: a slot is read
-	Slot          *slot.Info
-	PollSuccess   bool
-	PollTook      time.Duration
-	PollAt        time.Time
-	PublicationOK *bool
-}
-
-// Finding has the labels of the gauge "finding".
-type Finding struct{ Code, Severity string }
-
-// Cursor of a relay that polls.
-type Cursor struct {
-	Held      bool
-	Windows   int
-	WindowAge time.Duration
-}
 
 // sample is one gauge's value.
 type sample struct {
@@ -73,135 +17,163 @@ type sample struct {
 	labels []string
 }
 
-// samples of all gauges but build_info.
-func (v *Values) samples() []sample {
-	var s []sample
-	add := func(name string, value float64, labels ...string) { s = append(s, sample{name, value, labels}) }
-	for _, state := range v.States {
-		add("state", truth(state == v.State), state)
-	}
-	add("ready", truth(v.Ready))
-	for f := range v.Findings {
-		add("finding", 1, f.Code, f.Severity)
-	}
-	add("slot_streaming", truth(v.SlotStreaming))
-	if v.Age != nil {
-		add("oldest_unpublished_age_seconds", v.Age.Seconds())
-	}
-	at := func(name string, t time.Time) {
-		if !t.IsZero() {
-			add(name, float64(t.UnixMicro())/1e6)
-		}
-	}
-	at("published_through_timestamp_seconds", v.PublishedThrough)
-	at("last_event_timestamp_seconds", v.LastEvent)
-	at("last_server_message_timestamp_seconds", v.LastServerMessage)
-	if v.ClockSkew != nil {
-		add("clock_skew_seconds", v.ClockSkew.Seconds())
-	}
-	add("in_flight_events", float64(v.InFlightEvents))
-	add("in_flight_bytes", float64(v.InFlightBytes))
-	if v.InFlightLimitBytes > 0 {
-		add("in_flight_limit_bytes", float64(v.InFlightLimitBytes))
-	}
-	add("held_partitions", float64(v.Held))
-	add("poison", truth(v.Poison))
-	add("deleted_topics", float64(v.DeletedTopics))
-	add("gaps", float64(v.Gaps))
-	add("gaps_unproven", float64(v.GapsUnproven))
-	add("maintenance", truth(v.Maintenance))
-	if v.MaintenanceKnown && v.MaintenanceEnd.IsZero() {
-		add("maintenance_end_timestamp_seconds", 0)
-	}
-	at("maintenance_end_timestamp_seconds", v.MaintenanceEnd)
-	if !v.Waiting {
-		add("kafka_only_events", float64(v.KafkaOnly))
-		add("protection_off", truth(v.FenceOff), "fence")
-		add("protection_off", truth(v.TailOff), "tail")
-		add("protection_off", truth(v.CheckpointOff), "checkpoint")
-		add("protection_off", truth(v.CopyOff), "copy")
-	}
-	if v.Refused != nil && v.Behind != nil {
-		add("quarantine_events", float64(*v.Refused), "refused")
-		add("quarantine_events", float64(*v.Behind), "held")
-		at("quarantine_oldest_timestamp_seconds", v.OldestRefused)
-	}
-	if c := v.Cursor; c != nil {
-		add("cursor_lease", truth(c.Held))
-		add("cursor_windows", float64(c.Windows))
-		add("cursor_window_age_seconds", c.WindowAge.Seconds())
-	}
-	if v.Received > 0 {
-		add("received_position_bytes", float64(v.Received))
-	}
-	if v.LowWater > 0 {
-		add("low_water_position_bytes", float64(v.LowWater))
-	}
-	if v.PublicationOK != nil {
-		add("publication_ok", truth(*v.PublicationOK))
-	}
-	if !v.PollAt.IsZero() {
-		add("postgres_poll_success", truth(v.PollSuccess))
-		add("postgres_poll_seconds", v.PollTook.Seconds())
-		at("postgres_poll_timestamp_seconds", v.PollAt)
-	}
-	return append(s, slotSamples(v.Slot)...)
+// samples are the gauges of one scrape.
+type samples []sample
+
+func (l *samples) add(name string, value float64, labels ...string) {
+	*l = append(*l, sample{name, value, labels})
 }
 
-// waitingSamples returns the series of topic_waiting_events. With hideTopics, they are summed under "other".
-func (v *Values) waitingSamples(hideTopics bool) (s []sample) {
-	byLabel := make(map[string]int64)
-	for topic, events := range v.WaitingByTopic {
+// addTime gives no series for the zero time, which is unknown.
+func (l *samples) addTime(name string, t time.Time) {
+	if !t.IsZero() {
+		l.add(name, float64(t.UnixMicro())/1e6)
+	}
+}
+
+// addBytes gives no series for nil, which is unknown.
+func (l *samples) addBytes(name string, n *int64) {
+	if n != nil {
+		l.add(name, float64(*n))
+	}
+}
+
+// addRelay adds the gauges of a relay's snapshot. With hideTopics, the series of topics are summed under "other".
+func (l *samples) addRelay(s *health.Snapshot, hideTopics bool) {
+	for _, state := range health.States {
+		l.add("state", truth(state == s.State), string(state))
+	}
+	l.add("ready", truth(s.Ready))
+	seen := make(map[[2]string]bool)
+	for _, f := range diagnosis.OfRelay(s) {
+		if labels := [2]string{f.Code.String(), string(f.Alert())}; !seen[labels] {
+			seen[labels] = true
+			l.add("finding", 1, labels[:]...)
+		}
+	}
+	l.addProgress(s)
+	l.addObstacles(s, hideTopics)
+	l.addSource(s)
+}
+
+func (l *samples) addProgress(s *health.Snapshot) {
+	l.add("slot_streaming", truth(s.SlotStreaming))
+	if s.AgeKnown {
+		l.add("oldest_unpublished_age_seconds", s.Age.Seconds())
+		if !s.AgeAtLeast {
+			l.addTime("published_through_timestamp_seconds", s.At.Add(s.ClockSkew).Add(-s.Age))
+		}
+	}
+	l.addTime("last_event_timestamp_seconds", s.LastEventCommit)
+	l.addTime("last_server_message_timestamp_seconds", s.LastServerMessage)
+	if s.SkewKnown {
+		l.add("clock_skew_seconds", s.ClockSkew.Seconds())
+	}
+	l.add("in_flight_events", float64(s.Sink.InFlightRecords))
+	l.add("in_flight_bytes", float64(s.Sink.InFlightBytes))
+	if s.Sink.LimitBytes > 0 {
+		l.add("in_flight_limit_bytes", float64(s.Sink.LimitBytes))
+	}
+	if s.Received > 0 {
+		l.add("received_position_bytes", float64(s.Received))
+	}
+	if s.LowWater > 0 {
+		l.add("low_water_position_bytes", float64(s.LowWater))
+	}
+}
+
+func (l *samples) addObstacles(s *health.Snapshot, hideTopics bool) {
+	l.add("held_partitions", float64(s.Sink.HoldCount))
+	l.add("poison", truth(s.Poison != nil))
+	l.add("deleted_topics", float64(len(s.Sink.Deleted)))
+	l.add("gaps", float64(len(s.Gaps)))
+	unproven := 0.0
+	for _, g := range s.Gaps {
+		unproven += truth(g.Unproven())
+	}
+	l.add("gaps_unproven", unproven)
+	l.add("maintenance", truth(s.Maintenance != nil))
+	if s.Maintenance != nil {
+		l.addTime("maintenance_end_timestamp_seconds", s.Maintenance.Until)
+	} else if s.MaintenanceKnown {
+		l.add("maintenance_end_timestamp_seconds", 0)
+	}
+	standby := s.State == health.WaitingForSlot // only the instance that has the slot keeps some values up to date
+	if !standby {
+		l.add("kafka_only_events", float64(s.KafkaOnly.Events))
+		l.add("protection_off", truth(client.IsFenceFault(s.Sink.Protection.Fence)), "fence")
+		l.add("protection_off", truth(s.Sink.Protection.Tail != ""), "tail")
+		l.add("protection_off", truth(s.CheckpointOff != nil), "checkpoint")
+		l.add("protection_off", truth(s.CopyOff != ""), "copy")
+	}
+	q := s.Quarantine
+	if q == nil {
+		return
+	}
+	l.add("quarantine_events", float64(q.Events-q.Behind), "refused")
+	l.add("quarantine_events", float64(q.Behind), "held")
+	l.addTime("quarantine_oldest_timestamp_seconds", q.Oldest)
+	waiting := make(map[string]int64) // by label
+	for _, r := range q.Reasons {
 		if hideTopics {
-			topic = other
+			r.Topic = other
 		}
-		byLabel[utf8Text(topic)] += events
+		if r.WholeTopic && !standby {
+			waiting[utf8Text(r.Topic)] += r.Events
+		}
 	}
-	for label, events := range byLabel {
-		s = append(s, sample{"topic_waiting_events", float64(events), []string{label}})
+	for topic, events := range waiting {
+		l.add("topic_waiting_events", float64(events), topic)
 	}
-	return s
 }
 
-func slotSamples(i *slot.Info) []sample {
-	if i == nil {
-		return nil
+func (l *samples) addSource(s *health.Snapshot) {
+	if c := s.Cursor; c != nil {
+		l.add("cursor_lease", truth(c.Held))
+		l.add("cursor_windows", float64(c.Windows))
+		l.add("cursor_window_age_seconds", c.WindowAge.Seconds())
 	}
-	var s []sample
-	add := func(name string, value float64, labels ...string) { s = append(s, sample{name, value, labels}) }
-	bytes := func(name string, n *int64) {
-		if n != nil {
-			add(name, float64(*n))
-		}
+	if s.PublicationOK != nil {
+		l.add("publication_ok", truth(*s.PublicationOK))
 	}
+	if !s.SlotAt.IsZero() {
+		l.add("postgres_poll_success", truth(s.SlotErr == nil))
+		l.add("postgres_poll_seconds", s.SlotTook.Seconds())
+		l.addTime("postgres_poll_timestamp_seconds", s.SlotAt)
+	}
+	if s.Slot != nil {
+		l.addSlot(s.Slot)
+	}
+}
+
+func (l *samples) addSlot(i *slot.Info) {
 	if i.CurrentLSN > 0 {
-		add("postgres_wal_position_bytes", float64(i.CurrentLSN))
+		l.add("postgres_wal_position_bytes", float64(i.CurrentLSN))
 	}
-	bytes("other_slots_retained_wal_bytes", i.OtherSlotsMax)
+	l.addBytes("other_slots_retained_wal_bytes", i.OtherSlotsMax)
 	if i.ArchiverFailed != nil {
-		add("archiver_failing", truth(*i.ArchiverFailed))
+		l.add("archiver_failing", truth(*i.ArchiverFailed))
 	}
-	add("slot_present", truth(i.Exists))
+	l.add("slot_present", truth(i.Exists))
 	if !i.Exists {
-		return s
+		return
 	}
-	add("slot_info", 1, i.Database, i.Plugin, flag(i.Failover), flag(i.Synced), flag(&i.TwoPhase), i.InvalidationCause)
+	l.add("slot_info", 1, i.Database, i.Plugin, flag(i.Failover), flag(i.Synced), flag(&i.TwoPhase), i.InvalidationCause)
 	if i.ConfirmedFlushLSN != nil {
-		add("confirmed_position_bytes", float64(*i.ConfirmedFlushLSN))
+		l.add("confirmed_position_bytes", float64(*i.ConfirmedFlushLSN))
 	}
-	bytes("slot_lag_bytes", i.LagBytes)
-	bytes("slot_retained_wal_bytes", i.RetainedBytes)
-	bytes("slot_safe_wal_bytes", i.SafeWALBytes)
-	bytes("slot_wal_limit_bytes", i.LimitBytes)
+	l.addBytes("slot_lag_bytes", i.LagBytes)
+	l.addBytes("slot_retained_wal_bytes", i.RetainedBytes)
+	l.addBytes("slot_safe_wal_bytes", i.SafeWALBytes)
+	l.addBytes("slot_wal_limit_bytes", i.LimitBytes)
 	if i.WALStatus != "" {
 		for _, status := range []string{"reserved", "extended", "unreserved", "lost"} {
-			add("slot_wal_status", truth(status == i.WALStatus), status)
+			l.add("slot_wal_status", truth(status == i.WALStatus), status)
 		}
 	}
 	if i.RestartPinner != nil {
-		add("slot_holder_age_seconds", i.RestartPinner.Age.Seconds())
+		l.add("slot_holder_age_seconds", i.RestartPinner.Age.Seconds())
 	}
-	return s
 }
 
 func truth(b bool) float64 {
