@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
@@ -55,7 +54,7 @@ func TestConsumerAlertsUseReleasedMetrics(t *testing.T) {
 // TestAlertsNames: the metrics are there, and each alert has a test.
 func TestAlertsNames(t *testing.T) {
 	t.Parallel()
-	rules, tests, reference := read(t, "alerts.yaml"), read(t, "alerts_test.yaml"), metrics.Reference()
+	rules, tests, reference := read(t, "alerts.yaml"), read(t, "alerts_test.yaml"), read(t, "../docs/reference/metrics.md")
 	names := regexp.MustCompile(`walpost_\w+`).FindAllString(rules+tests, -1)
 	for _, name := range names {
 		if !strings.Contains(reference, "| `"+name+"` |") {

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -59,7 +58,7 @@ func readDashboard(t *testing.T) (d dashboard) {
 // TestDashboardNames checks that the metrics exist, and that an import has no data source or variable to fill in.
 func TestDashboardNames(t *testing.T) {
 	t.Parallel()
-	d, text, reference := readDashboard(t), read(t, "grafana/walpost.json"), metrics.Reference()
+	d, text, reference := readDashboard(t), read(t, "grafana/walpost.json"), read(t, "../docs/reference/metrics.md")
 	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(text, -1) {
 		if !strings.Contains(reference, "| `"+strings.TrimSuffix(name, "_bucket")+"` |") {
 			t.Errorf("there is no metric %s", name)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/manual"
@@ -43,8 +42,10 @@ func TestOffsetAlerts(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	rules := manual.Read(t, "monitoring.md", "Offsets").Block("groups:")
+	reference, err := os.ReadFile("../../docs/reference/metrics.md")
+	must.OK(t, err)
 	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(rules, -1) {
-		if !strings.Contains(metrics.Reference(), "`"+name+"`") {
+		if !strings.Contains(string(reference), "`"+name+"`") {
 			t.Errorf("there is no metric %s", name)
 		}
 	}

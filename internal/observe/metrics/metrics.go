@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"log"
 	"net/http"
 	"runtime"
 	"strings"
@@ -127,14 +126,12 @@ func (m *Metrics) ClearJobGauges() {
 // Handler serves the text format. A source that hangs fails the scrape, so that
 // Prometheus sees the target down, and does not pile up scrapes. errorLog may be
 // nil.
-func (m *Metrics) Handler(errorLog *log.Logger) http.Handler {
+func (m *Metrics) Handler(errorLog promhttp.Logger) http.Handler {
 	opt := promhttp.HandlerOpts{
 		// One bad series must not hide all the others.
 		ErrorHandling: promhttp.ContinueOnError,
 		Timeout:       8 * time.Second, // below Prometheus' own default of 10 s
-	}
-	if errorLog != nil {
-		opt.ErrorLog = errorLog
+		ErrorLog:      errorLog,
 	}
 	return promhttp.HandlerFor(shared(m.registry), opt)
 }
