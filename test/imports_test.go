@@ -277,7 +277,7 @@ var mayImport = map[string][]string{
 
 	"internal/source": {
 		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/verify", "internal/pg",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
+		"internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/poll", "internal/source/setup", "slot",
 	},
 	"internal/source/cleanup": {

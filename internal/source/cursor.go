@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
@@ -21,7 +20,7 @@ import (
 // CheckCursor says why a relay with this configuration would not begin to poll.
 func CheckCursor(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	name := cfg.Postgres.Slot
-	err := poll.Check(ctx, conn, poll.Options{Cursor: name, Table: tables.Polled(cfg), Marks: cfg.Postgres.MarkColumn, Fits: tables.Own(cfg).CheckTable, Key: KeyOf(cfg)})
+	err := poll.Check(ctx, conn, poll.Options{Cursor: name, Table: tables.Polled(cfg), Marks: cfg.Postgres.MarkColumn, Fits: tables.Own(cfg).CheckTable, Roles: RolesOf(cfg)})
 	if err != nil {
 		return err
 	}
@@ -46,45 +45,20 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 	return checkpoint.Marks{Table: pg.QuoteQualified(t.Schema, t.Name), Column: pg.QuoteIdent(cfg.Postgres.MarkColumn)}
 }
 
-// KeyOf names the column that gives the records of a polled table their key. Without one, the id divides the rows into shares.
-func KeyOf(cfg *config.Config) poll.Key {
-	return func(def *slot.Definition) string {
-		id, key := polledColumns(cfg, def)
-		return cmp.Or(key, id)
-	}
-}
-
-// IDOf names the column that gives its events their id.
-func IDOf(cfg *config.Config) poll.Key {
-	return func(def *slot.Definition) string {
-		id, _ := polledColumns(cfg, def)
-		return id
-	}
-}
-
-// PayloadOf names the column with the payloads of the events.
-func PayloadOf(cfg *config.Config) poll.Key {
-	return func(def *slot.Definition) string {
-		if plan := rows.PlanOf(cfg, def); plan != nil {
-			return plan.PayloadColumn()
+// RolesOf finds the roles of a polled table's columns. Without an aggregate id, the id divides the rows into shares.
+func RolesOf(cfg *config.Config) poll.FindRoles {
+	return func(def *slot.Definition) (r poll.Roles) {
+		polled := *def
+		polled.Generated = nil // polling does not publish them
+		if plan := rows.PlanOf(cfg, &polled); plan != nil {
+			r.ID = plan.Columns().ID
+			r.Key = cmp.Or(plan.Columns().AggregateID, r.ID)
 		}
-		return ""
+		if plan := rows.PlanOf(cfg, def); plan != nil {
+			r.Payload = plan.Columns().Payload
+		}
+		return r
 	}
-}
-
-// polledColumns are empty where the table makes no events.
-func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
-	table := tables.Polled(cfg)
-	mapper, err := rows.MapperOf(cfg, table.Schema, table.Name)
-	if err != nil {
-		return "", ""
-	}
-	plan, err := mapper.Compile(rowchange.RelationOf(def), 0)
-	if err != nil {
-		return "", ""
-	}
-	id, _, key = plan.LookupColumns()
-	return id, key
 }
 
 // shares returns the names of the cursor's shares. A cursor without shares is its only one.

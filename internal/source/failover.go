@@ -113,7 +113,7 @@ func (c cursorSource) CountStranded(ctx context.Context, old OldPrimary, gap *ch
 		}
 		aside = slices.DeleteFunc(aside, func(id string) bool { return here[id] })
 	}
-	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, tables.Polled(c.cfg), KeyOf(c.cfg))
+	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, tables.Polled(c.cfg), RolesOf(c.cfg))
 	if n := rows + len(aside); n > 0 {
 		gap.To = gap.From + pglogrepl.LSN(max(highest, 0)) + pglogrepl.LSN(n)
 	}

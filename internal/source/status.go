@@ -208,7 +208,7 @@ func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagn
 		err = CheckCursor(ctx, conn, c.cfg)
 	}
 	if err == nil {
-		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], KeyOf(c.cfg), diagnosis.MostWaiting)
+		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], RolesOf(c.cfg), diagnosis.MostWaiting)
 	}
 	if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
 		f.CursorErr, err = err, nil

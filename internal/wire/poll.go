@@ -24,7 +24,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
-			Table: w.outbox.Named[0], Marks: cfg.Postgres.MarkColumn, Key: source.KeyOf(cfg), ID: source.IDOf(cfg), Payload: source.PayloadOf(cfg),
+			Table: w.outbox.Named[0], Marks: cfg.Postgres.MarkColumn, Roles: source.RolesOf(cfg),
 			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline, Changed: watcher.Changed, CheckInterval: cfg.Postgres.PollInterval,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,

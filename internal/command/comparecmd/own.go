@@ -198,7 +198,7 @@ func (c *ownRelay) waitingKeys(ctx context.Context, def *slot.Definition) ([]str
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	var key string
 	if plan := rows.PlanOf(c.Config, def); plan != nil {
-		_, _, key = plan.LookupColumns()
+		key = plan.Columns().AggregateID
 	}
 	if err := pg.MayRead(ctx, c.Conn, name); err != nil || key == "" {
 		return nil, err

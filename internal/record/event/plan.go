@@ -95,12 +95,6 @@ func (p *Plan) Uses(column int) bool {
 	return slices.Contains(used, column) || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.column == column })
 }
 
-// IDColumn is the column with the event's id.
-func (p *Plan) IDColumn() string { return p.rel.Columns[p.id].Name }
-
-// PayloadColumn is the column with the event's payload.
-func (p *Plan) PayloadColumn() string { return p.rel.Columns[p.payload].Name }
-
 // ConstantTenant returns the tenant that consumers read, if it is the same for all rows of the table, or else "".
 func (p *Plan) ConstantTenant() string {
 	constants := Event{Headers: p.values}
@@ -165,11 +159,6 @@ func configured(t *Table, column string) bool {
 // Relation is the description that the plan was made for. Another one needs
 // another plan.
 func (p *Plan) Relation() *decoder.Relation { return p.rel }
-
-// LookupColumns names the columns by which an event is found in its table. Those of the aggregate may be empty.
-func (p *Plan) LookupColumns() (id, aggregateType, aggregateID string) {
-	return p.name(p.id), p.name(p.aggregateType), p.name(p.aggregateID)
-}
 
 // Columns names the columns in their roles, whether they are configured or were recognized.
 func (p *Plan) Columns() Columns {

@@ -163,8 +163,7 @@ func (r *Router) topic(ev *event.Event) (string, error) {
 
 // Check refuses a table that has no column for the aggregate type if the topic template needs one.
 func (r *Router) Check(table string, plan *event.Plan) error {
-	_, column, _ := plan.LookupColumns()
-	if column != "" || !r.parts.Uses(template.AggregateType) {
+	if plan.Columns().AggregateType != "" || !r.parts.Uses(template.AggregateType) {
 		return nil
 	}
 	return &event.Reject{

@@ -244,8 +244,8 @@ func Forget(plan Plan) {
 
 // Columns implements LookupPlan.
 func (p *rowPlan) Columns() Columns {
-	id, aggregateType, aggregateID := p.plan.LookupColumns()
-	return Columns{ID: id, AggregateType: aggregateType, AggregateID: aggregateID, Payload: p.plan.PayloadColumn()}
+	c := p.plan.Columns()
+	return Columns{ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, Payload: c.Payload}
 }
 
 // Place implements PlacedPlan.

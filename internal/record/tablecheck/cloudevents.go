@@ -33,7 +33,7 @@ func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config
 	})
 	if !sampled {
 		ambiguous = slices.ContainsFunc(def.Columns, func(c slot.Column) bool {
-			return c.Name == plan.IDColumn() && slices.Contains(numberTypes, cmp.Or(c.BaseOID, c.TypeOID))
+			return c.Name == plan.Columns().ID && slices.Contains(numberTypes, cmp.Or(c.BaseOID, c.TypeOID))
 		})
 	}
 	if ambiguous && !plan.ConfiguresSource() {

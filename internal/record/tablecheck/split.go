@@ -42,7 +42,7 @@ func hasAggregates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 		if def == nil {
 			continue
 		}
-		if plan := rows.PlanOf(cfg, def); plan != nil && !slices.Contains([]string{"", plan.IDColumn()}, plan.Columns().AggregateID) {
+		if plan := rows.PlanOf(cfg, def); plan != nil && !slices.Contains([]string{"", plan.Columns().ID}, plan.Columns().AggregateID) {
 			return true
 		}
 	}

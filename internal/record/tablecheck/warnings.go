@@ -69,7 +69,7 @@ func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definit
 		if plan == nil {
 			return nil
 		}
-		id, _, key := plan.LookupColumns()
+		id, key := plan.Columns().ID, plan.Columns().AggregateID
 		if id != key {
 			return nil
 		}
@@ -94,7 +94,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	warn := func(text string, hint *problem.Remedy) {
 		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, Fix: hint})
 	}
-	id, _, key := plan.LookupColumns()
+	id, key := plan.Columns().ID, plan.Columns().AggregateID
 	unique, err := uniquenessOf(ctx, conn, def, id)
 	switch {
 	case err != nil, unique.Alone:

@@ -143,7 +143,7 @@ func (m *ownMapping) IDColumn(rel *decoder.Relation) string {
 	}
 	for i := range mapper.Tables() {
 		if plan, err := mapper.Compile(rel, i); err == nil {
-			return plan.IDColumn()
+			return plan.Columns().ID
 		}
 	}
 	return ""

@@ -38,7 +38,7 @@ func TestNumberIsUsedAgain(t *testing.T) {
 				testkit.ExecOn(t, db, "alter table outbox_events alter occurred_at type timestamp")
 			}
 			if by == "id" {
-				opt.ID = func(*slot.Definition) string { return "event_id" }
+				opt.Roles = func(*slot.Definition) poll.Roles { return poll.Roles{ID: "event_id"} }
 			}
 			anew := func(sql string, from int) {
 				testkit.ExecOn(t, db, sql)

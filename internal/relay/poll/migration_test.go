@@ -117,7 +117,7 @@ func TestSequenceGetsACache(t *testing.T) {
 // the migration. A tombstone that is written later is one.
 func TestPayloadIsGone(t *testing.T) {
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, _ string) {
-		opt.Payload = func(*slot.Definition) string { return "payload" }
+		opt.Roles = func(*slot.Definition) poll.Roles { return poll.Roles{Payload: "payload"} }
 		r := read(open(t, opt))
 		testkit.ExecOn(t, db, insertManySQL, 1, 2)
 		testkit.ExecOn(t, db, "begin; alter table outbox_events drop payload; alter table outbox_events add payload jsonb")
@@ -155,7 +155,7 @@ func TestMarkIsRenamed(t *testing.T) {
 	testkit.ExecOn(t, db, strings.Replace(sql, "NEW_NAME", "sent_at", 1))
 	open(t, opt)
 
-	opt.Cursor, opt.Key = "walpost.poll.5of8", func(*slot.Definition) string { return "aggregate_id" }
+	opt.Cursor, opt.Roles = "walpost.poll.5of8", func(*slot.Definition) poll.Roles { return poll.Roles{Key: "aggregate_id"} }
 	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, slot.ErrUnfit) || !strings.HasPrefix(problem.Hint(err), "use --shares 1") {
 		t.Errorf("with another number of shares: %v", err)
 	}

@@ -40,12 +40,8 @@ type Options struct {
 	Initial bool
 	// Marks is the column with the time when a row was published, for a table without a column tx. Empty: there is none.
 	Marks string
-	// Key is needed where Cursor is the name of a share.
-	Key Key
-	// ID names the column with the id of the event, which tells rows with marks apart; may be nil.
-	ID Key
-	// Payload names the column with the payload; may be nil.
-	Payload Key
+	// Roles may be nil, unless Cursor is the name of a share.
+	Roles FindRoles
 	// Unmoved looks without taking: no lease, and the cursor stays where it is.
 	Unmoved bool
 	// LongMessage is the size above which a row is handed over as a Reader. Zero: none is.
@@ -56,14 +52,21 @@ type Options struct {
 	Log             *zap.Logger
 }
 
-// Key returns the name of one of a table's columns, or "" if there is no such column.
-type Key func(*slot.Definition) string
+// Roles names columns of a polled table. A name is empty if there is no such column.
+type Roles struct {
+	ID      string // has the event's id, which tells rows with marks apart
+	Key     string // assigns rows to shares
+	Payload string
+}
 
-func (k Key) of(def *slot.Definition) string {
-	if k == nil {
-		return ""
+// FindRoles returns the roles of a table's columns.
+type FindRoles func(*slot.Definition) Roles
+
+func (find FindRoles) of(def *slot.Definition) Roles {
+	if find == nil {
+		return Roles{}
 	}
-	return k(def)
+	return find(def)
 }
 
 // Open takes the lease, and starts a session at the position that opt.Begin chooses.
@@ -104,7 +107,7 @@ func (s *Stream) open(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	s.reader = r
-	s.scanner, err = scan.NewScanner(ctx, conn, t, s.cursor, s.opt.Payload.of(t.Definition), s.opt.LongMessage)
+	s.scanner, err = scan.NewScanner(ctx, conn, t, s.cursor, s.opt.Roles.of(t.Definition).Payload, s.opt.LongMessage)
 	if err != nil {
 		return err
 	}
@@ -137,7 +140,7 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 	if err := t.CheckOrder(ctx, conn, pending); err != nil {
 		return err
 	}
-	if payload := s.opt.Payload.of(t.Definition); payload != "" {
+	if payload := s.opt.Roles.of(t.Definition).Payload; payload != "" {
 		check := func() error { return slot.RefuseEmptiedRows(ctx, conn, t.Definition, payload, pending.Unpublished) }
 		if err := scan.WithoutTimeouts(ctx, conn, check); err != nil {
 			return err

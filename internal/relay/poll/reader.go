@@ -42,7 +42,7 @@ func newReader(ctx context.Context, conn *pgx.Conn, opt Options) (reader, *scan.
 		return window.New(t, o.tracking.attnum), t, cmp.Or(o.checkTx(), checkShareKey(opt, ""))
 	}
 	t.Written = cmp.Or(t.Written, o.eventTime) // without snapshots, only the row can show how long it has waited
-	key := opt.Key.of(def)
-	r := marks.New(t, marks.Options{Cursor: opt.Cursor, Column: opt.Marks, ID: opt.ID.of(def), Key: key, Log: opt.Log})
-	return r, t, checkShareKey(opt, key)
+	roles := opt.Roles.of(def)
+	r := marks.New(t, marks.Options{Cursor: opt.Cursor, Column: opt.Marks, ID: roles.ID, Key: roles.Key, Log: opt.Log})
+	return r, t, checkShareKey(opt, roles.Key)
 }

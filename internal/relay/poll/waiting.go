@@ -30,7 +30,7 @@ type unpublished struct {
 	table *scan.Table
 }
 
-func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key) (unpublished, error) {
+func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, roles FindRoles) (unpublished, error) {
 	c, err := readCursor(ctx, conn, name)
 	if err != nil {
 		return unpublished{}, pg.Describe(err)
@@ -38,7 +38,7 @@ func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slo
 	if c.foreignXIDs {
 		return unpublished{}, foreignXIDsError(name, c.done.At)
 	}
-	r, t, err := newReader(ctx, conn, Options{Cursor: name, Table: table, Marks: c.markColumn, Key: key})
+	r, t, err := newReader(ctx, conn, Options{Cursor: name, Table: table, Marks: c.markColumn, Roles: roles})
 	if err != nil {
 		return unpublished{}, err
 	}
@@ -46,9 +46,9 @@ func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slo
 }
 
 // Waiting counts the rows that a cursor has not passed, up to limit. It also returns when the oldest was written, or
-// else when a relay found it or published its predecessor, or else zero. Only a share needs key.
-func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key, limit int) (rows int, since time.Time, err error) {
-	u, err := findUnpublished(ctx, conn, name, table, key)
+// else when a relay found it or published its predecessor, or else zero. Only a share needs roles.
+func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, roles FindRoles, limit int) (rows int, since time.Time, err error) {
+	u, err := findUnpublished(ctx, conn, name, table, roles)
 	if err != nil {
 		return 0, since, err
 	}
@@ -77,8 +77,8 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 
 // OnlyThere counts the newest rows that wait on an old primary and that this server lacks, and returns their highest number.
 // Both servers assign the same numbers and transaction ids, so it compares the content. If here is nil, all rows count.
-func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table, key Key) (rows int, highest int64, err error) {
-	u, err := findUnpublished(ctx, there, name, table, key)
+func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table, roles FindRoles) (rows int, highest int64, err error) {
+	u, err := findUnpublished(ctx, there, name, table, roles)
 	if err != nil {
 		return 0, 0, err
 	}
