@@ -71,11 +71,10 @@ func StartExit(err error) error {
 	code := cli.Usage
 	e, typed := errors.AsType[*slot.Error](err)
 	_, fromPostgres := errors.AsType[*pg.Error](err)
-	_, cannotListen := errors.AsType[*admin.ListenError](err)
 	switch {
 	case typed && (e.Kind == slot.ErrPublication || e.Kind == slot.ErrUnfit):
 		code = cli.Decision
-	case typed, fromPostgres, cannotListen, pg.SQLState(err) != "":
+	case typed, fromPostgres, errors.Is(err, admin.ErrListen), pg.SQLState(err) != "":
 		code = cli.Failure
 	}
 	return &problem.Error{Code: code, Err: err}

@@ -68,7 +68,7 @@ func (s *script) start(intake context.Context, t *testing.T) (exited <-chan erro
 	s.endpoint = NewEndpoint(wire.Options{Config: cfg, Metrics: wire.NewMetrics(cfg, "", "")}, nil, nil)
 	server, err := s.endpoint.newServer()
 	must.OK(t, err)
-	t.Cleanup(func() { must.OK(t, server.Close()) })
+	t.Cleanup(func() { must.OK(t, server.Run(t.Context())) }) // the context has ended, so this only frees the address
 	s.endpoint.server = server
 	l := &loop{steps: s, policy: allowsAll, endpoint: s.endpoint, log: zap.NewNop()}
 	result := make(chan error, 1)
@@ -162,7 +162,7 @@ func TestTakenAddressEndsTheFirstWait(t *testing.T) {
 		endpoint := NewEndpoint(wire.Options{Config: cfg, Metrics: wire.NewMetrics(cfg, "", "")}, nil, nil)
 		l := &loop{steps: &script{outcomes: []Outcome{{Result: Unreachable, Reason: health.ParseCode("any")}}}, endpoint: endpoint, log: zap.NewNop()}
 		err := l.run(t.Context(), t.Context())
-		if _, ok := errors.AsType[*admin.ListenError](err); !ok || cli.ExitCode(err) != cli.Failure {
+		if !errors.Is(err, admin.ErrListen) || cli.ExitCode(err) != cli.Failure {
 			t.Errorf("exit code %d, for %v", cli.ExitCode(err), err)
 		}
 	})

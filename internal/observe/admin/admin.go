@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"syscall"
 	"time"
 
@@ -55,23 +56,8 @@ type Server struct {
 	shares   map[string]*singleflight.Query[health.Snapshot]
 }
 
-// ListenError says that the address cannot be used.
-type ListenError struct {
-	Address string
-	Err     error
-}
-
-func (e *ListenError) Error() string {
-	return fmt.Sprintf("admin listener %s: %v", e.Address, e.Err)
-}
-
-// Hint says what to do.
-func (e *ListenError) Hint() string {
-	return "set admin.listen (--admin-listen, WALPOST_ADMIN_LISTEN) to a free address, or to off"
-}
-
-// Unwrap gives the cause.
-func (e *ListenError) Unwrap() error { return e.Err }
+// ErrListen says that the address cannot be used.
+var ErrListen = errors.New("admin listener")
 
 // New listens, so that a bad address is an error before anything starts.
 func New(opt Options) (*Server, error) {
@@ -92,7 +78,8 @@ func New(opt Options) (*Server, error) {
 	}
 	listener, err := net.Listen("tcp", opt.Listen)
 	if err != nil {
-		return nil, &ListenError{opt.Listen, err}
+		return nil, problem.WithHint(fmt.Errorf("%w %s: %w", ErrListen, opt.Listen, err),
+			"set admin.listen (--admin-listen, WALPOST_ADMIN_LISTEN) to a free address, or to off")
 	}
 	s.listener = listener
 	s.own, err = listenOwn(listener.Addr())
@@ -119,9 +106,12 @@ func (s *Server) Addr() string { return s.listener.Addr().String() }
 // Run serves until ctx ends; answers under way get a second to finish.
 func (s *Server) Run(ctx context.Context) error {
 	s.log.Info("admin listener", zap.String("address", s.Addr()))
-	closed := make(chan struct{}) // closed by the function below
-	stop := context.AfterFunc(ctx, func() {
-		defer close(closed)
+	var running sync.WaitGroup
+	defer running.Wait() // Serve returns as soon as Shutdown begins
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	running.Go(func() {
+		<-ctx.Done()
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 		defer cancel()
 		if s.http.Shutdown(closing) != nil {
@@ -129,33 +119,15 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	})
 	if s.own != nil {
-		ended := make(chan struct{})
-		defer func() { <-ended }() // the server closes all its listeners
-		go func() {
-			defer close(ended)
-			_ = s.http.Serve(s.own)
-		}()
+		running.Go(func() { _ = s.http.Serve(s.own) })
 	}
 	if s.opt.Page != nil {
-		defer s.record(ctx)()
+		running.Go(func() { s.record(ctx) })
 	}
-	err := s.http.Serve(s.listener)
-	if !stop() {
-		<-closed // Serve returns as soon as Shutdown begins
-	}
-	if err != nil && !errors.Is(err, http.ErrServerClosed) {
-		_ = s.http.Close()
+	if err := s.http.Serve(s.listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin listener: %w", err)
 	}
 	return nil
-}
-
-// Close frees the address of a server that is not run.
-func (s *Server) Close() error {
-	if s.own != nil {
-		_ = s.own.Close()
-	}
-	return s.listener.Close()
 }
 
 // Handler returns the routes that Run serves.

@@ -391,8 +391,7 @@ func TestAddressInUseSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	first := setup(t, full(), nil)
 	_, err := New(Options{Listen: first.Addr(), Metrics: metrics.New(metrics.Options{})})
-	var listen *ListenError
-	if !errors.As(err, &listen) || !strings.Contains(listen.Hint(), "admin.listen") {
+	if !errors.Is(err, ErrListen) || !strings.Contains(problem.RemedyOf(err).String(), "admin.listen") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -30,21 +30,15 @@ func (s *Slot) Info() *slot.Info {
 		WALStatus: words.OrEmpty(s.WALStatus), InvalidationCause: words.OrEmpty(s.InvalidationCause), RestartLSN: parseLSN(s.RestartLSN), ConfirmedFlushLSN: parseLSN(s.ConfirmedLSN),
 		LagBytes: s.LagBytes, RetainedBytes: s.RetainedBytes, SafeWALBytes: s.SafeWALBytes, LimitBytes: s.LimitBytes, SystemID: words.OrEmpty(s.SystemID),
 	}
-	if at := parseLSN(s.CurrentLSN); at != nil {
-		i.CurrentLSN = *at
-	}
+	i.CurrentLSN, _ = pglogrepl.ParseLSN(words.OrEmpty(s.CurrentLSN)) // zero if it is null
 	return i
 }
 
 // Recorded is the gap with the fields that the status carries.
 func (g Gap) Recorded() checkpoint.Gap {
 	gap := checkpoint.Gap{ID: g.ID, Reason: g.Reason, Detail: g.Detail, Tables: g.Tables, Dropped: g.Gone, NotedAt: g.Since}
-	if at := parseLSN(&g.From); at != nil {
-		gap.From = *at
-	}
-	if to := parseLSN(g.To); to != nil {
-		gap.To = *to
-	}
+	gap.From, _ = pglogrepl.ParseLSN(g.From)
+	gap.To, _ = pglogrepl.ParseLSN(words.OrEmpty(g.To)) // zero if it is null
 	return gap
 }
 

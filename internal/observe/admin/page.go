@@ -40,26 +40,20 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	s.opt.Page.Serve(w, r, relays)
 }
 
-// record feeds the page's history until stop is called.
-func (s *Server) record(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(time.Second)
-		defer tick.Stop()
-		for {
-			if snapshot, ok := s.snapshot.Get(ctx); ok {
-				s.opt.Page.Record(s.withShares(ctx, StatusFrom(snapshot, nil)))
-			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
+// record feeds the page's history until ctx ends.
+func (s *Server) record(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		if snapshot, ok := s.snapshot.Get(ctx); ok {
+			s.opt.Page.Record(s.withShares(ctx, StatusFrom(snapshot, nil)))
 		}
-	}()
-	return func() { cancel(); <-done }
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
 }
 
 func (s *Server) withShares(ctx context.Context, status Status) Status {

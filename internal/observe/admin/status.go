@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -235,12 +236,10 @@ func StatusFrom(s health.Snapshot, flags problem.Flags) Status {
 		out.Ignored = map[string]uint64{}
 	}
 	if s.AgeKnown {
-		seconds := s.Age.Seconds()
-		out.LagSeconds = &seconds
+		out.LagSeconds = new(s.Age.Seconds())
 	}
 	if s.SkewKnown {
-		seconds := s.ClockSkew.Seconds()
-		out.ClockSkew = &seconds
+		out.ClockSkew = new(s.ClockSkew.Seconds())
 	}
 	if s.SlotErr != nil {
 		out.PollError = text(s.SlotErr.Error())
@@ -343,13 +342,7 @@ func clip(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "…"
 }
 
-func text(s string) *string {
-	if s == "" {
-		return nil
-	}
-	s = clip(s)
-	return &s
-}
+func text(s string) *string { return words.NilIfEmpty(clip(s)) }
 
 // Position returns an LSN for JSON, which is null if it is zero.
 func Position(lsn pglogrepl.LSN) *string {
@@ -371,6 +364,5 @@ func Instant(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
 	}
-	t = t.UTC()
-	return &t
+	return new(t.UTC())
 }
