@@ -7,10 +7,12 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -77,41 +79,44 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 	}
 }
 
-var errNotCounted = errors.New("the rows cannot be counted")
-
-// count adds the rows that the transaction xid and later ones wrote; with an empty xid, all rows.
+// count adds a table's rows to sum; see CountWritten.
 func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, within time.Duration, sum *diagnosis.Exposure) error {
-	def, err := slot.FindTable(ctx, conn, t)
-	if err != nil || def == nil || within < time.Millisecond {
-		return errNotCounted
+	if within < time.Millisecond {
+		return context.DeadlineExceeded
 	}
-	def.TimeZone = g.Config.Retention.TimeZone
+	e, err := CountWritten(ctx, conn, g.Config, t, xid, func(scan func() error) error { return pg.WithTimeout(ctx, conn, within, scan) })
+	if !e.First.IsZero() && (sum.First.IsZero() || e.First.Before(sum.First)) {
+		sum.First = e.First
+	}
+	if e.Last.After(sum.Last) {
+		sum.Last = e.Last
+	}
+	sum.Rows += e.Rows
+	return err
+}
+
+// CountWritten counts the rows that the transaction xid and later ones wrote; with an empty xid, all rows. limit runs
+// the scan of the table with the caller's timeout.
+func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slot.Table, xid string, limit func(scan func() error) error) (e diagnosis.Exposure, err error) {
 	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
-	if written, err := slot.WrittenAt(ctx, conn, def, g.Config.Retention.TimeColumn); err == nil {
-		at = slot.Finite(written)
+	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
+		def.TimeZone = cfg.Retention.TimeZone
+		if written, err := slot.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err == nil {
+			at = slot.Finite(written)
+		}
 	}
 	sql, args := "select count(*), min("+at+"), max("+at+") from "+table, []any(nil)
 	if xid != "" {
 		sql, args = sql+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
-	var rows int64
-	var first, last *time.Time
-	err = pg.WithTimeout(ctx, conn, within, func() error {
+	err = limit(func() error {
 		if err := pg.MayRead(ctx, conn, table); err != nil {
 			return err
 		}
 		if err := pg.Set(ctx, conn, "row_security", "off"); err != nil { // hidden rows would not be counted
 			return err
 		}
-		return conn.QueryRow(ctx, sql, args...).Scan(&rows, &first, &last)
+		return conn.QueryRow(ctx, sql, args...).Scan(&e.Rows, (*zeronull.Timestamptz)(&e.First), (*zeronull.Timestamptz)(&e.Last))
 	})
-	if sum.Rows += rows; first != nil && last != nil {
-		if sum.First.IsZero() || first.Before(sum.First) {
-			sum.First = *first
-		}
-		if last.After(sum.Last) {
-			sum.Last = *last
-		}
-	}
-	return err
+	return e, err
 }
