@@ -39,9 +39,7 @@ func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutc
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
 	}
 	if result = outcome(err); err == nil {
-		for _, warning := range tablecheck.Warnings(ctx, c.conn, c.cfg, c.tables) {
-			result.Warnings = append(result.Warnings, warning)
-		}
+		result.Warn(tablecheck.Warnings(ctx, c.conn, c.cfg, c.tables)...)
 	}
 	return result
 }
@@ -61,12 +59,8 @@ func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutco
 	}
 	c.outbox, c.topics.matches = started, started.Topics // only adopted tables can be probed
 	result := outcome(setup.CheckTables(ctx, c.conn, setup.Desired{Tables: started.Adopted(), CheckTable: started.CheckTable}))
-	for _, warning := range tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey) {
-		result.Warnings = append(result.Warnings, warning)
-	}
-	for _, warning := range tablecheck.IDWarnings(ctx, c.conn, started) {
-		result.Warnings = append(result.Warnings, warning)
-	}
+	result.Warn(tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey)...)
+	result.Warn(tablecheck.IDWarnings(ctx, c.conn, started)...)
 	if warning := c.options.Spec.UnstableKeys(); warning != nil {
 		result.Warnings = append(result.Warnings, warning)
 	}

@@ -33,9 +33,7 @@ func (d *database) checkTables(ctx context.Context) {
 		warnings, err = d.source.CheckTables(ctx, d.conn, d.tables)
 	}
 	if f.Tables = outcome(err); err == nil {
-		for _, warning := range append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...) {
-			f.Tables.Warnings = append(f.Tables.Warnings, warning)
-		}
+		f.Tables.Warn(append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...)...)
 	}
 }
 
@@ -47,9 +45,7 @@ func (d *database) checkMapping(ctx context.Context) {
 	if f.Mapping = d.mapping.checkColumns(ctx); !f.Mapping.Ran {
 		return
 	}
-	for _, warning := range tablecheck.TraceWarnings(ctx, d.conn, d.cfg, d.tables) {
-		f.Mapping.Warnings = append(f.Mapping.Warnings, warning)
-	}
+	f.Mapping.Warn(tablecheck.TraceWarnings(ctx, d.conn, d.cfg, d.tables)...)
 }
 
 const (

@@ -82,9 +82,7 @@ func (d ownChecks) routeSample(ctx context.Context) {
 	if report.Illegal != nil {
 		d.facts.Routing.Err = report.Illegal
 	}
-	for _, warning := range report.Warnings {
-		d.facts.Routing.Warnings = append(d.facts.Routing.Warnings, warning)
-	}
+	d.facts.Routing.Warn(report.Warnings...)
 }
 
 func (d *database) sampleTable(ctx context.Context, translator route.Translator, t slot.Table) error {

@@ -67,7 +67,7 @@ func (p *Page) Serve(w http.ResponseWriter, r *http.Request, relays []admin.Stat
 		f = p.gathererOf(&relays[0]).Without(errSlow, &relays[0])
 	}
 	var body bytes.Buffer
-	if err := p.render(&body, f); err != nil {
+	if err := p.newView(f).document().Render(&body); err != nil {
 		http.Error(w, "cannot render the page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -112,8 +112,4 @@ func (p *Page) gather() (worst *diagnosis.Facts) {
 		}
 	}
 	return worst
-}
-
-func (p *Page) render(w *bytes.Buffer, f *diagnosis.Facts) error {
-	return p.newView(f).document().Render(w)
 }

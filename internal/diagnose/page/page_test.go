@@ -33,7 +33,7 @@ func TestForeignTextStaysText(t *testing.T) {
 		Instances:   []slot.User{{Application: "walpost/s/<img>", Host: "<img>"}},
 	}
 	var b bytes.Buffer
-	must.OK(t, New(&status.Gatherer{}, "v1", nil).render(&b, f))
+	must.OK(t, New(&status.Gatherer{}, "v1", nil).newView(f).document().Render(&b))
 	if page := b.String(); strings.Contains(page, "<img") || strings.Contains(page, "hunter2") || strings.Count(page, "&lt;img") < 8 {
 		t.Error(page)
 	}
@@ -53,7 +53,7 @@ func TestLabels(t *testing.T) {
 			Gaps: []checkpoint.Gap{{Reason: checkpoint.KafkaLost}},
 		}
 		var b bytes.Buffer
-		must.OK(t, p.render(&b, f))
+		must.OK(t, p.newView(f).document().Render(&b))
 		if words := jargon.FindAllString(notProse.ReplaceAllString(b.String(), " "), -1); words != nil {
 			t.Errorf("%s: the page shows %q", code, words)
 		}

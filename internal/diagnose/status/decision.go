@@ -3,8 +3,6 @@ package status
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
@@ -20,16 +18,15 @@ type Decision struct {
 
 // Decision is much cheaper than Gather, because it is asked every few seconds.
 func (g *Gatherer) Decision(ctx context.Context) (d Decision, err error) {
+	conn, err := g.connect(ctx)
+	if err != nil {
+		return d, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	name := g.Config.Postgres.Slot
-	err = g.withConn(ctx, func(conn *pgx.Conn) (err error) {
-		if left, err := checkpoint.Read(ctx, conn, name); err == nil {
-			d.Pending = relay.InDoubt(left) != nil
-		}
-		d.Gaps, _ = checkpoint.OpenGaps(ctx, conn, name) // the role may not read them
-		var unusable bool
-		unusable, d.Slot, err = g.source().Unusable(ctx, conn)
-		d.Pending = d.Pending || unusable
-		return err
-	})
+	left, _ := checkpoint.Read(ctx, conn, name) // the role may read neither it nor the gaps
+	d.Gaps, _ = checkpoint.OpenGaps(ctx, conn, name)
+	d.Pending, d.Slot, err = g.source().Unusable(ctx, conn)
+	d.Pending = d.Pending || relay.InDoubt(left) != nil
 	return d, err
 }

@@ -113,16 +113,6 @@ func (g *Gatherer) connect(ctx context.Context) (*pgx.Conn, error) {
 	return g.source().Connect(ctx, pg.Expiring(at), g.application())
 }
 
-// withConn runs f on a connection of its own.
-func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
-	conn, err := g.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return f(conn)
-}
-
 func (g *Gatherer) instance(ctx context.Context) *admin.Status {
 	if g.Instance != nil {
 		return g.Instance(ctx)

@@ -65,10 +65,7 @@ func askRelayOf(ctx context.Context, listen string, info *slot.Info) *admin.Stat
 
 // GuardInput says how near the WAL limit is, for a command that has not asked the instance yet.
 func GuardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Input {
-	stored, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
-	if err != nil {
-		stored = nil
-	}
+	stored, _ := checkpoint.Read(ctx, conn, cfg.Postgres.Slot) // it only gives the rate of growth
 	return source.GuardInput(cfg, info, stored, func() *admin.Status { return askRelayOf(ctx, cfg.Admin.Listen, info) })
 }
 

@@ -39,7 +39,7 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error
 			f.Found = append(f.Found, health.NewFinding(health.AbandonedReader, fmt.Sprintf("%s has published the same tables, and has no relay", r),
 				problem.Describe("it retains WAL or outbox rows until you run %q", drop)).WithCommand(drop))
 			if r.Polls() {
-				f.Found[len(f.Found)-1].NeedOwner()
+				f.Found[len(f.Found)-1].Role = health.ByOwner
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/slot"
 )
 
 // CheckOutcome is the result of a check that init or the relay makes, too. The zero value means that it did not run.
@@ -21,6 +22,13 @@ type CheckOutcome struct {
 
 // OK reports whether the check ran and found nothing that stops the relay.
 func (o CheckOutcome) OK() bool { return o.Ran && o.Err == nil }
+
+// Warn adds warnings.
+func (o *CheckOutcome) Warn(warnings ...*slot.Error) {
+	for _, warning := range warnings {
+		o.Warnings = append(o.Warnings, warning)
+	}
+}
 
 // CheckPrivilege is a privilege that the relay's role lacks.
 type CheckPrivilege struct {

@@ -314,7 +314,7 @@ func (f *Facts) noRelay() health.Finding {
 // adviseGrant makes access to walpost's tables the next step of a finding whose remedy depends on their contents.
 func (f *Facts) adviseGrant(found *health.Finding) {
 	found.Advise(health.RemedyOf(f.GapsDenied))
-	found.NeedOwner()
+	found.Role = health.ByOwner
 }
 
 // late reports events that wait for a relay that cannot be asked why.

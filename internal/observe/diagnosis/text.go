@@ -17,19 +17,17 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // Holder names the session that has the slot.
 func Holder(i *slot.Info) string {
-	var b strings.Builder
-	b.WriteString("PID unknown")
+	text := "PID unknown"
 	if i.ActivePID != nil {
-		b.Reset()
-		fmt.Fprintf(&b, "PID %d", *i.ActivePID)
+		text = fmt.Sprintf("PID %d", *i.ActivePID)
 	}
 	if i.HolderApplication != "" {
-		b.WriteString(" " + i.HolderApplication)
+		text += " " + i.HolderApplication
 	}
 	if i.HolderAddress != "" {
-		b.WriteString(" from " + i.HolderAddress)
+		text += " from " + i.HolderAddress
 	}
-	return b.String()
+	return text
 }
 
 // Pinner names a transaction that retains WAL.

@@ -167,6 +167,3 @@ func (f *Finding) EndTransaction(p *slot.Pinner) {
 		f.Next = problem.Plain(p.End())
 	}
 }
-
-// NeedOwner assigns the next step to the owner of the tables.
-func (f *Finding) NeedOwner() { f.Role = ByOwner }
