@@ -143,7 +143,7 @@ func (w *walk) readPartition(ctx context.Context, tx pgx.Tx) (gone Count, err er
 			if fate != deletable {
 				return errStays
 			}
-			gone.add(1, written, written)
+			gone.plus(Count{1, written, written})
 			w.ledger.add([]byte(id), written, unpublished)
 			return nil
 		})

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -25,18 +26,13 @@ func TimeOf(id []byte) time.Time {
 	if len(id) != 36 || id[8] != '-' || id[13] != '-' || id[14] != '7' {
 		return time.Time{}
 	}
-	var digits [12]byte
-	copy(digits[:8], id[:8])
-	copy(digits[8:], id[9:13])
-	var b [6]byte
-	if _, err := hex.Decode(b[:], digits[:]); err != nil {
+	var ms [8]byte // the first 48 bits of the id, right-aligned
+	_, errHigh := hex.Decode(ms[2:], id[:8])
+	_, errLow := hex.Decode(ms[6:], id[9:13])
+	if errHigh != nil || errLow != nil {
 		return time.Time{}
 	}
-	var ms int64
-	for _, v := range b {
-		ms = ms<<8 | int64(v)
-	}
-	return time.UnixMilli(ms).UTC()
+	return time.UnixMilli(int64(binary.BigEndian.Uint64(ms[:]))).UTC()
 }
 
 // SliceOf is the line of the ledger to which an id belongs.
@@ -74,16 +70,14 @@ select nullif(slice, '-infinity'), events, id_sum, id_xor, counted, oldest, newe
 
 // read loads the saved lines of the ledger's table.
 func (l *ledger) read(ctx context.Context, db checkpoint.Executor) error {
-	rows, err := db.Query(ctx, linesSQL, l.table)
-	if err == nil {
-		var slice pgtype.Timestamptz
-		c := checkpoint.Cleaned{Table: l.table}
-		_, err = pgx.ForEachRow(rows, []any{&slice, &c.Events, &c.Sum, &c.Xor, &c.Counted, &c.Oldest, &c.Newest}, func() error {
-			c.Slice = slice.Time
-			l.lines[c.Slice.Unix()] = new(c)
-			return nil
-		})
-	}
+	rows, _ := db.Query(ctx, linesSQL, l.table) // ForEachRow returns the error
+	var slice pgtype.Timestamptz
+	c := checkpoint.Cleaned{Table: l.table}
+	_, err := pgx.ForEachRow(rows, []any{&slice, &c.Events, &c.Sum, &c.Xor, &c.Counted, &c.Oldest, &c.Newest}, func() error {
+		c.Slice = slice.Time
+		l.lines[c.Slice.Unix()] = new(c)
+		return nil
+	})
 	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InsufficientPrivilege {
 		return fmt.Errorf("%w: %w", checkpoint.ErrNoStore, pg.Describe(err))
 	}

@@ -58,31 +58,32 @@ select slot, topic, waits from (
  where exists (select from walpost.checkpoint_offset o where o.slot = m.slot and o.topic = m.topic and o.log_offset > 0)
  order by waits desc, slot, topic limit 1`
 
-// lacksTopic says whether the table may have the last copy of the events of a topic that was deleted. All rows stay
+// checkTopics returns errInUse if the table may have the last copy of the events of a deleted topic. All rows stay
 // then, as for a gap of what Kafka has lost: only the relay can tell the topic of a row.
-func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (bool, error) {
+func (w *walk) checkTopics(ctx context.Context, held []string) error {
+	r := w.result
 	var name, topic string
 	var waits bool
-	err := s.Conn.QueryRow(ctx, missingSQL, s.Slot, r.Table, held).Scan(&name, &topic, &waits)
+	err := w.Conn.QueryRow(ctx, missingSQL, w.Slot, r.Table, held).Scan(&name, &topic, &waits)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return false, nil
+		return nil
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	of := ""
-	if name != s.Slot {
+	if name != w.Slot {
 		of = " " + checkpoint.RelayFlags(name)
 	}
 	if !waits {
 		r.Blocked = "topic " + topic + " was recently missing, and the relay is checking whether it has lost records"
 		r.Fix = problem.Do("cleanup resumes within two minutes").
 			Or("if %q shows a gap, %q backfills it", walpost.Status.For(of), walpost.Recover.For(of))
-		return true, nil
+		return errInUse
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
 	r.Fix = DeletedTopicHint(of)
-	return true, nil
+	return errInUse
 }
 
 // DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.

@@ -189,25 +189,20 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 			made = append(made, def.Schema+"."+name)
 		}
 	}
-	switch pg.SQLState(err) {
+	e := &slot.Error{Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pg.SQLState(err), Err: err}
+	switch e.SQLState {
 	case pgerrcode.LockNotAvailable:
-		return made, &slot.Error{
-			Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.LockNotAvailable, Err: err,
-			HintText: "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(pg.QuoteQualified(def.Schema, def.Name)) + "::regclass",
-		}
+		e.HintText = "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(work.Table) + "::regclass"
 	case pgerrcode.QueryCanceled:
-		return made, &slot.Error{
-			Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.QueryCanceled, Err: err,
-			HintText: "PostgreSQL blocks writes while it scans the default partition, so walpost allows one second: " +
-				"create the partitions yourself, or give the default partition a check constraint that excludes their times",
-		}
+		e.HintText = "PostgreSQL blocks writes while it scans the default partition, so walpost allows one second: " +
+			"create the partitions yourself, or give the default partition a check constraint that excludes their times"
 	case pgerrcode.InsufficientPrivilege:
-		return made, &slot.Error{
-			Kind: slot.ErrDenied, Text: "create future partitions of " + def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
-			Fix: problem.Do("the role must own the table and have CREATE on its schema: alter table %s owner to %s; grant create on schema %s to %s",
-				pg.QuoteQualified(def.Schema, def.Name), pg.QuoteIdent(s.Conn.Config().User), pg.QuoteIdent(def.Schema), pg.QuoteIdent(s.Conn.Config().User)).
-				Or("or omit retention.partitions_ahead"),
-		}
+		role := pg.QuoteIdent(s.Conn.Config().User)
+		e.Kind = slot.ErrDenied
+		e.Fix = problem.Do("the role must own the table and have CREATE on its schema: alter table %s owner to %s; grant create on schema %s to %s",
+			work.Table, role, pg.QuoteIdent(def.Schema), role).Or("or omit retention.partitions_ahead")
+	default:
+		return made, err
 	}
-	return made, err
+	return made, e
 }

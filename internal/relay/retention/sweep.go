@@ -95,20 +95,17 @@ type Count struct {
 	Oldest, Newest time.Time
 }
 
-func (c *Count) add(n int64, oldest, newest time.Time) {
-	if c.Rows == 0 || oldest.Before(c.Oldest) {
-		c.Oldest = oldest
-	}
-	if c.Rows == 0 || newest.After(c.Newest) {
-		c.Newest = newest
-	}
-	c.Rows += n
-}
-
 func (c *Count) plus(more Count) {
-	if more.Rows > 0 {
-		c.add(more.Rows, more.Oldest, more.Newest)
+	if more.Rows == 0 {
+		return
 	}
+	if c.Rows == 0 || more.Oldest.Before(c.Oldest) {
+		c.Oldest = more.Oldest
+	}
+	if c.Rows == 0 || more.Newest.After(c.Newest) {
+		c.Newest = more.Newest
+	}
+	c.Rows += more.Rows
 }
 
 // Result is what became of a table's rows.
@@ -348,15 +345,18 @@ func (s *Sweeper) ask() Live {
 	return s.Ask()
 }
 
-// rowsInUse says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
-// for a Pause. A gap that is not among those that the rule knows needs them, too.
+// checkReaders returns errInUse if a reader needs the rows at the moment: a replay, the relay for a gap, or a command
+// that has asked for a Pause. A gap that is not among those that the rule knows needs them, too.
 // So do a topic that was deleted, and a relay that cannot tell yet.
-func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64, live Live) (reads bool, err error) {
+// live is the answer of Ask. That comes first, so that a gap which the relay records meanwhile is in the database.
+func (w *walk) checkReaders(ctx context.Context, live Live) error {
 	var run, begun string
 	var refills checkpoint.Gap
 	var waits int32 // a PID
-	err = s.Conn.QueryRow(ctx, readingSQL, gaps).Scan(&run, &refills.Slot, &refills.ID, &begun, &waits)
-	switch {
+	err := w.Conn.QueryRow(ctx, readingSQL, w.gaps).Scan(&run, &refills.Slot, &refills.ID, &begun, &waits)
+	switch r := w.result; {
+	case err != nil:
+		return err
 	case run != "":
 		r.Blocked = fmt.Sprintf("%q is publishing events from the table: run %s", walpost.Replay, run)
 		r.Fix = problem.Do("wait for the replay to finish, or stop it and resume it later")
@@ -369,16 +369,17 @@ func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64, live L
 	case waits != 0:
 		r.Blocked = fmt.Sprintf("another process is reading the rows: PID %d", waits)
 		r.Fix = problem.Do("cleanup resumes when that process has finished")
-	case err == nil:
-		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks {
-			return lacks, err
+	default:
+		if err := w.checkTopics(ctx, live.Missing); err != nil {
+			return err
 		}
-		if why, hint := live.blocks(); why != "" { // else r keeps what the rule has said
-			r.Blocked, r.Fix = why, hint
-			return true, nil
+		why, hint := live.blocks()
+		if why == "" { // r keeps what the rule has said
+			return nil
 		}
+		r.Blocked, r.Fix = why, hint
 	}
-	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
+	return errInUse
 }
 
 // lackingSQL returns the role, and the schemas and tables on which it lacks privileges to delete rows. Each partition

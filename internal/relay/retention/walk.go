@@ -122,16 +122,6 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 // yieldToReaders returns errInUse if a reader needs the rows.
 func (w *walk) yieldToReaders(ctx context.Context) error { return w.checkReaders(ctx, w.ask()) }
 
-// checkReaders is yieldToReaders with an answer of Ask. That comes first, so that a gap which the relay records
-// meanwhile is in the database.
-func (w *walk) checkReaders(ctx context.Context, live Live) error {
-	reads, err := w.rowsInUse(ctx, w.result, w.gaps, live)
-	if err == nil && reads {
-		return errInUse
-	}
-	return err
-}
-
 // sweepHeap drops a partition, or visits the spans of a heap that are due.
 func (w *walk) sweepHeap(ctx context.Context, h *heap) error {
 	w.table.leaf = &h.leaf
