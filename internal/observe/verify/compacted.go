@@ -115,7 +115,7 @@ func readLastRecords(ctx context.Context, opt *Options, topics *numbering[string
 			}
 			key := topicKey{topics.number(rec.Topic), opt.hashKey(rec.Key)}
 			if l, wanted := last[key]; wanted && rec.Time.UnixMilli() >= l.millis {
-				last[key] = lastRecord{retention.Hash(eventID(opt.Translator, rec)), rec.Time.UnixMilli()}
+				last[key] = lastRecord{retention.Hash(eventID(opt.Translator, rec.Headers)), rec.Time.UnixMilli()}
 			}
 		}
 		return nil

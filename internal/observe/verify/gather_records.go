@@ -121,7 +121,7 @@ func (g *gatherer) describe(f *Finding, at position, rec *dedup.Record) {
 	if rec == nil {
 		return
 	}
-	f.ID = string(eventID(g.opt.Translator, rec))
+	f.ID = string(eventID(g.opt.Translator, rec.Headers))
 	f.Key = shortened(rec.Key)
 	f.Time = rec.Time
 	if year := f.Time.UTC().Year(); year < 0 || year > 9999 { // JSON cannot represent it

@@ -185,7 +185,7 @@ func (l *rowLoader) add(row *outboxRow, heap int, due bool) error {
 // loadReplacements adds what operators have published from quarantine in place of the rows' events.
 func (l *rowLoader) loadReplacements(ctx context.Context) error {
 	sources := l.opt.Translator.Tables()
-	err := checkpoint.EachChanged(ctx, l.opt.Conn, l.opt.Slot, func(q *checkpoint.Quarantined) error {
+	return checkpoint.EachChanged(ctx, l.opt.Conn, l.opt.Slot, func(q *checkpoint.Quarantined) error {
 		source := slices.Index(sources, q.Table)
 		if source < 0 {
 			return nil
@@ -198,10 +198,6 @@ func (l *rowLoader) loadReplacements(ctx context.Context) error {
 		e.setIf(pinned, q.Partition != sink.ByKey)
 		return l.set.entries.add(e)
 	})
-	if pg.IsMissingTable(err) {
-		return nil
-	}
-	return err
 }
 
 // isUUID recognizes the usual form by its hyphens alone, because no sequence produces such an id.

@@ -24,7 +24,7 @@ type summarizer struct {
 
 // summarize fills in the entry of a record. It returns false if the record has no event id.
 func (z *summarizer) summarize(e *entry, rec *dedup.Record) bool {
-	id := eventID(z.opt.Translator, rec)
+	id := eventID(z.opt.Translator, rec.Headers)
 	if id == nil {
 		return false
 	}
@@ -87,8 +87,7 @@ func (z *summarizer) checkReplay(ctx context.Context, e *entry, rec *dedup.Recor
 }
 
 // eventID returns the event id in a record's headers, or nil.
-func eventID(translator route.Translator, rec *dedup.Record) []byte {
-	headers := rec.Headers
+func eventID(translator route.Translator, headers []sink.Header) []byte {
 	if custom, ok := translator.(route.Identifier); ok {
 		return custom.EventID(&sink.Record{Headers: headers})
 	}

@@ -215,11 +215,7 @@ func (t *table) convert(values [][]byte, long *slot.Long, row *outboxRow) error 
 		return nil
 	}
 	row.skipped = !publish
-	if custom, ok := t.translator.(route.Identifier); ok {
-		row.id = custom.EventID(row.record)
-	} else {
-		row.id = sink.EventID(row.record.Headers)
-	}
+	row.id = eventID(t.translator, row.record.Headers)
 	return err
 }
 
