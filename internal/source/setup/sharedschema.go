@@ -31,11 +31,7 @@ type lockout struct {
 }
 
 func (o *observer) readLockout(ctx context.Context) error {
-	var schemas, names []string
-	for _, t := range o.Tables {
-		schemas = append(schemas, t.Schema)
-		names = append(names, t.Name)
-	}
+	schemas, names := slot.SplitTables(o.Tables)
 	var l lockout
 	err := o.primary.QueryRow(ctx, lockedOutSQL, schemas, names).Scan(&l.owner, &l.role, &l.needsMembership)
 	if errors.Is(err, pgx.ErrNoRows) {

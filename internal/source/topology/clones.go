@@ -75,16 +75,15 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 		return elsewhere, serving
 	}
 	there, leave := context.WithCancel(context.WithoutCancel(ctx))
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
+	var member sync.WaitGroup
+	member.Go(func() {
 		for here != nil {
 			here = h.stay(there, id, here)
 		}
-	}()
+	})
 	h.leave = func() {
 		leave()
-		<-gone
+		member.Wait()
 	}
 	return "", false
 }
