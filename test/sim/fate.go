@@ -185,8 +185,8 @@ func (pg *postgres) isTracked(t *committed, e *row) bool {
 	return pg.safe(e.ID) || pg.fate(e.ID).givenUp || slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.covers(t, e) })
 }
 
-// isExcusedLoss is the moved slot of "Open faults" in docs/reference/limits.md: after a kill, an operator's small advance goes
-// unnoticed if the rows are deleted, too.
+// isExcusedLoss is the moved slot of "Losses that leave no gap" in docs/reference/limits.md: after a kill, an operator's small
+// advance goes unnoticed if the rows are deleted, too.
 func (pg *postgres) isExcusedLoss(t *committed, e *row) bool {
 	return pg.fate(e.ID).skippedUnseen && slices.Contains(pg.wal[:pg.deleted], t)
 }
