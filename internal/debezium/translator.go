@@ -378,16 +378,16 @@ type plan struct {
 func (p *plan) Record(c *decoder.Change, rec *sink.Record) (bool, error) {
 	rec.Tag.Source = p.table
 	of := p.planOf(c)
-	outcome, err := of.Record(c, rec)
-	return p.finish(of, rec, outcome, err)
+	made, err := of.Record(c, rec)
+	return p.finish(of, rec, made, err)
 }
 
 // SnapshotRecord implements route.SnapshotPlan.
 func (p *plan) SnapshotRecord(c *decoder.Change, rec *sink.Record) (bool, error) {
 	rec.Tag.Source = p.table
 	of := p.planOf(c)
-	outcome, err := of.SnapshotRow(c, rec)
-	return p.finish(of, rec, outcome, err)
+	made, err := of.SnapshotRow(c, rec)
+	return p.finish(of, rec, made, err)
 }
 
 // Place implements route.PlacedPlan.
@@ -405,8 +405,8 @@ func (p *plan) Unsure() error { return cmp.Or(p.placed, p.current).Unsure() }
 // Columns implements route.LookupPlan.
 func (p *plan) Columns() route.Columns { return p.current.Columns() }
 
-func (p *plan) finish(of *router.Plan, rec *sink.Record, outcome router.Outcome, err error) (bool, error) {
-	if err != nil || outcome != router.Published {
+func (p *plan) finish(of *router.Plan, rec *sink.Record, made bool, err error) (bool, error) {
+	if err != nil || !made {
 		return false, err
 	}
 	err = p.translator.refused(rec, p.name, of.EventID())

@@ -10,7 +10,7 @@ import (
 )
 
 // transformed makes the record as the transforms after the router leave it.
-func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.Schema, v kafkaconnect.Value) (Outcome, error) {
+func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.Schema, v kafkaconnect.Value) (bool, error) {
 	w := &p.work
 	w.Topic, w.Partition, w.Millis = rec.Topic, transform.NoPartition, rec.Time.UnixMilli()
 	if rec.Partition != sink.ByKey {
@@ -18,7 +18,7 @@ func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.
 	}
 	keySchema, key, err := p.keyOf(c)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	w.Key, w.Value = transform.Datum{Schema: keySchema, Value: *key}, transform.Datum{Schema: s, Value: v}
 	w.Headers = w.Headers[:0]
@@ -27,18 +27,18 @@ func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.
 	}
 	keep, err := p.router.after.Apply(w)
 	if err == nil && !keep {
-		return SkippedFilter, nil
+		return false, nil
 	}
 	if err == nil {
 		p.buf, err = p.router.finish(w, rec, p.buf)
 	}
 	if err != nil {
-		return 0, p.failed(c, "", err)
+		return false, p.failed(c, "", err)
 	}
 	if fault, hint := p.router.fault(rec.Topic); fault != "" {
-		return 0, p.reject(c, p.fields[p.route].column.Name, fault, hint)
+		return false, p.reject(c, p.fields[p.route].column.Name, fault, hint)
 	}
-	return Published, nil
+	return true, nil
 }
 
 // dropDerived rebuilds the transforms after the expander has dropped its schemas. Their

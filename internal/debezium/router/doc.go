@@ -9,7 +9,7 @@
 // Record, which names table, column and event: a row is never skipped because of a
 // fault, and never published in another form (I3). An insert, a row of a snapshot,
 // and an update that changes the primary key make a record; deletes, truncates and
-// other updates make none, which the Outcome says. change.go makes the change events of other tables.
+// other updates make none. change.go makes the change events of other tables.
 //
 // Peculiarities that are kept, because consumers see them:
 //

@@ -147,16 +147,15 @@ func TestEventRouterSkips(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change *decoder.Change
-		want   router.Outcome
 	}{
-		{"ER-01, ER-02 canSkipTombstone, canSkipDeletion", b.change(decoder.KindDelete, usualRow(), nil), router.SkippedDelete},
-		{"ER-07 canSkipUpdates", b.change(decoder.KindUpdate, nil, usualRow()), router.SkippedUpdate},
+		{"ER-01, ER-02 canSkipTombstone, canSkipDeletion", b.change(decoder.KindDelete, usualRow(), nil)},
+		{"ER-07 canSkipUpdates", b.change(decoder.KindUpdate, nil, usualRow())},
 		// ER-03, 05 and 06 are about records that are no changes: there are none such here.
-		{"ER-03, ER-05, ER-06 canSkipMessagesWithoutDebeziumCdcEnvelope", &decoder.Change{Kind: decoder.KindMessage}, router.SkippedOther},
-		{"truncate", &decoder.Change{Kind: decoder.KindTruncate}, router.SkippedTruncate},
+		{"ER-03, ER-05, ER-06 canSkipMessagesWithoutDebeziumCdcEnvelope", &decoder.Change{Kind: decoder.KindMessage}},
+		{"truncate", &decoder.Change{Kind: decoder.KindTruncate}},
 	} {
-		if got, err := b.plan.Record(test.change, &b.rec); got != test.want || err != nil {
-			t.Errorf("%s: got %s, %v", test.name, got, err)
+		if got, err := b.plan.Record(test.change, &b.rec); got || err != nil {
+			t.Errorf("%s: made %t, %v", test.name, got, err)
 		}
 	}
 	// ER-03, ER-05, ER-06: what the router does not know passes it unchanged.

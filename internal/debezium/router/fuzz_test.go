@@ -7,7 +7,6 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
-	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/testkit/allocs"
 )
 
@@ -20,8 +19,8 @@ func TestRecordDoesNotAllocate(t *testing.T) { //nolint:paralleltest // it count
 	moved := b.change(decoder.KindUpdate, onlyKey(firstID), keyed(secondID, `{"a": 1}`))
 	for name, c := range map[string]*decoder.Change{"insert": insert, "update": moved} {
 		if n := allocs.PerRun(200, func() {
-			if outcome, err := b.plan.Record(c, &b.rec); outcome != router.Published || err != nil {
-				t.Fatal(outcome, err)
+			if made, err := b.plan.Record(c, &b.rec); !made || err != nil {
+				t.Fatal(made, err)
 			}
 		}); n != 0 {
 			t.Errorf("%s: %v allocations", name, n)
@@ -83,7 +82,7 @@ func FuzzRecord(f *testing.F) {
 		if mode>>6&1 != 0 {
 			c = b.change(decoder.KindUpdate, []string{"before", null, null, null, null, null, null}, row)
 		}
-		outcome, err := b.plan.Record(c, &b.rec)
+		made, err := b.plan.Record(c, &b.rec)
 		if err != nil {
 			r := reject(t, err)
 			if r.Table != "db.outbox" || r.Text == "" || strings.Contains(r.Text, "a bug in walpost") {
@@ -91,8 +90,8 @@ func FuzzRecord(f *testing.F) {
 			}
 			return
 		}
-		if outcome != router.Published || b.rec.Topic == "" || b.rec.Time.UnixMilli() < 0 || b.rec.Partition < -1 {
-			t.Fatalf("%s: %s at %s, partition %d", outcome, show(&b.rec), b.rec.Time, b.rec.Partition)
+		if !made || b.rec.Topic == "" || b.rec.Time.UnixMilli() < 0 || b.rec.Partition < -1 {
+			t.Fatalf("made %t: %s at %s, partition %d", made, show(&b.rec), b.rec.Time, b.rec.Partition)
 		}
 		first := show(&b.rec)
 		if _, err := b.plan.Record(c, &b.rec); err != nil || show(&b.rec) != first {

@@ -105,11 +105,11 @@ func (c *corpus) run(t testing.TB) result {
 		return result{failed: err}
 	}
 	table := router.Table{Schema: "public", Name: c.Table, Columns: c.Columns}
-	keep := func(rec *sink.Record, outcome router.Outcome, err error) {
+	keep := func(rec *sink.Record, made bool, err error) {
 		switch {
 		case err != nil:
 			out.rejects = append(out.rejects, err)
-		case outcome == router.Published:
+		case made:
 			out.records = append(out.records, deepCopy(rec))
 		}
 	}
@@ -124,8 +124,8 @@ func (c *corpus) run(t testing.TB) result {
 			return result{failed: err}
 		}
 		for _, row := range c.Snapshot {
-			outcome, err := plan.SnapshotRow(insert(rel, row), &rec)
-			keep(&rec, outcome, err)
+			made, err := plan.SnapshotRow(insert(rel, row), &rec)
+			keep(&rec, made, err)
 		}
 	}
 	plans := map[*decoder.Relation]*router.Plan{}
@@ -137,12 +137,8 @@ func (c *corpus) run(t testing.TB) result {
 		}
 		r.Observe(change)
 		if change.Kind == decoder.KindMessage {
-			outcome := router.SkippedOther
 			made, err := r.Message(change, &rec)
-			if made {
-				outcome = router.Published
-			}
-			keep(&rec, outcome, err)
+			keep(&rec, made, err)
 			continue
 		}
 		if change.Relation == nil {
@@ -155,8 +151,8 @@ func (c *corpus) run(t testing.TB) result {
 			}
 			plans[change.Relation] = plan
 		}
-		outcome, err := plan.Record(change, &rec)
-		keep(&rec, outcome, err)
+		made, err := plan.Record(change, &rec)
+		keep(&rec, made, err)
 	}
 	return out
 }

@@ -88,16 +88,16 @@ func TestSnapshotRow(t *testing.T) {
 	row := []string{"70f52ae3-f671-4bac-ae62-1b9be6e73700", "User", "10711fa5", "UserCreated", "{}", "me"}
 	c := b.change(decoder.KindInsert, nil, row)
 	for _, test := range []struct {
-		record func(*decoder.Change, *sink.Record) (router.Outcome, error)
+		record func(*decoder.Change, *sink.Record) (bool, error)
 		by     string
 	}{
 		{b.plan.SnapshotRow, "me"},
 		{b.plan.Record, "∅"}, // Debezium does not read the type name in the stream
 		{b.plan.SnapshotRow, "me"},
 	} {
-		outcome, err := test.record(c, &b.rec)
-		if err != nil || outcome != router.Published {
-			t.Fatal(outcome, err)
+		made, err := test.record(c, &b.rec)
+		if err != nil || !made {
+			t.Fatal(made, err)
 		}
 		if got := show(&b.rec); got != "outbox.event.User 10711fa5 {} [id=70f52ae3-f671-4bac-ae62-1b9be6e73700 by="+test.by+"]" {
 			t.Errorf("got %s", got)

@@ -20,19 +20,13 @@ import (
 // until the plan's next call, and no longer than c. The error is an *event.Reject
 // for a row at which Debezium would fail; rec is then not to be used. Of rec's Tag
 // nothing is touched.
-func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
+func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (made bool, err error) {
 	defer p.router.rejectPanic(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
-	switch c.Kind {
-	case decoder.KindDelete:
-		return SkippedDelete, nil
-	case decoder.KindTruncate:
-		return SkippedTruncate, nil
-	case decoder.KindInsert, decoder.KindUpdate:
-	default:
-		return SkippedOther, nil
+	if c.Kind != decoder.KindInsert && c.Kind != decoder.KindUpdate {
+		return false, nil
 	}
 	if err := p.check(c); err != nil {
-		return 0, err
+		return false, err
 	}
 	p.snapshot = false
 	if c.Kind == decoder.KindUpdate {
@@ -43,10 +37,10 @@ func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err
 
 // SnapshotRow makes a record of a row that a snapshot read, and that is in c as an
 // insert.
-func (p *Plan) SnapshotRow(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
+func (p *Plan) SnapshotRow(c *decoder.Change, rec *sink.Record) (made bool, err error) {
 	defer p.router.rejectPanic(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
 	if err := p.check(c); err != nil {
-		return 0, err
+		return false, err
 	}
 	p.snapshot = true
 	return p.publish(c, nil, rec)
@@ -60,30 +54,30 @@ func (p *Plan) check(c *decoder.Change) error {
 }
 
 // publish makes the record of c.New; old is the tuple before a change of the key.
-func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (Outcome, error) {
+func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record) (bool, error) {
 	p.reset(rec)
 	front := &p.fronts[0]
 	if old != nil {
 		front = &p.fronts[1]
 	}
 	if front.fate != Routed {
-		return SkippedFilter, nil
+		return false, nil
 	}
 	if err := p.read(c); err != nil {
-		return 0, err
+		return false, err
 	}
 	if err := p.time(c, rec); err != nil {
-		return 0, err
+		return false, err
 	}
 	if err := p.place(c, front, old, rec); err != nil {
-		return 0, err
+		return false, err
 	}
 	s, v, err := p.value(c)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	if rec.Topic, err = p.topic(c); err != nil {
-		return 0, err
+		return false, err
 	}
 	if p.router.after != nil {
 		return p.transformed(c, rec, s, *v)
@@ -91,17 +85,17 @@ func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record)
 	o := &p.router.opt
 	keySchema, key, err := p.keyOf(c)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	p.router.address(rec.Topic)
 	if rec.Key, err = p.convert(c, o.Key, max(p.key, 0), keySchema, key); err != nil {
-		return 0, err
+		return false, err
 	}
 	if rec.Value, err = p.convert(c, o.Value, p.payload, s, v); err != nil {
-		return 0, err
+		return false, err
 	}
 	p.router.number(rec)
-	return Published, nil
+	return true, nil
 }
 
 // keyOf gives the record's key.

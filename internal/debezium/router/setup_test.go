@@ -145,9 +145,9 @@ func (b *bench) change(kind decoder.Kind, old, row []string) *decoder.Change {
 
 // insert makes the record of a row.
 func (b *bench) insert(row []string) (*sink.Record, error) {
-	outcome, err := b.plan.Record(b.change(decoder.KindInsert, nil, row), &b.rec)
-	if err == nil && outcome != router.Published {
-		b.t.Fatalf("an insert is %s", outcome)
+	made, err := b.plan.Record(b.change(decoder.KindInsert, nil, row), &b.rec)
+	if err == nil && !made {
+		b.t.Fatal("an insert made no record")
 	}
 	return &b.rec, err
 }

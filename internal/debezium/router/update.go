@@ -15,7 +15,7 @@ const oldKeyHeader = "__debezium.oldkey"
 // update publishes a row whose primary key has changed: Debezium makes a delete and
 // an insert of it. The server sends the old values of the replica identity if they
 // changed, and all old values if it is full.
-func (p *Plan) update(c *decoder.Change, rec *sink.Record) (Outcome, error) {
+func (p *Plan) update(c *decoder.Change, rec *sink.Record) (bool, error) {
 	if c.Old != nil && p.moved(c) {
 		return p.publish(c, c.Old, rec)
 	}
@@ -26,14 +26,14 @@ func (p *Plan) update(c *decoder.Change, rec *sink.Record) (Outcome, error) {
 	log := p.router.log.Warn
 	switch p.router.onUpdate {
 	case failUpdate:
-		return 0, p.reject(c, "", "the row was updated, and table.op.invalid.behavior is fatal",
+		return false, p.reject(c, "", "the row was updated, and table.op.invalid.behavior is fatal",
 			"stop the application from updating outbox rows, or set table.op.invalid.behavior to warn")
 	case errorUpdate:
 		log = p.router.log.Error
 	}
 	log("update of an outbox row is ignored", zap.String("table", p.table),
 		zap.ByteString("event_id", p.eventID), zap.Stringer("lsn", c.LSN))
-	return SkippedUpdate, nil
+	return false, nil
 }
 
 // moved says that the primary key is another one.

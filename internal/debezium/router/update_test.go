@@ -46,12 +46,12 @@ func TestUpdate(t *testing.T) {
 	} {
 		b := setup(t, config(t), test.columns)
 		b.rel.Identity = test.identity
-		outcome, err := b.plan.Record(b.change(decoder.KindUpdate, test.old, test.row), &b.rec)
+		made, err := b.plan.Record(b.change(decoder.KindUpdate, test.old, test.row), &b.rec)
 		switch {
 		case err != nil:
 			t.Errorf("%s: %v", test.name, err)
-		case test.want == "" && outcome != router.SkippedUpdate, test.want != "" && outcome != router.Published:
-			t.Errorf("%s: got %s", test.name, outcome)
+		case made != (test.want != ""):
+			t.Errorf("%s: made %t", test.name, made)
 		case test.want != "" && show(&b.rec) != test.want:
 			t.Errorf("%s\n got %s\nwant %s", test.name, show(&b.rec), test.want)
 		}
@@ -112,10 +112,10 @@ func TestUpdateIsLogged(t *testing.T) {
 		o := config(t, "table.op.invalid.behavior", behaviour)
 		o.Log = zap.New(core)
 		b := setup(t, o, usual)
-		outcome, err := b.plan.Record(b.change(decoder.KindUpdate, nil, keyed(firstID, "{}")), &b.rec)
+		made, err := b.plan.Record(b.change(decoder.KindUpdate, nil, keyed(firstID, "{}")), &b.rec)
 		all := logs.All()
-		if outcome != router.SkippedUpdate || err != nil || len(all) != 1 || all[0].Level.String() != level || all[0].ContextMap()["event_id"] != firstID {
-			t.Errorf("%q: %s, %v, %v", behaviour, outcome, err, all)
+		if made || err != nil || len(all) != 1 || all[0].Level.String() != level || all[0].ContextMap()["event_id"] != firstID {
+			t.Errorf("%q: made %t, %v, %v", behaviour, made, err, all)
 		}
 	}
 }
