@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"sync"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -18,15 +19,6 @@ type Probed struct {
 	Err       error
 	Unsure    bool // the server answered, but does not list schemas
 }
-
-// probeError has the next step for a registry that cannot be used.
-type probeError struct {
-	error
-	hint string
-}
-
-// Hint is the next step.
-func (e *probeError) Hint() string { return e.hint }
 
 // Probe sends one read-only request to each address of a converter's registry. It returns nil if there is none.
 func Probe(of kafkaconnect.Converter) []Probed {
@@ -50,7 +42,7 @@ func Probe(of kafkaconnect.Converter) []Probed {
 		p := &list[i]
 		address, err := url.Parse(base)
 		if err != nil || address.Host == "" { // the text may hold a password
-			p.Address, p.Err = "(invalid)", &probeError{errors.New("the address is not a URL"), "correct " + option}
+			p.Address, p.Err = "(invalid)", problem.New("the address is not a URL", "correct "+option)
 			continue
 		}
 		address.User = nil
@@ -70,12 +62,12 @@ func (p *Probed) judge(via client, base, path, option string) {
 	no, refused := errors.AsType[*refusal](err)
 	switch {
 	case refused && (no.status == http.StatusUnauthorized || no.status == http.StatusForbidden || no.status == http.StatusProxyAuthRequired):
-		p.Err = &probeError{fmt.Errorf("the registry returned HTTP %d: %w", no.status, err), "correct the registry's credentials in the converter's options"}
+		p.Err = problem.WithHint(fmt.Errorf("the registry returned HTTP %d: %w", no.status, err), "correct the registry's credentials in the converter's options")
 	case refused:
-		p.Unsure, p.Err = true, &probeError{fmt.Errorf("the server returned HTTP %d when listing schemas", no.status), "check the path in " + option}
+		p.Unsure, p.Err = true, problem.WithHint(fmt.Errorf("the server returned HTTP %d when listing schemas", no.status), "check the path in "+option)
 	case err != nil:
-		p.Err = &probeError{err, "start the registry, or correct " + option}
+		p.Err = problem.WithHint(err, "start the registry, or correct "+option)
 	case !json.Valid(text):
-		p.Err = &probeError{errors.New("the response is not from a schema registry"), "correct " + option}
+		p.Err = problem.New("the response is not from a schema registry", "correct "+option)
 	}
 }

@@ -41,7 +41,7 @@ func (r *Router) newHeartbeat() (*heartbeat, error) {
 		h.key.Version, h.value.Version = nil, nil
 	}
 	if fault, hint := topicFault(o.HeartbeatTopic); fault != "" {
-		return nil, &OptionError{Name: "topic.heartbeat.prefix", Text: fault, hint: hint}
+		return nil, problem.New("topic.heartbeat.prefix: "+fault, hint)
 	}
 	if r.registered != nil {
 		// A trial would register the schemas, and need the registry.
@@ -51,10 +51,8 @@ func (r *Router) newHeartbeat() (*heartbeat, error) {
 	}
 	var rec sink.Record
 	if err := h.record(o.Now(), &rec); err != nil {
-		return nil, &OptionError{
-			Name: "heartbeat.interval.ms", Text: "the converters cannot serialize heartbeats: " + err.Error(),
-			hint: "set heartbeat.interval.ms to 0 (walpost does not need heartbeats), or set delegate.converter.type for BinaryDataConverter",
-		}
+		return nil, problem.New("heartbeat.interval.ms: the converters cannot serialize heartbeats: "+err.Error(),
+			"set heartbeat.interval.ms to 0 (walpost does not need heartbeats), or set delegate.converter.type for BinaryDataConverter")
 	}
 	return h, nil
 }

@@ -136,7 +136,7 @@ func patterns(key string, list []string) ([]*javaregex.Regexp, error) {
 	for _, pattern := range list {
 		re, err := javaregex.CompileFold(pattern)
 		if err != nil {
-			return nil, &OptionError{Name: key, Value: pattern, Text: err.Error(), hint: problem.HintOr(err, "correct the option's value")}
+			return nil, optionError(key, pattern, err.Error(), problem.HintOr(err, "correct the option's value"))
 		}
 		all = append(all, re)
 	}

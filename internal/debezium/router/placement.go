@@ -32,10 +32,8 @@ const payloadField = "payload"
 // fails at every row is refused here.
 func parsePlacements(text string) ([]placement, error) {
 	fail := func(reason string) error {
-		return &OptionError{
-			Name: "table.fields.additional.placement", Value: text, Text: reason,
-			hint: "use column:placement or column:placement:alias, separated by commas; a placement is header, envelope or partition",
-		}
+		return optionError("table.fields.additional.placement", text, reason,
+			"use column:placement or column:placement:alias, separated by commas; a placement is header, envelope or partition")
 	}
 	var list []placement
 	for _, entry := range javaregex.Split(text, ",") {

@@ -51,7 +51,7 @@ func (o *Options) transforms() transform.Options {
 }
 
 func chainError(err error) error {
-	return &OptionError{Name: "transforms", Text: err.Error(), hint: problem.HintOr(err, "correct the option's value")}
+	return problem.New("transforms: "+err.Error(), problem.HintOr(err, "correct the option's value"))
 }
 
 // DropsOwn says that the transforms drop a record of the connector's own on this topic, such as a

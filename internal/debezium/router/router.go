@@ -55,14 +55,13 @@ type Router struct {
 }
 
 // New checks the options as Debezium does at its start, and refuses with which it
-// would start and then fail at every row. The error is an *OptionError where an
-// option of the configuration is at fault.
+// would start and then fail at every row.
 func New(o Options) (*Router, error) {
 	switch {
 	case o.Key == nil || o.Value == nil || o.Header == nil:
 		return nil, errors.New("router: a converter is missing")
 	case o.TopicPrefix == "":
-		return nil, &OptionError{Name: "topic.prefix", Text: "missing", hint: "set it; it names the connector in headers and schemas"}
+		return nil, problem.New("topic.prefix: missing", "set it; it names the connector in headers and schemas")
 	case o.ContextHeaders != 0 && o.ContextHeaders != 3 && o.ContextHeaders != 4:
 		return nil, errors.New("router: the number of context headers must be 0, 3 or 4")
 	}
@@ -184,9 +183,8 @@ func (r *Router) behaviour() error {
 	case "fatal":
 		r.onUpdate = failUpdate
 	default:
-		return &OptionError{
-			Name: "table.op.invalid.behavior", Value: r.opt.OpInvalid, Text: "neither warn, error nor fatal", hint: "use warn, error or fatal",
-		}
+		return optionError("table.op.invalid.behavior", r.opt.OpInvalid, "neither warn, error nor fatal",
+			"use warn, error or fatal")
 	}
 	return nil
 }
@@ -201,10 +199,8 @@ func (r *Router) place() error {
 	}
 	// A column that is missing and ignored takes its field along.
 	if name, twice := repeated(r.placements); twice && !r.opt.MissingIgnored {
-		return &OptionError{
-			Name: "table.fields.additional.placement", Value: r.opt.Placement,
-			Text: "the envelope would have two fields named " + name, hint: "give one of them another alias, as in column:envelope:alias",
-		}
+		return optionError("table.fields.additional.placement", r.opt.Placement, "the envelope would have two fields named "+name,
+			"give one of them another alias, as in column:envelope:alias")
 	}
 	return nil
 }
@@ -221,10 +217,8 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 	for _, h := range all[:o.ContextHeaders] {
 		value, null, err := o.Header.Convert([]byte{}, textSchema, kafkaconnect.Value{Valid: true, Bytes: []byte(h.value)})
 		if err != nil {
-			return nil, &OptionError{
-				Name: "header.converter", Text: "the header __debezium.context." + h.name + ": " + err.Error(),
-				hint: problem.HintOr(err, "set extended.headers.enabled to false, or choose another header.converter"),
-			}
+			return nil, problem.New("header.converter: the header __debezium.context."+h.name+": "+err.Error(),
+				problem.HintOr(err, "set extended.headers.enabled to false, or choose another header.converter"))
 		}
 		if null {
 			value = nil

@@ -26,10 +26,10 @@ func newTopics(o *Options) (topics, error) {
 	t := topics{known: make(map[string]string), renamed: len(o.After) > 0}
 	var err error
 	if t.regex, err = javaregex.Compile(o.TopicRegex); err != nil {
-		return t, &OptionError{Name: "route.topic.regex", Text: err.Error(), hint: problem.HintOr(err, "correct the option's value")}
+		return t, problem.New("route.topic.regex: "+err.Error(), problem.HintOr(err, "correct the option's value"))
 	}
 	if t.replacement, err = t.regex.Replacement(o.TopicReplace); err != nil {
-		return t, &OptionError{Name: "route.topic.replacement", Text: err.Error(), hint: problem.HintOr(err, "correct the option's value")}
+		return t, problem.New("route.topic.replacement: "+err.Error(), problem.HintOr(err, "correct the option's value"))
 	}
 	return t, nil
 }

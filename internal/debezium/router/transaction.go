@@ -60,17 +60,15 @@ func (r *Router) newTransactions() (*transactions, error) {
 		t.value.Fields = t.value.Fields[:len(t.value.Fields)-1]
 	}
 	if fault, hint := topicFault(t.topic); fault != "" {
-		return nil, &OptionError{Name: "topic.transaction", Text: fault, hint: hint}
+		return nil, problem.New("topic.transaction: "+fault, hint)
 	}
 	if r.registered != nil {
 		return t, nil // a trial would register the schemas, and need the registry
 	}
 	var rec sink.Record
 	if _, err := t.record(&decoder.Change{Kind: decoder.KindBegin, Transaction: &decoder.Transaction{}}, &rec); err != nil {
-		return nil, &OptionError{
-			Name: "provide.transaction.metadata", Text: "the converters cannot serialize transaction metadata: " + err.Error(),
-			hint: "set it to false, or give BinaryDataConverter a delegate.converter.type",
-		}
+		return nil, problem.New("provide.transaction.metadata: the converters cannot serialize transaction metadata: "+err.Error(),
+			"set it to false, or give BinaryDataConverter a delegate.converter.type")
 	}
 	return t, nil
 }
