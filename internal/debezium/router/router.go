@@ -17,22 +17,13 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// onUpdate is what table.op.invalid.behavior says.
-type onUpdate uint8
-
-const (
-	warnUpdate onUpdate = iota
-	errorUpdate
-	failUpdate
-)
-
 // Router holds what all plans share.
 type Router struct {
 	opt          Options
 	log          *zap.Logger
 	placements   []placement
-	enveloped    bool // the value is a struct
-	onUpdate     onUpdate
+	enveloped    bool   // the value is a struct
+	onUpdate     string // table.op.invalid.behavior in lower case; empty means warn
 	topics       topics
 	schemas      envelopes
 	expander     *expand.Expander // nil: payloads are not expanded
@@ -79,8 +70,9 @@ func New(o Options) (*Router, error) {
 	if r.keys, err = patterns("message.key.columns", o.KeyColumns); err != nil {
 		return nil, err
 	}
-	if err := r.behaviour(); err != nil {
-		return nil, err
+	r.onUpdate = strings.ToLower(javaTrim(o.OpInvalid))
+	if !slices.Contains([]string{"", "warn", "error", "fatal"}, r.onUpdate) {
+		return nil, optionError("table.op.invalid.behavior", o.OpInvalid, "neither warn, error nor fatal", "use warn, error or fatal")
 	}
 	if o.HasPlacement || o.Placement != "" {
 		if err := r.place(); err != nil {
@@ -172,21 +164,6 @@ func (o *Options) defaults() {
 	if o.Log == nil {
 		o.Log = zap.NewNop()
 	}
-}
-
-func (r *Router) behaviour() error {
-	switch strings.ToLower(javaTrim(r.opt.OpInvalid)) {
-	case "", "warn":
-		r.onUpdate = warnUpdate
-	case "error":
-		r.onUpdate = errorUpdate
-	case "fatal":
-		r.onUpdate = failUpdate
-	default:
-		return optionError("table.op.invalid.behavior", r.opt.OpInvalid, "neither warn, error nor fatal",
-			"use warn, error or fatal")
-	}
-	return nil
 }
 
 func (r *Router) place() error {

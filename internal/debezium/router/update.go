@@ -25,10 +25,10 @@ func (p *Plan) update(c *decoder.Change, rec *sink.Record) (bool, error) {
 	}
 	log := p.router.log.Warn
 	switch p.router.onUpdate {
-	case failUpdate:
+	case "fatal":
 		return false, p.reject(c, "", "the row was updated, and table.op.invalid.behavior is fatal",
 			"stop the application from updating outbox rows, or set table.op.invalid.behavior to warn")
-	case errorUpdate:
+	case "error":
 		log = p.router.log.Error
 	}
 	log("update of an outbox row is ignored", zap.String("table", p.table),
