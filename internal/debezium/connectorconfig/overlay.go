@@ -62,7 +62,6 @@ func (r *reading) finish() {
 	spec := r.spec
 	spec.Server, spec.Partial = r.server, r.partial
 	spec.Router.Server = r.server
-	spec.Router.TaskID, spec.Router.ConnectorName = "0", "postgresql"
 	spec.Router.Early, spec.Modes.ShortTime = !r.version.atLeast(2, 0), r.version.before(2, 1, 3)
 	spec.Modes.WholeLiterals, spec.Modes.StringArrays = r.version.atLeast(3, 7), r.version.atLeast(3, 8)
 	spec.Modes.ExactTimeArrays = !r.version.before(3, 7, 1)

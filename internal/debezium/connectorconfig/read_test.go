@@ -38,7 +38,7 @@ func TestDefaults(t *testing.T) {
 			FieldEventID: "id", FieldEventKey: "aggregateid", FieldEventPayload: "payload", OpInvalid: "warn",
 			JSONNull: "ignore", JSONEmptyArray: "ignore", RouteByField: "aggregatetype",
 			TopicRegex: routedRegex, TopicReplace: "outbox.event.${routedByValue}",
-			TopicPrefix: "app", ContextHeaders: 4, TaskID: "0", ConnectorName: "postgresql", MessageTopics: true, Modes: modes, Skipped: "t",
+			TopicPrefix: "app", ContextHeaders: 4, MessageTopics: true, Modes: modes, Skipped: "t",
 			Version: "3.6.1.Final", Release: [3]int{3, 6, 1},
 		},
 	}
@@ -103,7 +103,7 @@ func TestEverythingSet(t *testing.T) {
 			FieldEventID: "i", FieldEventKey: "k", FieldEventPayload: "v", FieldEventTimestamp: "t", FieldEventSchemaVersion: "sv",
 			Placement: "a:header:b", HasPlacement: true, MissingIgnored: true, OpInvalid: "error", ExpandJSON: true,
 			JSONNull: "optional_bytes", JSONEmptyArray: "ignore", RouteByField: "r", TopicRegex: "(.*)", TopicReplace: "x.$1", TombstoneEmpty: true,
-			TopicPrefix: "app", TopicDelimiter: "-", ContextHeaders: 4, TaskID: "0", ConnectorName: "postgresql", HeartbeatTopic: "hb-app", Modes: modes,
+			TopicPrefix: "app", TopicDelimiter: "-", ContextHeaders: 4, HeartbeatTopic: "hb-app", Modes: modes,
 			MessagePrefixes: []string{".*"}, OtherPrefixes: true, Skipped: "u,d,t", Version: "3.6.1.Final", Release: [3]int{3, 6, 1},
 			Predicate: &transform.Predicate{Class: predicateClass, Options: map[string]string{"pattern": `app\.public\..*`}, Negate: true},
 		},

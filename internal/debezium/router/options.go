@@ -38,8 +38,6 @@ type Options struct {
 	TombstoneEmpty bool   // route.tombstone.on.empty.payload
 	TopicPrefix    string // topic.prefix of the connector
 	ContextHeaders int    // 0, 3 or 4: the __debezium.context.* headers of the emulated version
-	TaskID         string // 0
-	ConnectorName  string // postgresql
 	RunID          string // the fourth context header
 	TraceColumn    string // records.trace_column
 	// Early is Debezium 1.x: the key may come from another column, all rows share one

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -133,28 +134,15 @@ func (r *Router) merging() expand.Merging {
 }
 
 func (o *Options) defaults() {
-	for _, d := range []struct {
-		into  *string
-		value string
-	}{
-		{&o.FieldEventID, "id"},
-		{&o.FieldEventPayload, "payload"},
-		{&o.RouteByField, "aggregatetype"},
-		{&o.TopicRegex, DefaultTopicRegex},
-		{&o.TopicReplace, DefaultTopicReplace},
-		{&o.TaskID, "0"},
-		{&o.ConnectorName, "postgresql"},
-		{&o.Version, DefaultVersion},
-		{&o.TopicDelimiter, "."},
-		{&o.Unavailable, DefaultUnavailable},
-	} {
-		if *d.into == "" {
-			*d.into = d.value
-		}
-	}
-	if o.FieldEventPayloadID == "" {
-		o.FieldEventPayloadID = "aggregateid"
-	}
+	o.FieldEventID = cmp.Or(o.FieldEventID, "id")
+	o.FieldEventPayload = cmp.Or(o.FieldEventPayload, "payload")
+	o.RouteByField = cmp.Or(o.RouteByField, "aggregatetype")
+	o.TopicRegex = cmp.Or(o.TopicRegex, DefaultTopicRegex)
+	o.TopicReplace = cmp.Or(o.TopicReplace, DefaultTopicReplace)
+	o.Version = cmp.Or(o.Version, DefaultVersion)
+	o.TopicDelimiter = cmp.Or(o.TopicDelimiter, ".")
+	o.Unavailable = cmp.Or(o.Unavailable, DefaultUnavailable)
+	o.FieldEventPayloadID = cmp.Or(o.FieldEventPayloadID, "aggregateid")
 	if o.FieldEventKey == "" && !o.Early {
 		o.FieldEventKey = "aggregateid"
 	}
@@ -185,10 +173,13 @@ func (r *Router) place() error {
 // textSchema is the schema of the context headers.
 var textSchema = &kafkaconnect.Schema{Type: kafkaconnect.String}
 
+// connectorName is Debezium's name for its PostgreSQL connector.
+const connectorName = "postgresql"
+
 // contextHeaders serializes what Debezium puts on every change since 3.2.
 func contextHeaders(o *Options) ([]sink.Header, error) {
 	all := []struct{ name, value string }{
-		{"connectorLogicalName", o.TopicPrefix}, {"taskId", o.TaskID}, {"connectorName", o.ConnectorName}, {"runId", o.RunID},
+		{"connectorLogicalName", o.TopicPrefix}, {"taskId", "0"}, {"connectorName", connectorName}, {"runId", o.RunID},
 	}
 	var list []sink.Header
 	for _, h := range all[:o.ContextHeaders] {

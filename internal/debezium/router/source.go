@@ -62,7 +62,7 @@ func newSource(o *Options) *source {
 			field1("origin_lsn", kafkaconnect.Int64, true)),
 		list: make([]kafkaconnect.Value, sourceFields),
 	}
-	s.list[sourceVersion], s.list[sourceConnector] = word(o.Version), word(o.ConnectorName)
+	s.list[sourceVersion], s.list[sourceConnector] = word(o.Version), word(connectorName)
 	s.list[sourceName], s.list[sourceDatabase] = word(o.TopicPrefix), word(o.DatabaseName)
 	if o.before(3, 0) {
 		snapshot.Parameters = []kafkaconnect.Parameter{{Name: "allowed", Value: "true,last,false,incremental"}}

@@ -384,16 +384,10 @@ func names(tables []slot.Table) (list []string) {
 
 // missing names the router's columns that the table does not have.
 func missing(c candidate, spec *connectorconfig.Spec) string {
-	or := func(name, usual string) string {
-		if name == "" {
-			return usual
-		}
-		return name
-	}
 	r := &spec.Router
 	var lacks []string
 	for _, name := range []string{
-		or(r.FieldEventID, "id"), or(r.FieldEventKey, "aggregateid"), or(r.FieldEventPayload, "payload"), or(r.RouteByField, "aggregatetype"),
+		cmp.Or(r.FieldEventID, "id"), cmp.Or(r.FieldEventKey, "aggregateid"), cmp.Or(r.FieldEventPayload, "payload"), cmp.Or(r.RouteByField, "aggregatetype"),
 	} {
 		if !slices.Contains(c.columns, name) && !slices.Contains(lacks, name) {
 			lacks = append(lacks, name)

@@ -1,6 +1,7 @@
 package event
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,18 +121,12 @@ func byUsualNames(at map[string]int, c Columns) shape {
 }
 
 func merge(configured, usual Columns) Columns {
-	pick := func(a, b string) string {
-		if a != "" {
-			return a
-		}
-		return b
-	}
 	return Columns{
-		ID:            pick(configured.ID, usual.ID),
-		AggregateType: pick(configured.AggregateType, usual.AggregateType),
-		AggregateID:   pick(configured.AggregateID, usual.AggregateID),
-		Type:          pick(configured.Type, usual.Type),
-		Payload:       pick(configured.Payload, usual.Payload),
+		ID:            cmp.Or(configured.ID, usual.ID),
+		AggregateType: cmp.Or(configured.AggregateType, usual.AggregateType),
+		AggregateID:   cmp.Or(configured.AggregateID, usual.AggregateID),
+		Type:          cmp.Or(configured.Type, usual.Type),
+		Payload:       cmp.Or(configured.Payload, usual.Payload),
 		Timestamp:     configured.Timestamp,
 		Partition:     configured.Partition,
 	}
