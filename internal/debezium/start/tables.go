@@ -302,7 +302,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
 		return found, &slot.Error{
-			Kind: slot.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(names(found.Others)),
+			Kind: slot.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(slot.TableNames(found.Others)),
 			HintText: "correct its pattern: " + wayToMatch(spec, found.Others[0]),
 		}
 	case len(found.Outbox) == 0:
@@ -373,13 +373,6 @@ func hiding(s *Selection) string {
 		return ""
 	}
 	return " after the connector's column lists are applied"
-}
-
-func names(tables []slot.Table) (list []string) {
-	for _, t := range tables {
-		list = append(list, t.String())
-	}
-	return list
 }
 
 // missing names the router's columns that the table does not have.

@@ -148,12 +148,7 @@ func (t *Table) hasValue(header string) bool {
 // configured says whether a configured header is taken from that column, or has
 // its name.
 func configured(t *Table, column string) bool {
-	for _, h := range t.Headers {
-		if h.Column == column || h.Name == column {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Headers, func(h HeaderColumn) bool { return h.Column == column || h.Name == column })
 }
 
 // Relation is the description that the plan was made for. Another one needs

@@ -225,25 +225,12 @@ func (r *Router) partition(ev *event.Event) (int32, error) {
 	if ev.Partition == nil {
 		return sink.ByKey, nil
 	}
-	n, ok := parsePartition(ev.Partition)
-	if !ok {
+	n, err := strconv.ParseUint(string(ev.Partition), 10, 31)
+	if err != nil {
 		return 0, reject(ev, fmt.Sprintf("%s is not a partition number", quote(ev.Partition)),
 			"the partition column must be 0 or more, or NULL to partition by key")
 	}
-	return n, nil
-}
-
-func parsePartition(text []byte) (int32, bool) {
-	n := int64(0)
-	for _, c := range text {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		if n = n*10 + int64(c-'0'); n > 1<<31-1 {
-			return 0, false
-		}
-	}
-	return int32(n), len(text) > 0
+	return int32(n), nil
 }
 
 func reject(ev *event.Event, text, hint string) *event.Reject {

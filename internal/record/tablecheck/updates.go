@@ -33,11 +33,7 @@ func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 	if cfg.Source == config.SourcePoll {
 		return nil, nil // polling reads the committed row
 	}
-	var schemas, names []string
-	for _, t := range tables {
-		schemas = append(schemas, t.Schema)
-		names = append(names, t.Name)
-	}
+	schemas, names := slot.SplitTables(tables)
 	counts := make(map[string]int64)
 	_, err := pg.Inquire(ctx, conn, updatesSQL, func(sql string) error {
 		var t slot.Table
