@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -106,7 +108,7 @@ func (b *builder) build(t *TypeInfo) (*codec, error) {
 		return nil, nil
 	}
 	switch t.OID {
-	case oidBox, oidLseg, oidPath, oidPolygon, oidCircle, oidLine:
+	case pgtype.BoxOID, pgtype.LsegOID, pgtype.PathOID, pgtype.PolygonOID, pgtype.CircleOID, pgtype.LineOID:
 		return c, c.buildShape(b.java)
 	}
 	c.buildUnknown()
@@ -117,16 +119,17 @@ func (b *builder) build(t *TypeInfo) (*codec, error) {
 func (b *builder) buildText(c *codec, t *TypeInfo) bool {
 	c.convert, c.zero, c.nested = pass, zeroText, errAddress
 	switch t.OID {
-	case oidText, oidVarchar, oidBpchar, oidName, oidChar, oidInet, oidCIDR, oidMacaddr, oidMacaddr8,
-		oidInt4range, oidInt8range, oidNumrange, oidTsrange, oidTstzrange, oidDaterange:
+	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.NameOID, pgtype.QCharOID, pgtype.InetOID, pgtype.CIDROID,
+		pgtype.MacaddrOID, pgtype.Macaddr8OID, pgtype.Int4rangeOID, pgtype.Int8rangeOID, pgtype.NumrangeOID, pgtype.TsrangeOID,
+		pgtype.TstzrangeOID, pgtype.DaterangeOID:
 		c.schema = plain(kafkaconnect.String)
-	case oidUUID:
+	case pgtype.UUIDOID:
 		c.schema = named(kafkaconnect.String, nameUUID)
-	case oidJSON, oidJSONB:
+	case pgtype.JSONOID, pgtype.JSONBOID:
 		c.schema = named(kafkaconnect.String, nameJSON)
-	case oidXML:
+	case pgtype.XMLOID:
 		c.schema = named(kafkaconnect.String, nameXML)
-	case oidTsvector:
+	case pgtype.TSVectorOID:
 		c.schema = named(kafkaconnect.String, nameTsvector)
 	default:
 		if t.Kind != 'e' {
@@ -142,19 +145,19 @@ func (b *builder) buildText(c *codec, t *TypeInfo) bool {
 func (b *builder) buildNumber(c *codec, t *TypeInfo) bool {
 	c.zero, c.nested = zeroNumber, errDimension
 	switch t.OID {
-	case oidBool:
+	case pgtype.BoolOID:
 		c.schema, c.convert = plain(kafkaconnect.Boolean), boolean
-	case oidInt2:
+	case pgtype.Int2OID:
 		c.schema, c.convert = plain(kafkaconnect.Int16), integer
-	case oidInt4:
+	case pgtype.Int4OID:
 		c.schema, c.convert = plain(kafkaconnect.Int32), integer
-	case oidInt8, oidOID:
+	case pgtype.Int8OID, pgtype.OIDOID:
 		c.schema, c.convert = plain(kafkaconnect.Int64), integer
-	case oidFloat4:
+	case pgtype.Float4OID:
 		c.schema, c.convert = plain(kafkaconnect.Float32), float32s
-	case oidFloat8:
+	case pgtype.Float8OID:
 		c.schema, c.convert = plain(kafkaconnect.Float64), float64s
-	case oidNumeric:
+	case pgtype.NumericOID:
 		c.buildNumeric()
 		if b.element {
 			c.driverNumeric()
@@ -170,11 +173,11 @@ func (b *builder) buildNumber(c *codec, t *TypeInfo) bool {
 // buildOther does the built-in types that are left.
 func (b *builder) buildOther(c *codec, t *TypeInfo) bool {
 	switch t.OID {
-	case oidBytea:
+	case pgtype.ByteaOID:
 		c.buildBinary(bytea)
-	case oidBit, oidVarbit:
+	case pgtype.BitOID, pgtype.VarbitOID:
 		c.buildBits()
-	case oidPoint:
+	case pgtype.PointOID:
 		c.buildPoint()
 	default:
 		return false

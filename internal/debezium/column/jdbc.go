@@ -1,6 +1,8 @@
 package column
 
 import (
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -21,15 +23,15 @@ func (c *codec) driverNumeric() {
 // they are taken apart again, and times have milliseconds, or not even those.
 func (c *codec) driverTime(t *TypeInfo) {
 	switch t.OID {
-	case oidDate:
+	case pgtype.DateOID:
 		c.convert = driverDate
-	case oidTime:
+	case pgtype.TimeOID:
 		c.convert = driverTimeOfDay
-	case oidTimetz:
+	case pgtype.TimetzOID:
 		c.convert = driverTimetz
-	case oidTimestamp:
+	case pgtype.TimestampOID:
 		c.convert = driverTimestamp
-	case oidTimestamptz:
+	case pgtype.TimestamptzOID:
 		c.convert = driverTimestamptz
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -41,18 +43,18 @@ func defaultOf(c *codec, s *Scratch, t *TypeInfo, expr string) (kafkaconnect.Val
 		return enumDefault(t.Name, expr)
 	}
 	trimmed := strings.TrimSpace(expr)
-	if c.stringArrays && t.Elem != nil && (t.Elem.OID == oidText || t.Elem.OID == oidVarchar) {
+	if c.stringArrays && t.Elem != nil && (t.Elem.OID == pgtype.TextOID || t.Elem.OID == pgtype.VarcharOID) {
 		return stringArrayDefault(c, s, trimmed)
 	}
 	isNull := strings.HasPrefix(trimmed, "NULL::")
 	switch t.OID {
-	case oidText, oidVarchar, oidBpchar, oidXML:
+	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.XMLOID:
 		return c.textDefault(expr, "")
-	case oidJSON, oidJSONB:
+	case pgtype.JSONOID, pgtype.JSONBOID:
 		return c.textDefault(expr, "{}")
-	case oidUUID:
+	case pgtype.UUIDOID:
 		return uuidDefault(trimmed)
-	case oidBool:
+	case pgtype.BoolOID:
 		if isNull {
 			return kafkaconnect.Value{}, nil
 		}
@@ -62,14 +64,14 @@ func defaultOf(c *codec, s *Scratch, t *TypeInfo, expr string) (kafkaconnect.Val
 			v.Int = 1
 		}
 		return v, nil
-	case oidInt2, oidInt4, oidInt8, oidFloat4, oidFloat8, oidNumeric:
+	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.Float4OID, pgtype.Float8OID, pgtype.NumericOID:
 		if isNull {
 			return kafkaconnect.Value{}, nil
 		}
 		return numberDefault(c, s, t.OID, trimmed)
-	case oidBit, oidVarbit:
+	case pgtype.BitOID, pgtype.VarbitOID:
 		return bitsDefault(c, s, t.OID, trimmed)
-	case oidDate, oidTime, oidTimestamp, oidTimestamptz, oidInterval:
+	case pgtype.DateOID, pgtype.TimeOID, pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.IntervalOID:
 		return timeDefault(c, s, t.OID, trimmed)
 	}
 	return kafkaconnect.Value{}, errNoDefault
@@ -145,11 +147,11 @@ func hexDigit(c byte) int { return strings.IndexByte("0123456789abcdef", c|0x20)
 func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder, size := "0", 0
 	switch oid {
-	case oidInt2:
+	case pgtype.Int2OID:
 		size = 16
-	case oidInt4:
+	case pgtype.Int4OID:
 		size = 32
-	case oidInt8:
+	case pgtype.Int8OID:
 		size = 64
 	default:
 		placeholder = "0.0"
@@ -162,7 +164,7 @@ func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.
 		n, err := strconv.ParseInt(text, 10, size)
 		return kafkaconnect.Value{Valid: true, Int: n}, err
 	}
-	if oid == oidNumeric {
+	if oid == pgtype.NumericOID {
 		if _, ok := parseDecimal([]byte(text)); !ok {
 			return kafkaconnect.Value{}, errNoDefault
 		}
@@ -178,14 +180,14 @@ func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.
 // a byte; a call is "00" or, of varbit, "0".
 func bitsDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder := "00"
-	if oid == oidVarbit {
+	if oid == pgtype.VarbitOID {
 		placeholder = "0"
 	}
 	text, null, ok := extract(expr, placeholder)
 	if !ok || null || strings.Trim(text, "01") != "" {
 		return kafkaconnect.Value{}, errNoDefault
 	}
-	if oid == oidBit && len(text) == 1 && c.schema.Type == kafkaconnect.Bytes {
+	if oid == pgtype.BitOID && len(text) == 1 && c.schema.Type == kafkaconnect.Bytes {
 		return kafkaconnect.Value{Valid: true, Bytes: []byte{text[0] & 1}}, nil
 	}
 	return c.convert(c, s, []byte(text))
@@ -236,13 +238,13 @@ const (
 func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder := "1970-01-01"
 	switch oid {
-	case oidTime:
+	case pgtype.TimeOID:
 		placeholder = "00:00"
-	case oidInterval:
+	case pgtype.IntervalOID:
 		placeholder = "epoch"
 	}
 	word, null, ok := extract(expr, placeholder)
-	if null && oid == oidInterval {
+	if null && oid == pgtype.IntervalOID {
 		return c.convert(c, s, nil) // an interval of nothing
 	}
 	if !ok || null {
@@ -250,9 +252,9 @@ func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Va
 	}
 	text := []byte(word)
 	switch oid {
-	case oidInterval:
+	case pgtype.IntervalOID:
 		return c.convert(c, s, text)
-	case oidTime:
+	case pgtype.TimeOID:
 		return c.timeDefault(s, text)
 	}
 	sign := infinite(text)
@@ -267,9 +269,9 @@ func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Va
 		}
 	}
 	switch {
-	case oid == oidDate:
+	case oid == pgtype.DateOID:
 		return c.days(s, day)
-	case oid == oidTimestamp:
+	case oid == pgtype.TimestampOID:
 		return c.instant(s, at(day, nanos))
 	case sign != 0:
 		return kafkaconnect.Value{}, errNoDefault // not a year in UTC any more

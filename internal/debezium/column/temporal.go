@@ -1,6 +1,8 @@
 package column
 
 import (
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -30,29 +32,29 @@ func infinite(text []byte) int {
 func (b *builder) buildTime(c *codec, t *TypeInfo) bool {
 	c.zero, c.nested = zeroNumber, errDimension
 	switch t.OID {
-	case oidDate:
+	case pgtype.DateOID:
 		c.schema, c.convert = dateSchema(c.time), date
 		if c.time == timeISO {
 			c.zero = words("1970-01-01Z")
 		}
-	case oidTime:
+	case pgtype.TimeOID:
 		c.schema, c.convert = timeSchema(c.time, c.size.scale), timeOfDay
 		if c.time == timeISO {
 			c.zero = words("00:00:00Z")
 		}
-	case oidTimestamp:
+	case pgtype.TimestampOID:
 		c.schema, c.convert = timestampSchema(c.time, c.size.scale), timestamp
 		if c.time == timeISO {
 			c.zero = words("1970-01-01T00:00:00Z")
 		}
-	case oidTimetz:
+	case pgtype.TimetzOID:
 		c.schema, c.convert, c.zero = named(kafkaconnect.String, nameZonedTime), timetz, words("00:00:00Z")
-	case oidTimestamptz:
+	case pgtype.TimestamptzOID:
 		c.schema, c.convert, c.zero = named(kafkaconnect.String, nameZonedTimestamp), timestamptz, words("1970-01-01T00:00:00Z")
 		if c.shortTime {
 			c.size.scale = 0
 		}
-	case oidInterval:
+	case pgtype.IntervalOID:
 		c.schema, c.convert = named(kafkaconnect.Int64, nameMicroDuration), intervalMicros
 		if c.intervalISO {
 			c.schema, c.convert, c.zero = named(kafkaconnect.String, nameInterval), intervalText, words("P0Y0M0DT0H0M0S")

@@ -1,5 +1,7 @@
 package column
 
+import "github.com/jackc/pgx/v5/pgtype"
+
 // unbounded is the length of a type without one.
 const unbounded = 1<<31 - 1
 
@@ -27,20 +29,20 @@ func sizeOf(t *TypeInfo, mod int32) size {
 	}
 	s := size{length: unbounded}
 	switch oid {
-	case oidNumeric:
+	case pgtype.NumericOID:
 		s.length = unscaled
 		if mod != -1 {
 			s.length, s.scale = int((mod-4)>>16), int((mod-4)&0xffff)
 		}
-	case oidBool, oidChar:
+	case pgtype.BoolOID, pgtype.QCharOID:
 		s.length = 1
-	case oidBit:
+	case pgtype.BitOID:
 		s.length = int(mod)
-	case oidVarbit:
+	case pgtype.VarbitOID:
 		if mod != -1 {
 			s.length = int(mod)
 		}
-	case oidTime, oidTimetz, oidTimestamp, oidTimestamptz:
+	case pgtype.TimeOID, pgtype.TimetzOID, pgtype.TimestampOID, pgtype.TimestamptzOID:
 		s.scale = 6
 		if mod != -1 {
 			s.scale = int(mod)
