@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -45,21 +46,8 @@ type Release struct {
 	ended int    // sessions
 }
 
-// HeldError says that the slot was not let go in time.
-type HeldError struct {
-	Slot   string
-	Holder string
-	Wait   time.Duration
-
-	hint string
-}
-
-func (e *HeldError) Error() string {
-	return fmt.Sprintf("slot %q was not released within %s: it is in use by %s", e.Slot, e.Wait, e.Holder)
-}
-
-// Hint says what to do.
-func (e *HeldError) Hint() string { return e.hint }
+// ErrHeld says that the slot was not released in time.
+var ErrHeld = errors.New("the slot was not released")
 
 // hint returns the advice for a slot that Debezium still has.
 func (r *Release) hint() string {
@@ -99,7 +87,7 @@ func isOurs(info *slot.Info) bool {
 
 // Await returns when the slot was free for as long as Settle, or when a walpost has
 // it. When the connection fails, it tries again. An error is a slot that cannot be
-// streamed from, a right that is missing, a *HeldError, or ctx's.
+// streamed from, a right that is missing, ErrHeld, or ctx's.
 func (r *Release) Await(ctx context.Context) error {
 	defer r.close(ctx)
 	began := time.Now()
@@ -139,7 +127,8 @@ func (r *Release) Await(ctx context.Context) error {
 			if info != nil {
 				holder = Holder(info)
 			}
-			return &HeldError{r.Slot, holder, r.Wait, r.hint()}
+			text := fmt.Sprintf("slot %q was not released within %s: it is in use by %s", r.Slot, r.Wait, holder)
+			return &problem.Error{Text: text, HintText: r.hint(), Err: ErrHeld}
 		}
 		if err := retry.Wait(ctx, r.pause(free)); err != nil {
 			return err

@@ -104,8 +104,7 @@ func TestAwaitInTime(t *testing.T) {
 	release := r.release()
 	release.Wait = 50 * time.Millisecond
 	err := release.Await(t.Context())
-	held, ok := errors.AsType[*HeldError](err)
-	if !ok || !strings.Contains(held.Holder, "(Debezium Streaming from 127.0.0.1)") {
+	if !errors.Is(err, ErrHeld) || !strings.Contains(err.Error(), "(Debezium Streaming from 127.0.0.1)") {
 		t.Errorf("got %v", err)
 	}
 	if n := r.said("waiting for the slot to be released"); n != 1 {

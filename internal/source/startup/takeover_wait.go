@@ -36,7 +36,7 @@ func (c *Checks) awaitRelease(ctx context.Context) error {
 	}
 	c.held.release.Config = c.Hosts.Config()
 	// The session meets any other error again, such as a missing slot, and handles it as configured.
-	_, stillHeld := errors.AsType[*takeover.HeldError](c.held.release.Await(ctx))
+	stillHeld := errors.Is(c.held.release.Await(ctx), takeover.ErrHeld)
 	if c.held.release.Taken { // the checkpoint's producers are those of the active relay
 		c.held = nil
 		return nil
