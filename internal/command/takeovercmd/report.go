@@ -90,7 +90,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 	if e := p.Publication.Exists; e != nil {
 		r.Publication.Exists, r.Publication.AllTables, r.Publication.Operations = true, e.AllTables, e.Operations()
 	}
-	for _, s := range p.Publication.Steps {
+	if s := p.Publication.Step; s != nil {
 		r.Publication.Statements = append(r.Publication.Statements, s.Statement)
 	}
 	return r
@@ -157,7 +157,7 @@ func publicationText(p *takeover.Publication) string {
 		return p.Name + ", does not exist"
 	case p.Exists.AllTables:
 		return p.Name + ", for all tables: " + p.Exists.Operations()
-	case len(p.Steps) > 0:
+	case p.Step != nil:
 		return p.Name + ", lacks tables: " + p.Exists.Operations()
 	case len(p.Others) > 0:
 		return p.Name + ", has the outbox tables: " + p.Exists.Operations() + "; and others, such as " + p.Others[0].String()

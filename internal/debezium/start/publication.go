@@ -23,8 +23,8 @@ type Step struct {
 }
 
 // Publication says what is to be done so that the publication publishes the
-// tables; nothing when it does already.
-func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected) ([]Step, error) {
+// tables; nil when it does already.
+func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected) (*Step, error) {
 	captured := slices.Clone(found.Others)
 	if !found.Unrouted() {
 		captured = slices.Concat(found.Outbox, found.Others)
@@ -53,11 +53,11 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		return nil, err
 	}
 	list := tables.Quoted(lacking)
-	return []Step{{
+	return &Step{
 		Text:      "publication " + name + " is extended with " + list + "; rows written earlier are not in the stream",
 		Statement: tables.AddStatement(name, lacking),
 		Note:      "added " + list + "; rows written before are not in the stream",
-	}}, nil
+	}, nil
 }
 
 // allTablesComment marks a publication that walpost created where Debezium would have created one of all tables. It
@@ -103,7 +103,7 @@ func IsNarrowed(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec)
 	return current.mayExtend(spec), err
 }
 
-func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []slot.Table) ([]Step, error) {
+func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []slot.Table) (*Step, error) {
 	name := spec.PublicationName
 	deletes := len(found.Others) > 0 || spec.Router.TransactionTopic != ""
 	operations, limit, err := operations(ctx, conn, spec, captured, deletes)
@@ -127,7 +127,7 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, fou
 	case "all_tables":
 		step.Statement += "; comment on publication " + pg.QuoteIdent(name) + " is " + pg.QuoteLiteral(allTablesComment)
 		if !deletes && needsOnlyInserts(spec, found) {
-			return []Step{widen(spec, step)}, nil
+			return new(widen(spec, step)), nil
 		}
 		step.Text += " for only the tables that the connector needs, whereas Debezium would include all tables"
 	}
@@ -135,7 +135,7 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, fou
 		step.Note = "it publishes only inserts, because " + limit.String()
 		step.Text += "; " + step.Note
 	}
-	return []Step{step}, nil
+	return &step, nil
 }
 
 // needsOnlyInserts reports whether the connector can do without updates. It cannot if they are fatal, or if its lists

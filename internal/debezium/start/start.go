@@ -34,15 +34,7 @@ type Options struct {
 	Log        *zap.Logger
 }
 
-// selected returns the tables of opt, or else those that the connector selects.
-func selected(ctx context.Context, conn *pgx.Conn, opt Options) (Selected, error) {
-	if len(opt.Tables) > 0 {
-		return Selected{Outbox: opt.Tables}, nil
-	}
-	return Select(ctx, conn, opt.Spec)
-}
-
-// checkAndSelect is slot.CheckServer and selected in one round trip.
+// checkAndSelect checks the server and returns the tables of opt, or else those that the connector selects, in one round trip.
 func checkAndSelect(ctx context.Context, conn *pgx.Conn, opt Options) (Selected, error) {
 	if len(opt.Tables) > 0 {
 		_, err := slot.CheckServer(ctx, conn)
@@ -56,15 +48,14 @@ func checkAndSelect(ctx context.Context, conn *pgx.Conn, opt Options) (Selected,
 
 // Plan returns the step that Run would take for the publication, or nil if it needs none.
 func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
-	found, err := selected(ctx, conn, opt)
+	if len(opt.Tables) > 0 {
+		return Publication(ctx, conn, opt.Spec, Selected{Outbox: opt.Tables})
+	}
+	found, err := Select(ctx, conn, opt.Spec)
 	if err != nil {
 		return nil, err
 	}
-	steps, err := Publication(ctx, conn, opt.Spec, found)
-	if len(steps) == 0 {
-		return nil, err
-	}
-	return &steps[0], nil // there is at most one
+	return Publication(ctx, conn, opt.Spec, found)
 }
 
 // Run finds the outbox tables and makes the publication where it is missing. Errors
@@ -128,8 +119,8 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 	if found.published {
 		return nil
 	}
-	steps, err := Publication(ctx, conn, opt.Spec, found)
-	if err != nil || opt.Look || len(steps) == 0 {
+	step, err := Publication(ctx, conn, opt.Spec, found)
+	if err != nil || opt.Look || step == nil {
 		return err
 	}
 	info, err := slot.Inspect(ctx, conn, opt.Slot)
@@ -150,24 +141,22 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 				Or("if walpost has published from the slot, %q recreates the publication", walpost.Init),
 		}
 	}
-	for _, s := range steps {
-		if _, err := conn.Exec(ctx, s.Statement); err != nil {
-			d := pg.Describe(err)
-			if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
-				// Another instance did it at this moment: look again.
-				return &slot.Error{Kind: slot.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err}
-			}
-			kind := slot.ErrServer
-			if d.SQLState == pgerrcode.InsufficientPrivilege {
-				kind = slot.ErrDenied
-			}
-			return &slot.Error{
-				Kind: kind, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err,
-				HintText: "run this as the owner of the tables, with the CREATE privilege on the database: " + s.Statement,
-			}
+	if _, err := conn.Exec(ctx, step.Statement); err != nil {
+		d := pg.Describe(err)
+		if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
+			// Another instance did it at this moment: look again.
+			return &slot.Error{Kind: slot.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err}
 		}
-		opt.Log.Info(s.Text, zap.String("statement", s.Statement))
+		kind := slot.ErrServer
+		if d.SQLState == pgerrcode.InsufficientPrivilege {
+			kind = slot.ErrDenied
+		}
+		return &slot.Error{
+			Kind: kind, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err,
+			HintText: "run this as the owner of the tables, with the CREATE privilege on the database: " + step.Statement,
+		}
 	}
+	opt.Log.Info(step.Text, zap.String("statement", step.Statement))
 	if p == nil && opt.FirstStart != nil {
 		opt.FirstStart.Store(true)
 	}

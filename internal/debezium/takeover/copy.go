@@ -77,7 +77,7 @@ func (p *Plan) copySteps(opt *Options) {
 // addPublicationSteps creates the publication that a slot of another plugin lacks. It must be older than all that the
 // copy will read, because PostgreSQL looks it up as it was at each change.
 func (p *Plan) addPublicationSteps() {
-	for _, s := range p.Publication.Steps {
+	if s := p.Publication.Step; s != nil {
 		p.addSQLStep(You, "while Debezium is still running: "+s.Text, s.Statement)
 	}
 	p.addSQLStep(You, "record the current WAL position", "select pg_current_wal_insert_lsn()")

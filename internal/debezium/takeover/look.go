@@ -194,7 +194,7 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 	if p.foreign() {
 		spec := *opt.Spec
 		spec.PublicationName, spec.PublicationAutocreate = opt.Publication, "filtered"
-		p.Publication.Steps, err = start.Publication(ctx, conn, &spec, p.selected)
+		p.Publication.Step, err = start.Publication(ctx, conn, &spec, p.selected)
 		return err
 	}
 	if p.Publication.Exists == nil {
@@ -208,15 +208,15 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 	}
 	spec := *opt.Spec
 	spec.PublicationName = opt.Publication
-	if p.Publication.Steps, err = start.Publication(ctx, conn, &spec, p.selected); err != nil {
+	if p.Publication.Step, err = start.Publication(ctx, conn, &spec, p.selected); err != nil {
 		return p.decide(err)
 	}
-	for _, s := range p.Publication.Steps {
+	if s := p.Publication.Step; s != nil {
 		p.find(LevelFinding, s.Text, problem.Do("walpost does this at startup; publish earlier rows from the table if they are not in Kafka yet"))
 	}
 	var there []slot.Table
 	for _, t := range p.Tables {
-		if !slices.ContainsFunc(p.Publication.Steps, func(s start.Step) bool { return strings.Contains(s.Statement, pg.QuoteQualified(t.Schema, t.Name)) }) {
+		if s := p.Publication.Step; s == nil || !strings.Contains(s.Statement, pg.QuoteQualified(t.Schema, t.Name)) {
 			there = append(there, t)
 		}
 	}

@@ -55,7 +55,7 @@ type Plan struct {
 type Publication struct {
 	Name   string
 	Exists *slot.Publication // nil: it does not
-	Steps  []start.Step      // what walpost does to complete it
+	Step   *start.Step       // what walpost does to complete it; nil: nothing
 	Others []slot.Table      // up to ten tables in it that are no outbox
 }
 

@@ -32,7 +32,7 @@ func (p *Plan) steps(opt *Options) {
 	if opt.Settle > 0 {
 		p.addStep(Walpost, "waits "+opt.Settle.String()+" more for Debezium's producer to flush its buffered records")
 	}
-	for _, s := range p.Publication.Steps {
+	if s := p.Publication.Step; s != nil {
 		p.addSQLStep(Walpost, s.Text, s.Statement)
 	}
 	since := "since the first commit that Debezium has not confirmed"
