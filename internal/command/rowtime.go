@@ -7,13 +7,27 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/slot"
 )
+
+// ParseRange parses the values of --from and --to. An empty value gives the zero time.
+func ParseRange(fromText, toText string, now time.Time) (from, to time.Time, err error) {
+	const hint = "use a timestamp (2026-12-02T14:00, UTC by default) or an age (90m)"
+	if from, err = config.ParseTime(fromText, now); fromText != "" && err != nil {
+		return from, to, cli.UsageError("--from: "+err.Error(), hint)
+	}
+	if to, err = config.ParseTime(toText, now); toText != "" && err != nil {
+		return from, to, cli.UsageError("--to: "+err.Error(), hint)
+	}
+	return from, to, nil
+}
 
 // RowTimes returns the SQL expression that dates each table's rows, by table name. column is that of slot.WrittenAt.
 func (s *Session) RowTimes(ctx context.Context, defs []*slot.Definition, column string) (map[string]string, error) {

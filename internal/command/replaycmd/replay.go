@@ -46,20 +46,10 @@ type Options struct {
 }
 
 // selection is what the flags ask for.
-func (f *Options) selection(now time.Time) (*Selection, error) {
+func (f *Options) selection(now time.Time) (_ *Selection, err error) {
 	s := &Selection{TimeColumn: f.TimeColumn, Topics: f.Topics, Events: f.Events, ToTopic: f.ToTopic, WithoutQuarantined: f.WithoutQuarantined, Rate: &f.Rate}
-	for _, t := range []struct {
-		name, text string
-		into       *time.Time
-	}{{"--from", f.From, &s.From}, {"--to", f.To, &s.To}} {
-		if t.text == "" {
-			continue
-		}
-		at, err := config.ParseTime(t.text, now)
-		if err != nil {
-			return nil, cli.UsageError(t.name+": "+err.Error(), "use a timestamp (2026-12-02T14:00, UTC by default) or an age (90m)")
-		}
-		*t.into = at
+	if s.From, s.To, err = command.ParseRange(f.From, f.To, now); err != nil {
+		return nil, err
 	}
 	for _, text := range f.Aggregates {
 		a, err := command.ParseAggregate(text)

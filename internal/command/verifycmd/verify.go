@@ -60,16 +60,8 @@ type Options struct {
 
 // Window gives the times between which events are compared; from may be zero.
 func (f *Options) Window(now time.Time) (from, to time.Time, err error) {
-	for _, t := range []struct {
-		name, text string
-		into       *time.Time
-	}{{"--from", f.From, &from}, {"--to", f.To, &to}} {
-		if t.text == "" {
-			continue
-		}
-		if *t.into, err = config.ParseTime(t.text, now); err != nil {
-			return from, to, cli.UsageError(t.name+": "+err.Error(), "use a timestamp (2026-12-02T14:00, UTC by default) or an age (90m)")
-		}
+	if from, to, err = command.ParseRange(f.From, f.To, now); err != nil {
+		return from, to, err
 	}
 	if newest := now.Add(-f.Settle); to.IsZero() || to.After(newest) {
 		to = newest
