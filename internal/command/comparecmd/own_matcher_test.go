@@ -33,7 +33,7 @@ func compareOwn(events, records string) *Result {
 		}
 		r := parse(text)
 		e := &expected{
-			id: string(headerValue(r.Headers, "id")), topic: "orders", commit: commit, committed: commitTime,
+			id: string(codec.HeaderValue(r.Headers, "id")), topic: "orders", commit: commit, committed: commitTime,
 			fingerprint: fingerprint(r.Value), row: &decoder.Change{Relation: &decoder.Relation{}},
 		}
 		e.setRecord(&sink.Record{Partition: sink.ByKey, Key: r.Key, Value: r.Value, Headers: r.Headers}, false)

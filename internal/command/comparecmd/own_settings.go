@@ -73,7 +73,7 @@ func proposeFixes(cfg *config.Config, e *expected, r *ownRecord) {
 				d.fixes = append(d.fixes, wrappedFix)
 			}
 		case "header":
-			d.fixes = p.header(d.Header, headerValue(r.Headers, d.Header))
+			d.fixes = p.header(d.Header, codec.HeaderValue(r.Headers, d.Header))
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (p proposal) header(name string, value []byte) (fixes []string) {
 // templates returns the templates with one of the placeholders that expand to text.
 func (p proposal) templates(text string, placeholders ...string) (found []string) {
 	for _, name := range placeholders {
-		value := headerValue(p.record.Headers, name)
+		value := codec.HeaderValue(p.record.Headers, name)
 		if name == "aggregate_id" {
 			value = p.record.Key
 		}
@@ -155,11 +155,4 @@ func (p proposal) columns(matches func([]byte) bool, change func(*config.Table, 
 
 func equalTo(want []byte) func([]byte) bool {
 	return func(data []byte) bool { return string(data) == string(want) }
-}
-
-func headerValue(headers []codec.Header, name string) []byte {
-	if i := slices.IndexFunc(headers, func(h codec.Header) bool { return h.Name == name }); i >= 0 {
-		return headers[i].Value
-	}
-	return nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/sink"
@@ -120,14 +121,8 @@ func (s *search) noteFailure(place string, err error) {
 // newEvent reads a record as a consumer does. It keeps neither the value nor the headers.
 func (s *search) newEvent(id string, rec *sink.Record) *event {
 	record := outbox.Record{Topic: rec.Topic, Partition: rec.Partition, Key: bytes.Clone(rec.Key), Time: rec.Time}
-	headers := func(yield func(string, []byte) bool) {
-		for _, h := range rec.Headers {
-			if !yield(h.Name, h.Value) {
-				return
-			}
-		}
-		yield("id", []byte(id)) // a row that yields no record has no headers
-	}
+	// A row that yields no record has no headers, so the id is appended.
+	headers := codec.HeaderPairs(append(slices.Clip(rec.Headers), sink.Header{Name: "id", Value: []byte(id)}))
 	m, _ := outbox.ParseWith(record, headers, outbox.ParseOptions{AnyID: s.Consumer.AnyID}) // an invalid id leaves ID empty
 	m.Headers = nil
 	withoutTopic, _ := outbox.Parse(outbox.Record{}, headers)

@@ -277,12 +277,7 @@ const mostTypes = 5
 
 // aggregateType is empty where the event has no such header.
 func aggregateType(q *checkpoint.Quarantined) string {
-	for _, h := range q.Headers {
-		if h.Name == "aggregate_type" {
-			return string(h.Value)
-		}
-	}
-	return ""
+	return string(codec.HeaderValue(q.Headers, "aggregate_type"))
 }
 
 // each gives the new forms of the selected events, some at a time. unfit says why others have

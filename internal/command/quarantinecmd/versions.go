@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -27,12 +28,6 @@ func (r *Selected) warnOfVersionGaps(ctx context.Context, events int64) error {
 
 // mayHaveVersion reports whether an event has a version, or is a row whose headers are unknown.
 func mayHaveVersion(q checkpoint.Quarantined) bool {
-	m, _ := outbox.Parse(outbox.Record{Key: q.Key}, func(yield func(string, []byte) bool) { // only the id can be invalid
-		for _, h := range q.Headers {
-			if !yield(h.Name, h.Value) {
-				return
-			}
-		}
-	})
+	m, _ := outbox.Parse(outbox.Record{Key: q.Key}, codec.HeaderPairs(q.Headers)) // only the id can be invalid
 	return q.Row || m.Version > 0
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/sink"
 )
@@ -28,15 +29,7 @@ func keepAggregateType(rec *sink.Record) {
 // aggregateType returns the type that a consumer reads from a record with this topic and these headers.
 func aggregateType(topic string, headers []sink.Header) string {
 	// Parse refuses only a bad id, so a valid one goes first.
-	m, _ := outbox.Parse(outbox.Record{Topic: topic}, func(yield func(string, []byte) bool) {
-		if !yield("id", []byte(uuid.Max.String())) {
-			return
-		}
-		for _, h := range headers {
-			if !yield(h.Name, h.Value) {
-				return
-			}
-		}
-	})
+	headers = append([]sink.Header{{Name: "id", Value: []byte(uuid.Max.String())}}, headers...)
+	m, _ := outbox.Parse(outbox.Record{Topic: topic}, codec.HeaderPairs(headers))
 	return m.AggregateType
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
@@ -98,13 +99,8 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 
 // messageOf reads a record as the consumer does.
 func (opt *ConsumerOptions) messageOf(s *dedup.Record) (outbox.Message, error) {
-	return outbox.ParseWith(outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}, func(yield func(string, []byte) bool) {
-		for _, h := range s.Headers {
-			if !yield(h.Name, h.Value) {
-				return
-			}
-		}
-	}, outbox.ParseOptions{AnyID: opt.AnyID})
+	record := outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}
+	return outbox.ParseWith(record, codec.HeaderPairs(s.Headers), outbox.ParseOptions{AnyID: opt.AnyID})
 }
 
 // consumerEvidence is what the consumer's tables hold about an event that they do not list as applied.
