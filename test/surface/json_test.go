@@ -40,7 +40,7 @@ var outputs = map[string]string{
 	"internal/command/quarantinecmd Selected.exportEvent":  "quarantine export",
 	"internal/command/quarantinecmd listQuarantine":        "quarantine list",
 	"internal/command/quarantinecmd showQuarantined":       "quarantine show",
-	"internal/command/recovercmd printRecoveryPlan":        "recover --plan",
+	"internal/command/recovercmd recovering.print":         "recover --plan",
 	"internal/command/replaycmd replayPlan.print":          "replay --plan",
 	"internal/command/requirecmd printSQL":                 "require-event --print",
 	"internal/command/statuscmd printStatus":               "status",

@@ -1,6 +1,7 @@
 package recovercmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -16,14 +17,9 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 )
 
-type recoverFlags struct {
-	Options
-	from string
-}
-
 // New returns the command "walpost recover".
 func New(a *command.App) *cobra.Command {
-	f := recoverFlags{}
+	f := Options{}
 	cmd := &cobra.Command{
 		Use:   "recover [flags]",
 		Short: "Backfill missing events from the outbox table",
@@ -51,7 +47,7 @@ aggregate in order, run it before you start the relay.`,
 	return cmd
 }
 
-func runRecover(a *command.App, cmd *cobra.Command, f recoverFlags) error {
+func runRecover(a *command.App, cmd *cobra.Command, f Options) error {
 	if f.Plan && f.GiveUp != "" {
 		return cli.UsageError("--plan and --give-up cannot be used together", "run it with --plan first")
 	}
@@ -72,21 +68,28 @@ func runRecover(a *command.App, cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	f.Wanted = wanted
-	return Run(cmd.Context(), a, f.Options)
+	return Run(cmd.Context(), a, f)
 }
 
-func printRecoveryPlan(a *command.App, p Plan) error {
-	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, struct {
+// print is the plan.
+func (r *recovering) print(ctx context.Context) error {
+	steps := r.steps(ctx)
+	lacking := r.lacking(ctx)
+	cost, unknown := r.cost(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if r.JSON() {
+		return cli.WriteJSON(r.Stdout, struct {
 			Gaps        []admin.Gap `json:"gaps"`
 			Lacking     string      `json:"lacking,omitempty"`
 			Steps       []string    `json:"steps"`
 			Cost        *Cost       `json:"cost"` // null: not known
 			CostUnknown string      `json:"cost_unknown,omitempty"`
-		}{admin.GapsFrom(p.Gaps), p.Lacking, p.Steps, p.Cost, p.CostUnknown})
+		}{admin.GapsFrom(r.gaps), lacking, steps, cost, unknown})
 	}
-	printRecovery(a.Stdout, p.Gaps, p.Lacking, p.Steps)
-	_, err := fmt.Fprintln(a.Stdout, cli.OneLine(costText(p.Cost, p.CostUnknown)))
+	printRecovery(r.Stdout, r.gaps, lacking, steps)
+	_, err := fmt.Fprintln(r.Stdout, cli.OneLine(costText(cost, unknown)))
 	return err
 }
 

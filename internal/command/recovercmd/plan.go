@@ -176,17 +176,6 @@ var readerSpec = command.Spec{Purpose: "recover", Server: command.Newest, Direct
 // compareTime bounds how long a plan may read the topics.
 const compareTime = time.Minute
 
-// print is the plan.
-func (r *recovering) print(ctx context.Context) error {
-	steps := r.steps(ctx)
-	lacking := r.lacking(ctx)
-	cost, unknown := r.cost(ctx)
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return printRecoveryPlan(r.App, Plan{r.gaps, lacking, steps, cost, unknown})
-}
-
 // cost estimates what recover would send, or says why that is not known.
 func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)

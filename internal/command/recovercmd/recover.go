@@ -35,21 +35,13 @@ import (
 // Options are the operator's choices.
 type Options struct {
 	Plan    bool
+	from    string // the text of --from
 	Wanted  checkpoint.Wanted
 	GiveUp  string  // the reason; empty: the gaps are filled
 	Confirm string  // the reason for closing unproven gaps, or empty
 	Gaps    []int64 // empty: all
 	Wait    time.Duration
 	Offline bool
-}
-
-// Plan is the result of "recover --plan".
-type Plan struct {
-	Gaps        []checkpoint.Gap
-	Lacking     string
-	Steps       []string
-	Cost        *Cost // nil: CostUnknown says why
-	CostUnknown string
 }
 
 // Run fills or gives up gaps, or shows the plan.
