@@ -38,7 +38,7 @@ var outputs = map[string]string{
 	"internal/command/probecmd New":                        "probe",
 	"internal/command/peekcmd printPeeked":                 "peek",
 	"internal/command/quarantinecmd Selected.exportEvent":  "quarantine export",
-	"internal/command/quarantinecmd listQuarantine":        "quarantine list",
+	"internal/command/quarantinecmd printList":             "quarantine list",
 	"internal/command/quarantinecmd showQuarantined":       "quarantine show",
 	"internal/command/recovercmd recovering.print":         "recover --plan",
 	"internal/command/replaycmd replayPlan.print":          "replay --plan",

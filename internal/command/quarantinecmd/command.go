@@ -8,11 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/slot"
 )
 
 // New returns the command "walpost quarantine".
@@ -56,7 +58,7 @@ the command itself with --offline.`,
 		command.AddOfflineFlags(c, &f.Offline)
 	}
 	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", command.NoArgs,
-		func(ctx context.Context, _ []string) error { return listQuarantine(ctx, a, f) })
+		func(ctx context.Context, _ []string) error { return acrossShares(ctx, a, f, (*Selected).list) })
 	some(list)
 	list.Flags().IntVar(&f.Limit, "limit", 50, "maximum number of events to show")
 	show := func(r *Selected, ctx context.Context) error {
@@ -93,31 +95,28 @@ it, unless its row was too large.`
 	replace.Long = `Publish refused events with a different topic, key or payload. Everything else,
 including the headers, stays the same.`
 	some(sub("export", "Print refused and blocked events as JSON lines", "  walpost quarantine export > events.jsonl", command.NoArgs,
-		func(ctx context.Context, _ []string) error { return Export(ctx, a, f) }))
+		func(ctx context.Context, _ []string) error { return acrossShares(ctx, a, f, (*Selected).export) }))
 	return cmd
 }
 
-func listQuarantine(ctx context.Context, a *command.App, f *Options) error {
-	l, err := List(ctx, a, f)
-	if err != nil {
-		return err
-	}
-	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, struct {
+// printList prints the result of list. elsewhere are the quarantines of other slots that no relay empties.
+func printList(s *command.Session, summary checkpoint.QuarantineSummary, events []Event, elsewhere []*slot.Error) error {
+	if s.JSON() {
+		return cli.WriteJSON(s.Stdout, struct {
 			Events int64   `json:"events"`
 			Behind int64   `json:"held_behind"`
 			List   []Event `json:"list"`
-		}{l.Summary.Events, l.Summary.Behind, l.Events})
+		}{summary.Events, summary.Behind, events})
 	}
-	if l.Summary.Events == 0 && len(l.Elsewhere) > 0 {
-		return a.Say(fmt.Sprintf("%q has nothing in quarantine, but %s", l.Slot, l.Elsewhere[0].Text))
+	if summary.Events == 0 && len(elsewhere) > 0 {
+		return s.Say(fmt.Sprintf("%q has nothing in quarantine, but %s", s.Config.Postgres.Slot, elsewhere[0].Text))
 	}
-	if l.Summary.Events == 0 {
-		return a.Say("the quarantine is empty")
+	if summary.Events == 0 {
+		return s.Say("the quarantine is empty")
 	}
-	table := cli.NewTable(cli.Verbatim(a.Stdout))
+	table := cli.NewTable(cli.Verbatim(s.Stdout))
 	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "BLOCKED", "NEXT RETRY")
-	for _, e := range l.Events {
+	for _, e := range events {
 		key := ""
 		if e.Key != nil {
 			key = *e.Key
@@ -127,13 +126,17 @@ func listQuarantine(ctx context.Context, a *command.App, f *Options) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Stdout, "%s, %d blocked by earlier ones; %q shows the next step\n", words.Plural(l.Summary.Events, "event"), l.Summary.Behind, walpost.QuarantineShow)
+	_, err := fmt.Fprintf(s.Stdout, "%s, %d blocked by earlier ones; %q shows the next step\n", words.Plural(summary.Events, "event"), summary.Behind, walpost.QuarantineShow)
 	return err
 }
 
 func showQuarantined(ctx context.Context, a *command.App, r *Selected, onlyPayload bool) error {
 	if onlyPayload {
-		value, err := r.Payload(ctx)
+		q, err := r.one(ctx)
+		if err != nil {
+			return err
+		}
+		value, err := r.valueOf(ctx, q)
 		if err == nil {
 			_, err = cli.Raw(a.Stdout).Write(value)
 		}

@@ -56,26 +56,13 @@ type Selected struct {
 
 var quarantineSpec = command.Spec{Purpose: "quarantine", NeedsStore: true}
 
-// List reads the selected events of all shares, up to the limit.
-func List(ctx context.Context, a *command.App, f *Options) (list *Listing, err error) {
-	cfg, sel, err := loadSelection(a, f, nil)
-	if err != nil {
-		return nil, err
-	}
-	err = a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) (err error) {
-		list, err = newSelected(ctx, s, f, sel).list(ctx)
-		return err
-	})
-	return list, err
-}
-
-// Export prints the selected events of all shares as JSON lines.
-func Export(ctx context.Context, a *command.App, f *Options) error {
+// acrossShares calls do in one session, from which it reads all shares.
+func acrossShares(ctx context.Context, a *command.App, f *Options, do func(*Selected, context.Context) error) error {
 	cfg, sel, err := loadSelection(a, f, nil)
 	if err != nil {
 		return err
 	}
-	return a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) error { return newSelected(ctx, s, f, sel).export(ctx) })
+	return a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) error { return do(newSelected(ctx, s, f, sel), ctx) })
 }
 
 // InShares calls do in each share that has events which the options and the numbers in args select.
@@ -235,36 +222,29 @@ func (r *Selected) readSelected(ctx context.Context, limit int) (list []checkpoi
 	return list, err
 }
 
-// Listing is the result of list.
-type Listing struct {
-	Slot      string
-	Summary   checkpoint.QuarantineSummary
-	Events    []Event
-	Elsewhere []*slot.Error // quarantines of other slots that no relay empties
-}
-
-func (r *Selected) list(ctx context.Context) (*Listing, error) {
+// list prints the selected events of all shares, up to the limit.
+func (r *Selected) list(ctx context.Context) error {
 	var summary checkpoint.QuarantineSummary
 	events := []Event{}
 	for _, r.slot = range command.SharesOf(r.Config) {
 		own, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
 		found, err := r.readSelected(ctx, r.flags.Limit-len(events))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for i := range found {
 			e, err := r.event(ctx, &found[i])
 			if err != nil {
-				return nil, err
+				return err
 			}
 			events = append(events, e)
 		}
 	}
-	return &Listing{r.Config.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
+	return printList(r.Session, summary, events, r.warnOfStranded(ctx))
 }
 
 func (r *Selected) one(ctx context.Context) (*checkpoint.Quarantined, error) {
@@ -292,15 +272,6 @@ func (r *Selected) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]by
 	return list[0].Value, command.KeepExitCode(err)
 }
 
-// Payload reads the payload of the event that is named.
-func (r *Selected) Payload(ctx context.Context) ([]byte, error) {
-	q, err := r.one(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return r.valueOf(ctx, q)
-}
-
 // Describe reads the event that is named, with its headers and a hint.
 func (r *Selected) Describe(ctx context.Context) (e Event, q *checkpoint.Quarantined, err error) {
 	if q, err = r.one(ctx); err != nil {
@@ -314,6 +285,7 @@ func (r *Selected) Describe(ctx context.Context) (e Event, q *checkpoint.Quarant
 	return e, q, err
 }
 
+// export prints the selected events of all shares as JSON lines.
 func (r *Selected) export(ctx context.Context) error {
 	for _, r.slot = range command.SharesOf(r.Config) {
 		if err := r.exportShare(ctx); err != nil {

@@ -1,7 +1,9 @@
 package quarantinecmd
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -78,9 +80,14 @@ func TestBeingTried(t *testing.T) {
 		`insert into walpost.checkpoint values ('walpost', '7000', 1, '0/100', 'k')`, `update walpost.checkpoint set releasing = '{1,2}'`)
 	first := func() Event {
 		t.Helper()
-		l, err := List(t.Context(), r.App, &Options{Limit: 1})
-		must.OK(t, err)
-		return l.Events[0]
+		var out bytes.Buffer
+		app := *r.App
+		app.Stdout = &out
+		app.Format = command.FormatJSON
+		must.OK(t, acrossShares(t.Context(), &app, &Options{Limit: 1}, (*Selected).list))
+		var printed struct{ List []Event }
+		must.OK(t, json.Unmarshal(out.Bytes(), &printed))
+		return printed.List[0]
 	}
 	var shown Event
 	must.OK(t, run(t, r, func(s *Selected, ctx context.Context) (err error) {
