@@ -18,10 +18,10 @@ func New(a *command.App) *cobra.Command {
 		Args:  command.NoCommand,
 		RunE:  command.ShowHelp,
 	}
-	sub := func(c *cobra.Command, run func(context.Context, *command.App, *Options) error) {
+	sub := func(c *cobra.Command, run func(*slotRun, context.Context) error) {
 		f := &Options{}
 		c.Args = command.NoArgs
-		c.RunE = func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a, f) }
+		c.RunE = func(cmd *cobra.Command, _ []string) error { return onSlot(cmd.Context(), a, f, run) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.To, "to", "", "new position, as an `LSN`; the end of the WAL by default")
@@ -42,7 +42,7 @@ drain", or choose --leave-gap or --skip-undelivered.`,
 		Example: `  walpost slot advance --plan
   walpost slot advance --skip-undelivered --reason "load test"
   walpost slot advance --to 0/5A3F2B8`,
-	}, Advance)
+	}, (*slotRun).advance)
 	sub(&cobra.Command{
 		Use:   "drop [flags]",
 		Short: "Drop the slot permanently",
@@ -54,6 +54,6 @@ Events count as published if another slot or cursor has published them to the sa
 With the flag --source poll, the command drops a polling cursor.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
-	}, Drop)
+	}, (*slotRun).drop)
 	return cmd
 }

@@ -19,11 +19,7 @@ import (
 
 // "walpost drain" waits until the slot has confirmed everything that is committed.
 
-// Drain waits until every committed event is in Kafka or quarantined. It runs a relay if none is running.
-func Drain(ctx context.Context, a *command.App, wait time.Duration, plan bool) error {
-	return onSlot(ctx, a, &Options{Wait: 30 * time.Second}, func(r *slotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
-}
-
+// drain waits until every committed event is in Kafka or quarantined. It runs a relay if none is running.
 func (r *slotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
 	if checkpoint.IsCursor(r.info.Name) {
 		return r.drainCursor(ctx, wait, plan)

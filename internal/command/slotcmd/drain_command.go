@@ -1,6 +1,7 @@
 package slotcmd
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,9 @@ an upgrade, a move to another server or "walpost slot drop".`,
 		Example: `  walpost drain
   walpost drain --wait 1h && pg_ctl stop`,
 		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return Drain(cmd.Context(), a, wait, plan) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return onSlot(cmd.Context(), a, &Options{Wait: 30 * time.Second}, func(r *slotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
+		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the events to be published")
 	cmd.Flags().BoolVar(&plan, "plan", false, "show what would happen without changing anything")

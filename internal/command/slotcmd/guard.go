@@ -22,11 +22,7 @@ import (
 
 // "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
 
-// Guard looks again and again, and shows what has changed.
-func Guard(ctx context.Context, a *command.App, once bool) error {
-	return onSlot(ctx, a, &Options{}, func(r *slotRun, ctx context.Context) error { return r.watch(ctx, once) })
-}
-
+// watch looks again and again, and shows what has changed.
 func (r *slotRun) watch(ctx context.Context, once bool) error {
 	tick := time.NewTicker(r.Config.Postgres.PollInterval)
 	defer tick.Stop()

@@ -1,6 +1,7 @@
 package slotcmd
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ now.`,
   walpost guard --once --guard-on-critical release`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return Guard(cmd.Context(), a, once)
+			return onSlot(cmd.Context(), a, &Options{}, func(r *slotRun, ctx context.Context) error { return r.watch(ctx, once) })
 		},
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "check once and exit, for example from cron")

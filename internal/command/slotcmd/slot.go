@@ -107,11 +107,7 @@ func (r *slotRun) refuse(given string) error {
 	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), Fix: hint}
 }
 
-// Advance moves the slot forward. It refuses to pass unpublished events unless the options say what becomes of them.
-func Advance(ctx context.Context, a *command.App, f *Options) error {
-	return onSlot(ctx, a, f, (*slotRun).advance)
-}
-
+// advance moves the slot forward. It refuses to pass unpublished events unless the options say what becomes of them.
 func (r *slotRun) advance(ctx context.Context) error {
 	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 		return err
@@ -156,11 +152,7 @@ func leaving(events int) []string {
 	return []string{fmt.Sprintf("leave %s in quarantine, until %q creates a slot for these tables again", words.Plural(int64(events), "event"), walpost.Init)}
 }
 
-// Drop drops the slot. It refuses while events are unpublished or quarantined, unless the options say what becomes of them.
-func Drop(ctx context.Context, a *command.App, f *Options) error {
-	return onSlot(ctx, a, f, (*slotRun).drop)
-}
-
+// drop drops the slot. It refuses while events are unpublished or quarantined, unless the options say what becomes of them.
 func (r *slotRun) drop(ctx context.Context) error {
 	if checkpoint.IsCursor(r.info.Name) {
 		return r.dropCursor(ctx)
