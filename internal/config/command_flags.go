@@ -27,12 +27,12 @@ func AcceptForms(fs *pflag.FlagSet) {
 }
 
 // converters rewrite a value in the form that pflag reads, by pflag's name of the type.
-var converters = map[string]func(string) (string, *fault){
-	"bool": func(text string) (string, *fault) {
+var converters = map[string]func(string) (string, *Error){
+	"bool": func(text string) (string, *Error) {
 		v, bad := parseBool(bare(text))
 		return strconv.FormatBool(v), bad
 	},
-	"duration": func(text string) (string, *fault) {
+	"duration": func(text string) (string, *Error) {
 		d, bad := parseDuration(bare(text))
 		return d.String(), bad
 	},
@@ -40,19 +40,19 @@ var converters = map[string]func(string) (string, *fault){
 	"string": always(clean), "stringArray": always(clean), "stringSlice": always(clean),
 }
 
-func always(convert func(string) string) func(string) (string, *fault) {
-	return func(text string) (string, *fault) { return convert(text), nil }
+func always(convert func(string) string) func(string) (string, *Error) {
+	return func(text string) (string, *Error) { return convert(text), nil }
 }
 
 type lenientValue struct {
 	pflag.Value
-	convert func(string) (string, *fault)
+	convert func(string) (string, *Error)
 }
 
 func (v *lenientValue) Set(text string) error {
 	text, bad := v.convert(text)
 	if bad != nil {
-		return bad.asError()
+		return bad
 	}
 	return v.Value.Set(text)
 }

@@ -46,7 +46,7 @@ func optionalCondition(setting, text string) (*Condition, error) {
 	}
 	condition, bad := parseCondition(text)
 	if bad != nil {
-		return nil, &Error{Text: setting + ": " + bad.what, HintText: bad.hint}
+		return nil, &Error{Text: setting + ": " + bad.Text, HintText: bad.HintText}
 	}
 	return condition, nil
 }
@@ -65,13 +65,13 @@ func (l *loader) checkSnapshotCondition(t Table) {
 	}
 }
 
-func parseCondition(text string) (*Condition, *fault) {
+func parseCondition(text string) (*Condition, *Error) {
 	var tokens, unqualified, columns []string
 	depth, afterColumn := 0, false
 	for rest := strings.TrimSpace(text); rest != ""; {
 		m := conditionToken.FindStringSubmatch(rest)
 		if m == nil || m[0] == ")" && depth == 0 || m[0] == "(" && afterColumn {
-			return nil, &fault{"unexpected " + quote(rest), conditionHint}
+			return nil, &Error{"unexpected " + quote(rest), conditionHint}
 		}
 		token, column := m[0], strings.ReplaceAll(m[2], `""`, `"`)
 		switch word := strings.Map(lowerASCII, m[3]); {
@@ -95,7 +95,7 @@ func parseCondition(text string) (*Condition, *fault) {
 		rest = strings.TrimSpace(rest[len(m[0]):])
 	}
 	if depth > 0 || len(tokens) == 0 {
-		return nil, &fault{quote(text) + " is incomplete", conditionHint}
+		return nil, &Error{quote(text) + " is incomplete", conditionHint}
 	}
 	return &Condition{SQL: "(" + strings.Join(tokens, " ") + ")", Unqualified: "(" + strings.Join(unqualified, " ") + ")", Columns: columns}, nil
 }
@@ -111,6 +111,6 @@ func lowerASCII(r rune) rune {
 // checkCondition reports a condition that cannot be parsed. where precedes the message.
 func (l *loader) checkCondition(option, where, text string) {
 	if _, bad := parseCondition(text); text != "" && bad != nil {
-		l.failAt(option, where+bad.what, bad.hint)
+		l.failAt(option, where+bad.Text, bad.HintText)
 	}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
@@ -240,14 +239,7 @@ type Log struct {
 }
 
 // Warning is a line for stderr, with what to do about it.
-type Warning struct {
-	Text     string
-	HintText string
-	Fix      *problem.Remedy // replaces HintText
-}
-
-// Remedy returns what to do.
-func (w Warning) Remedy() *problem.Remedy { return cmp.Or(w.Fix, problem.Plain(w.HintText)) }
+type Warning = problem.Error
 
 // ForShare returns the configuration of one share's relay. The name is one of checkpoint.Shares.
 func (c *Config) ForShare(name string) *Config {

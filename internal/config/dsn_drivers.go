@@ -61,7 +61,7 @@ func (p dsnParam) mayBeSecret() bool {
 
 // translateDSN rewrites an application's connection string in libpq's syntax, and returns the names
 // of the parameters that it dropped. What it cannot take apart is left for pg.ParseDSN to refuse. envMode is PGSSLMODE.
-func translateDSN(text, envMode string) (dsn string, ignored []string, bad *fault) {
+func translateDSN(text, envMode string) (dsn string, ignored []string, bad *Error) {
 	npgsql, split := isNpgsql(text), splitDSN
 	if npgsql {
 		split = splitNpgsql
@@ -69,11 +69,11 @@ func translateDSN(text, envMode string) (dsn string, ignored []string, bad *faul
 	c, ok := split(text)
 	switch {
 	case urlScheme.MatchString(text) && strings.ContainsAny(text, "\r\n"):
-		return "", nil, &fault{"the DSN has more than one line", "write the URL alone, on one line"}
+		return "", nil, &Error{"the DSN has more than one line", "write the URL alone, on one line"}
 	case !ok && npgsql:
-		return "", nil, &fault{"the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes"}
+		return "", nil, &Error{"the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes"}
 	case !ok && strings.HasPrefix(text, "jdbc:postgresql://"):
-		return "", nil, &fault{"the JDBC URL has an invalid % escape", "write % as %25"}
+		return "", nil, &Error{"the JDBC URL has an invalid % escape", "write % as %25"}
 	case !ok:
 		return text, nil, nil
 	}
@@ -85,7 +85,7 @@ func translateDSN(text, envMode string) (dsn string, ignored []string, bad *faul
 	}
 	if npgsql {
 		if host, _ := c.get("host"); host == "" {
-			return "", nil, &fault{"the DSN looks like Npgsql's Host=…;Port=…, but has no Host", "add Host=, or write a postgres:// URL"}
+			return "", nil, &Error{"the DSN looks like Npgsql's Host=…;Port=…, but has no Host", "add Host=, or write a postgres:// URL"}
 		}
 		c.makeURL()
 	}
@@ -93,7 +93,7 @@ func translateDSN(text, envMode string) (dsn string, ignored []string, bad *faul
 }
 
 // translateNames renames the parameters that libpq has too, and drops those that only configure a client.
-func (c *connString) translateNames() (ignored []string, bad *fault) {
+func (c *connString) translateNames() (ignored []string, bad *Error) {
 	all := c.params
 	c.params = nil
 	written := map[string]string{} // libpq's name to the name in the DSN
@@ -109,7 +109,7 @@ func (c *connString) translateNames() (ignored []string, bad *fault) {
 				shown = "the one after the password"
 			}
 			if protective.MatchString(folded) && !harmless.MatchString(folded) && !slices.Contains(notAsked, strings.ToLower(p.value)) {
-				return nil, &fault{"the DSN has a parameter that walpost can neither honor nor safely ignore: " + shown,
+				return nil, &Error{"the DSN has a parameter that walpost can neither honor nor safely ignore: " + shown,
 					"remove it; TLS is set with sslmode, sslrootcert, sslcert and sslkey"}
 			}
 			ignored = append(ignored, shown)
@@ -125,7 +125,7 @@ func (c *connString) translateNames() (ignored []string, bad *fault) {
 			c.take(name)
 		}
 		if earlier, ok := c.get(name); ok && earlier != value && written[name] != p.key && (c.foreign || name != "dbname") {
-			return nil, &fault{written[name] + " and " + p.key + " name the same parameter of the DSN and have different values", "keep one of them"}
+			return nil, &Error{written[name] + " and " + p.key + " name the same parameter of the DSN and have different values", "keep one of them"}
 		}
 		written[name] = p.key
 		if name != p.key || value != p.value {

@@ -40,7 +40,7 @@ func stronger(name, a, b string) bool {
 
 // translateTLS expresses other drivers' TLS parameters in libpq's. The result checks at least what
 // the application's driver checks, and has the strongest sslmode that any parameter asks for.
-func (c *connString) translateTLS(envMode string) *fault {
+func (c *connString) translateTLS(envMode string) *Error {
 	written, _ := c.get("sslmode")
 	mode := written
 	atLeast := func(least string) {
@@ -61,7 +61,7 @@ func (c *connString) translateTLS(envMode string) *fault {
 		on, bad := parseBool(cmp.Or(ssl, "true"))
 		switch {
 		case bad != nil:
-			return &fault{"ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full"}
+			return &Error{"ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full"}
 		case on && (trusting || written != ""):
 			atLeast("require")
 		case on:
@@ -75,7 +75,7 @@ func (c *connString) translateTLS(envMode string) *fault {
 	case strings.HasSuffix(factory, ".DefaultJavaSSLFactory") && mode == "require":
 		atLeast("verify-ca")
 	case factory != "" && !standardFactory.MatchString(factory):
-		return &fault{"sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert"}
+		return &Error{"sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert"}
 	case trust == "false" && mode == "require":
 		atLeast("verify-full")
 	}

@@ -29,14 +29,17 @@ var (
 // ParseDuration reads what time.ParseDuration does, and also days, weeks and PostgreSQL's intervals.
 func ParseDuration(text string) (time.Duration, error) {
 	d, bad := parseDuration(bare(text))
-	return d, bad.asError()
+	if bad != nil {
+		return 0, bad
+	}
+	return d, nil
 }
 
-func parseDuration(text string) (time.Duration, *fault) {
+func parseDuration(text string) (time.Duration, *Error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	bad := &fault{quote(text) + " is not a duration", durationHint}
+	bad := &Error{quote(text) + " is not a duration", durationHint}
 	var sum time.Duration
 	for rest := intervalClock.ReplaceAllString(text, "${1}h${2}m${3}s"); ; {
 		m := durationPart.FindStringSubmatch(rest)
@@ -44,7 +47,7 @@ func parseDuration(text string) (time.Duration, *fault) {
 			return 0, bad
 		}
 		if m[2] == "M" {
-			return 0, &fault{quote(text) + " is ambiguous: M can mean minutes or months", "write m for minutes, or a number of days: 30d"}
+			return 0, &Error{quote(text) + " is ambiguous: M can mean minutes or months", "write m for minutes, or a number of days: 30d"}
 		}
 		name := strings.ToLower(m[2])
 		if len(name) > 2 {

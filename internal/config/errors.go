@@ -58,17 +58,3 @@ func (es Errors) Errors() []error {
 
 // ExitCode is that of a usage or configuration error.
 func (es Errors) ExitCode() int { return exitCode }
-
-// fault is an Error that does not know yet where its value came from.
-type fault struct {
-	what string
-	hint string
-}
-
-// asError returns nil for a nil fault.
-func (f *fault) asError() error {
-	if f == nil {
-		return nil
-	}
-	return &Error{Text: f.what, HintText: f.hint}
-}

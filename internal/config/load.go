@@ -285,7 +285,7 @@ func (l *loader) option(o *Option) {
 		return
 	}
 	if bad := parseText(at, o.Default); bad != nil {
-		l.failAt(o.Name, bad.what, bad.hint) // a test sees to it that this cannot be
+		l.failAt(o.Name, bad.Text, bad.HintText) // a test sees to it that this cannot be
 	}
 }
 
@@ -366,7 +366,7 @@ func (l *loader) parse(o *Option, at any, text string) {
 		return
 	}
 	if bad := parseText(at, text); bad != nil {
-		l.failAt(o.Name, bad.what, bad.hint)
+		l.failAt(o.Name, bad.Text, bad.HintText)
 	}
 }
 
@@ -406,6 +406,6 @@ func (l *loader) secret(o *Option, at any, path, origin, place string, from laye
 		return
 	}
 	if bad := parseText(at, l.meant(o, text, place)); bad != nil {
-		l.failAt(o.Name, "the file's content is not valid", bad.hint)
+		l.failAt(o.Name, "the file's content is not valid", bad.HintText)
 	}
 }

@@ -59,7 +59,7 @@ func TestOptionsAreWellFormed(t *testing.T) {
 		}
 		if o.Default != "" {
 			if bad := parseText(at, o.Default); bad != nil {
-				t.Errorf("%s: default: %s", o.Name, bad.what)
+				t.Errorf("%s: default: %s", o.Name, bad.Text)
 			}
 		}
 	}

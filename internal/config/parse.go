@@ -13,8 +13,8 @@ const pairsHint = "write name=value, such as min.insync.replicas=2"
 
 // parseText puts a value from a flag, the environment or the table of defaults
 // in its place.
-func parseText(at any, text string) *fault {
-	var bad *fault
+func parseText(at any, text string) *Error {
+	var bad *Error
 	switch p := at.(type) {
 	case *string:
 		*p = text
@@ -23,7 +23,7 @@ func parseText(at any, text string) *fault {
 	case *int:
 		v, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return &fault{quote(text) + " is not a whole number", "write digits only"}
+			return &Error{quote(text) + " is not a whole number", "write digits only"}
 		}
 		*p = int(v)
 	case *walSize:
@@ -52,14 +52,14 @@ func parseText(at any, text string) *fault {
 	return bad
 }
 
-func parseBool(text string) (bool, *fault) {
+func parseBool(text string) (bool, *Error) {
 	switch strings.ToLower(text) {
 	case "true", "t", "yes", "y", "on", "1":
 		return true, nil
 	case "false", "f", "no", "n", "off", "0":
 		return false, nil
 	}
-	return false, &fault{quote(text) + " is neither true nor false", "write true or false"}
+	return false, &Error{quote(text) + " is neither true nor false", "write true or false"}
 }
 
 // scale multiplies a decimal number, rounding down. It reports whether the result fits.
@@ -93,7 +93,7 @@ func splitList(text string) []string {
 
 // parsePairs reads a=1,b=2. A part without = belongs to the value before it,
 // so that cleanup.policy=compact,delete needs no quotes.
-func parsePairs(text string) (map[string]string, *fault) {
+func parsePairs(text string) (map[string]string, *Error) {
 	pairs := map[string]string{}
 	last := ""
 	for part := range strings.SplitSeq(text, ",") {
@@ -106,7 +106,7 @@ func parsePairs(text string) (map[string]string, *fault) {
 			pairs[last] += "," + strings.TrimSpace(part)
 		case strings.TrimSpace(part) == "":
 		default:
-			return nil, &fault{quote(part) + " is not a name=value pair", pairsHint}
+			return nil, &Error{quote(part) + " is not a name=value pair", pairsHint}
 		}
 	}
 	if len(pairs) == 0 {

@@ -38,15 +38,15 @@ const sizeHint = "write a number of bytes, or one with a unit: 1000000, 16MB, 32
 
 var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$`)
 
-func parseSize(text string) (Size, *fault) {
-	bad := &fault{quote(text) + " is not a size", sizeHint}
+func parseSize(text string) (Size, *Error) {
+	bad := &Error{quote(text) + " is not a size", sizeHint}
 	m := sizeForm.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
 		return 0, bad
 	}
 	number, suffix := m[1], strings.ToUpper(m[2])
 	if len(suffix) == 1 && strings.Contains("KMGT", suffix) {
-		return 0, &fault{
+		return 0, &Error{
 			fmt.Sprintf("%q is ambiguous: it can mean %s%sB (powers of 1000) or %[2]s%[3]siB (powers of 1024)", text, number, suffix),
 			"write one of the two",
 		}
@@ -71,11 +71,11 @@ func parseSize(text string) (Size, *fault) {
 type walSize Size
 
 // parseWALSize refuses a number without a unit that is smaller than a WAL segment.
-func parseWALSize(text string) (walSize, *fault) {
+func parseWALSize(text string) (walSize, *Error) {
 	const segment = 16 << 20
 	size, bad := parseSize(text)
 	if bad == nil && size > 0 && size < segment && !strings.ContainsFunc(text, unicode.IsLetter) {
-		bad = &fault{
+		bad = &Error{
 			quote(text) + " is ambiguous: walpost would read bytes, where PostgreSQL reads megabytes",
 			fmt.Sprintf("add a unit, such as %dMiB", size),
 		}

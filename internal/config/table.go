@@ -82,10 +82,10 @@ func (c *Columns) fields() []columnField {
 const tableHint = `write schema.table; a name with a dot or a comma in it goes in double quotes: sales."out.box"`
 
 // parseTable reads schema.table or table, each part plain or in double quotes. A * outside of quotes makes it a pattern.
-func parseTable(text string) (Table, *fault) {
-	bad := &fault{quote(text) + " is not a table name", tableHint}
+func parseTable(text string) (Table, *Error) {
+	bad := &Error{quote(text) + " is not a table name", tableHint}
 	if strings.Contains(text, "*") {
-		bad.hint = "a pattern is not a regular expression: * stands for any characters, as in tenant_*.outbox"
+		bad.HintText = "a pattern is not a regular expression: * stands for any characters, as in tenant_*.outbox"
 	}
 	var parts []string
 	rest, pattern := strings.TrimSpace(text), false
@@ -111,14 +111,14 @@ func parseTable(text string) (Table, *fault) {
 }
 
 // checkName refuses what can be no identifier.
-func checkName(s string) *fault {
+func checkName(s string) *Error {
 	switch {
 	case s == "":
-		return &fault{"must not be empty", "give it a name"}
+		return &Error{"must not be empty", "give it a name"}
 	case len(s) > maxName:
-		return &fault{quote(s) + " is longer than PostgreSQL's 63 bytes", "use the name as PostgreSQL shows it"}
+		return &Error{quote(s) + " is longer than PostgreSQL's 63 bytes", "use the name as PostgreSQL shows it"}
 	case strings.IndexFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }) >= 0:
-		return &fault{quote(s) + " has a control character in it", "use the name as PostgreSQL shows it"}
+		return &Error{quote(s) + " has a control character in it", "use the name as PostgreSQL shows it"}
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (l *loader) checkPostgres() {
 	}
 	if !l.bad["postgres.publication"] {
 		if bad := checkName(p.Publication); bad != nil {
-			l.failAt("postgres.publication", bad.what, bad.hint)
+			l.failAt("postgres.publication", bad.Text, bad.HintText)
 		}
 	}
 	if !l.bad["postgres.status_interval"] && p.StatusInterval > maxStatusInterval {
@@ -288,7 +288,7 @@ func (l *loader) checkRetention() {
 	}
 	if r.TimeColumn != "" && !l.bad["retention.time_column"] {
 		if bad := checkName(r.TimeColumn); bad != nil {
-			l.failAt("retention.time_column", bad.what, bad.hint)
+			l.failAt("retention.time_column", bad.Text, bad.HintText)
 		}
 	}
 }
