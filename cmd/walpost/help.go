@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -203,22 +202,13 @@ func flagRow(f *pflag.Flag) helpRow {
 		text = "show this help"
 	}
 	if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
-		text += " (default " + shortDuration(f.DefValue) + ")"
+		value := f.DefValue
+		if d, err := time.ParseDuration(value); err == nil {
+			value = config.FormatDuration(d)
+		}
+		text += " (default " + value + ")"
 	}
 	return helpRow{name, text}
-}
-
-// shortDuration turns 1h0m0s into 1h, and leaves values that are not durations alone.
-func shortDuration(value string) string {
-	switch d, err := time.ParseDuration(value); {
-	case err != nil || d == 0:
-		return value
-	case d%time.Hour == 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	case d%time.Minute == 0:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	}
-	return value
 }
 
 // layOut sets sections in two columns. A name that would take more than a third of

@@ -65,8 +65,8 @@ func parseDuration(text string) (time.Duration, *Error) {
 	}
 }
 
-// formatDuration is Duration.String without the zeroes at its end: 1m, not 1m0s.
-func formatDuration(d time.Duration) string {
+// FormatDuration is Duration.String without the zeroes at its end: 1m, not 1m0s.
+func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")

@@ -90,9 +90,9 @@ func TestFormatDuration(t *testing.T) {
 		10 * time.Minute: "10m", 20 * time.Hour: "20h",
 	}
 	for d, want := range tests {
-		got := formatDuration(d)
+		got := FormatDuration(d)
 		if got != want {
-			t.Errorf("formatDuration(%v): got %q, want %q", d, got, want)
+			t.Errorf("FormatDuration(%v): got %q, want %q", d, got, want)
 		}
 		if back, err := time.ParseDuration(got); err != nil || back != d {
 			t.Errorf("%q reads back as %v, %v, want %v", got, back, err, d)

@@ -75,7 +75,7 @@ func show(at any) (value any, text string) {
 	case *Size:
 		return int64(*p), p.String()
 	case *time.Duration:
-		text = formatDuration(*p)
+		text = FormatDuration(*p)
 		return text, text
 	case *[]string:
 		return append([]string{}, *p...), listText(*p, YAMLList(*p, YAMLText))

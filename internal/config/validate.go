@@ -51,7 +51,7 @@ func (l *loader) checkOne(o *Option, at any) {
 	switch p := at.(type) {
 	case *time.Duration:
 		if *p < 0 || *p == 0 && l.set(o.Name) {
-			l.failAt(o.Name, "must be more than zero, is "+formatDuration(*p), durationHint)
+			l.failAt(o.Name, "must be more than zero, is "+FormatDuration(*p), durationHint)
 		}
 	case *walSize:
 		l.checkOne(o, (*Size)(p))
@@ -101,11 +101,11 @@ func (l *loader) checkPostgres() {
 		}
 	}
 	if !l.bad["postgres.status_interval"] && p.StatusInterval > maxStatusInterval {
-		l.failAt("postgres.status_interval", formatDuration(p.StatusInterval)+" is more than 10s",
+		l.failAt("postgres.status_interval", FormatDuration(p.StatusInterval)+" is more than 10s",
 			"PostgreSQL closes a replication connection that sends no status updates; use 10s or less")
 	}
 	if !l.bad["postgres.poll_interval"] && p.PollInterval > maxPollInterval {
-		l.failAt("postgres.poll_interval", formatDuration(p.PollInterval)+" is more than 60s",
+		l.failAt("postgres.poll_interval", FormatDuration(p.PollInterval)+" is more than 60s",
 			"use 60s or less, so that a broken publication is detected promptly")
 	}
 	if !l.bad["postgres.tables"] {
@@ -277,7 +277,7 @@ const minRetention = time.Hour
 func (l *loader) checkRetention() {
 	r := &l.cfg.Retention
 	if !l.bad["retention.published"] && r.Published > 0 && r.Published < minRetention {
-		l.failAt("retention.published", formatDuration(r.Published)+" is less than 1h", "use 1h or more: a backfill needs the rows if the slot is lost")
+		l.failAt("retention.published", FormatDuration(r.Published)+" is less than 1h", "use 1h or more: a backfill needs the rows if the slot is lost")
 	}
 	if !l.bad["retention.partitions_ahead"] && r.PartitionsAhead < 0 {
 		l.failAt("retention.partitions_ahead", fmt.Sprintf("%d is out of range", r.PartitionsAhead), "use 0 or more")
