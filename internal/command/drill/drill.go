@@ -76,30 +76,20 @@ type Spec struct {
 type Info struct {
 	Name  string `json:"name"`
 	Shows string `json:"shows"`
+	run   func(context.Context, *arena, *Report) error
 }
 
 // List gives the drills there are.
-func List() []Info {
-	list := make([]Info, len(drills))
-	for i, d := range drills {
-		list[i] = d.Info
-	}
-	return list
-}
+func List() []Info { return slices.Clone(drills[:]) }
 
-type drill struct {
-	Info
-	run func(context.Context, *arena, *Report) error
-}
-
-var drills = [...]drill{
-	{Info{"stop-service-after-commit", "a service that crashes right after its commit loses no event, and a rollback publishes none"}, stopService},
-	{Info{"stop-connector", "a relay that is stopped while publishing and restarted later loses nothing and publishes nothing twice"}, stopConnector},
-	{Info{"stop-broker", "a relay waits while all brokers are unreachable, and resumes automatically"}, stopBroker},
-	{Info{"kill-relay-after-ack", "a relay killed after Kafka stores a record but before the acknowledgement arrives loses nothing and keeps the order"}, killRelay},
-	{Info{"repeat-message", "a record redelivered to two consumers at once, and after an offset reset, has one side effect"}, repeatMessage},
-	{Info{"replay-from-quarantine", "an event that Kafka refuses blocks only its own aggregate; a retry publishes it in order, and replayed events are recognised as duplicates"}, replayFromQuarantine},
-	{Info{"versions-out-of-order", "versions are applied in order; an event after a version gap is refused, delayed or parked instead of applied"}, versionsOutOfOrder},
+var drills = [...]Info{
+	{"stop-service-after-commit", "a service that crashes right after its commit loses no event, and a rollback publishes none", stopService},
+	{"stop-connector", "a relay that is stopped while publishing and restarted later loses nothing and publishes nothing twice", stopConnector},
+	{"stop-broker", "a relay waits while all brokers are unreachable, and resumes automatically", stopBroker},
+	{"kill-relay-after-ack", "a relay killed after Kafka stores a record but before the acknowledgement arrives loses nothing and keeps the order", killRelay},
+	{"repeat-message", "a record redelivered to two consumers at once, and after an offset reset, has one side effect", repeatMessage},
+	{"replay-from-quarantine", "an event that Kafka refuses blocks only its own aggregate; a retry publishes it in order, and replayed events are recognised as duplicates", replayFromQuarantine},
+	{"versions-out-of-order", "versions are applied in order; an event after a version gap is refused, delayed or parked instead of applied", versionsOutOfOrder},
 }
 
 // prefix begins every name in PostgreSQL, topicPrefix that of the topic.
@@ -118,7 +108,7 @@ func failure[A problem.Advice](what string, cause error, hint A) error {
 
 // index of a drill, -1 if there is none of that name.
 func index(name string) int {
-	return slices.IndexFunc(drills[:], func(d drill) bool { return d.Name == name })
+	return slices.IndexFunc(drills[:], func(d Info) bool { return d.Name == name })
 }
 
 // Validate says what is wrong with a name or a number of events.
