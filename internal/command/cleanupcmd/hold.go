@@ -46,15 +46,6 @@ func runOnHolds(ctx context.Context, a *command.App, do func(*command.Session) e
 	})
 }
 
-// ListHolds returns the legal holds of the database.
-func ListHolds(ctx context.Context, a *command.App) (list []checkpoint.RetentionHold, err error) {
-	err = runOnHolds(ctx, a, func(s *command.Session) (err error) {
-		list, err = checkpoint.RetentionHolds(ctx, s.Conn)
-		return err
-	})
-	return list, err
-}
-
 // AddHold places a legal hold.
 func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
 	h := checkpoint.RetentionHold{Tenant: f.Tenant, Reason: f.Reason, By: command.Operator()}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
@@ -42,7 +43,9 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Short:   "List the legal holds",
 		Example: `  walpost hold list`,
 		Args:    command.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return listHolds(cmd.Context(), a) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return runOnHolds(cmd.Context(), a, func(s *command.Session) error { return listHolds(cmd.Context(), s) })
+		},
 	}
 	remove := &cobra.Command{
 		Use:     "remove ID",
@@ -70,12 +73,12 @@ type reportHold struct {
 	Since     time.Time  `json:"since"`
 }
 
-func listHolds(ctx context.Context, a *command.App) error {
-	list, err := ListHolds(ctx, a)
+func listHolds(ctx context.Context, s *command.Session) error {
+	list, err := checkpoint.RetentionHolds(ctx, s.Conn)
 	if err != nil {
 		return err
 	}
-	if a.JSON() {
+	if s.JSON() {
 		out := make([]reportHold, len(list))
 		for i, h := range list {
 			out[i] = reportHold{h.ID, words.NilIfEmpty(h.Tenant), words.NilIfEmpty(h.AggregateType), words.NilIfEmpty(h.Aggregate), nil, h.Reason, h.By, h.Since.UTC()}
@@ -83,14 +86,14 @@ func listHolds(ctx context.Context, a *command.App) error {
 				out[i].Until = new(h.Until.UTC())
 			}
 		}
-		return cli.WriteJSON(a.Stdout, struct {
+		return cli.WriteJSON(s.Stdout, struct {
 			Holds []reportHold `json:"holds"`
 		}{out})
 	}
 	if len(list) == 0 {
-		return a.Say("there are no legal holds")
+		return s.Say("there are no legal holds")
 	}
-	t := cli.NewTable(cli.Verbatim(a.Stdout))
+	t := cli.NewTable(cli.Verbatim(s.Stdout))
 	t.Row("ID", "SINCE", "SCOPE", "REASON", "BY")
 	for i := range list {
 		h := &list[i]
