@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -47,8 +48,8 @@ type Run struct {
 // ErrInterrupted says that the run was stopped, and can go on.
 var ErrInterrupted = errors.New("interrupted")
 
-// errLost says that Kafka has lost records of the run. No relay knows of those, and the run cannot go on.
-var errLost = errors.New("a partition has lost records that it had acknowledged during the replay")
+// errLost says that Kafka has lost records of the run. No relay knows of those, so the run must start over.
+var errLost = errors.New("a topic was deleted during the replay, or has lost records that it had acknowledged")
 
 const (
 	// saveInterval is how often it is noted how far the run is. After a crash it repeats
@@ -69,8 +70,27 @@ func (r *Run) Acked(acks []sink.Ack) {
 }
 
 // Do publishes. When intake ends it stops in good order, with ErrInterrupted. Other errors
-// say what to mend; the run can go on then, too.
+// say what to mend; the run can go on then, too. After errLost it goes on from the beginning.
 func (r *Run) Do(intake context.Context) error {
+	at, settled, err := r.publishAll(intake)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(intake), stopFor)
+	defer cancel()
+	r.Sink.LookAtEnds(ctx)
+	if s := r.Sink.Status(); s.Lost || len(s.Missing) > 0 {
+		return errors.Join(errLost, r.Save(ctx, Place{}, 0, false))
+	}
+	if !settled {
+		return err
+	}
+	saveErr := r.Save(ctx, at, r.Events+r.submitted, err == nil)
+	if errors.Is(err, ErrInterrupted) {
+		return cmp.Or(saveErr, err)
+	}
+	return cmp.Or(err, saveErr)
+}
+
+// publishAll returns the place that it has reached. settled reports that Kafka has acknowledged all that was submitted.
+func (r *Run) publishAll(intake context.Context) (at Place, settled bool, err error) {
 	work, stop := context.WithCancelCause(context.WithoutCancel(intake))
 	defer stop(nil)
 	defer context.AfterFunc(intake, func() {
@@ -91,28 +111,17 @@ func (r *Run) Do(intake context.Context) error {
 				return nil
 			}
 			saved = time.Now()
-			return r.save(work, at, false)
+			return r.save(work, at)
 		},
 	}
 	if r.Rate > 0 { // small pieces, so that the run can stop soon
 		reader.AtOnce = int(min(max(r.Rate/5, 1), 500))
 	}
-	err := r.Source.Read(work, r.From, reader)
-	if cause := context.Cause(work); cause != nil {
-		return cause
+	err = r.Source.Read(work, r.From, reader)
+	if cause := cmp.Or(r.awaitAcks(work), context.Cause(work)); cause != nil {
+		return at, false, cause
 	}
-	if err != nil && !errors.Is(err, ErrInterrupted) {
-		_ = r.save(work, at, false) // else it repeats a little
-		return err
-	}
-	if err := r.awaitAcks(work); err != nil {
-		return err
-	}
-	r.Sink.LookAtEnds(work)
-	if saveErr := r.save(work, at, err == nil); saveErr != nil {
-		return saveErr
-	}
-	return err
+	return at, true, err
 }
 
 func (r *Run) show() {
@@ -152,14 +161,14 @@ func (r *Run) publish(ctx context.Context, rec *sink.Record) error {
 }
 
 // save notes the place when everything before it is in Kafka.
-func (r *Run) save(ctx context.Context, at Place, finished bool) error {
+func (r *Run) save(ctx context.Context, at Place) error {
 	if err := r.awaitAcks(ctx); err != nil {
 		return err
 	}
 	if r.Sink.Status().Lost {
 		return errLost
 	}
-	return r.Save(ctx, at, r.Events+r.submitted, finished)
+	return r.Save(ctx, at, r.Events+r.submitted, false)
 }
 
 // awaitAcks waits until Kafka has acknowledged all submitted records.

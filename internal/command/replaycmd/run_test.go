@@ -46,6 +46,7 @@ type slow struct {
 
 	lost      bool // an acknowledgement shows a loss
 	truncated bool // only LookAtEnds does
+	missing   []string
 	looked    atomic.Bool
 }
 
@@ -67,7 +68,7 @@ func (s *slow) Submit(ctx context.Context, r *sink.Record) error {
 }
 
 func (s *slow) Status() sink.Status {
-	return sink.Status{Holds: s.holds, Lost: s.lost || s.truncated && s.looked.Load()}
+	return sink.Status{Holds: s.holds, Missing: s.missing, Lost: s.lost || s.truncated && s.looked.Load()}
 }
 
 func (s *slow) LookAtEnds(context.Context) { s.looked.Store(true) }
@@ -80,7 +81,7 @@ func start(t *testing.T, s *slow, change func(*Run)) (r *Run, saved *[]string) {
 		Save: func(_ context.Context, at Place, events int64, finished bool) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if s.acked != len(s.sent) {
+			if at != (Place{}) && s.acked != len(s.sent) {
 				t.Errorf("saved at %s with %d of %d acked", at.Row, s.acked, len(s.sent))
 			}
 			*saved = append(*saved, fmt.Sprint(at.Row, " ", events, " ", finished))
@@ -114,13 +115,13 @@ func TestRun(t *testing.T) {
 	})
 }
 
-// TestI9RunFailsAfterLoss checks that a run does not finish if an acknowledgement or its last check shows a loss.
+// TestI9RunFailsAfterLoss checks that a run starts over if an acknowledgement or its last check shows a loss.
 func TestI9RunFailsAfterLoss(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		for _, s := range []*slow{{lost: true}, {truncated: true}} {
+		for _, s := range []*slow{{lost: true}, {truncated: true}, {missing: []string{"t"}, holds: []sink.Hold{{Class: sink.Permanent, Err: errors.New("missing")}}}} {
 			r, saved := start(t, s, nil)
-			if err := r.Do(t.Context()); !errors.Is(err, errLost) || slices.Contains(*saved, "100 100 true") {
+			if err := r.Do(t.Context()); !errors.Is(err, errLost) || slices.Contains(*saved, "100 100 true") || (*saved)[len(*saved)-1] != " 0 false" {
 				t.Errorf("got %v after saving %q, want %v", err, *saved, errLost)
 			}
 		}
