@@ -131,7 +131,7 @@ var mayImport = map[string][]string{
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/config", "internal/config/connection",
 		"internal/debezium", "internal/debezium/takeover", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/record/tables",
-		"internal/source/setup", "slot",
+		"internal/record/tablecheck", "internal/source/setup", "slot",
 	},
 	"internal/command/verifycmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg", "internal/record/mapping",

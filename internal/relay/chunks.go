@@ -78,7 +78,7 @@ func (t *term) openChunks(ctx context.Context, rows Initial, left *checkpoint.Ch
 		t.log.Info("snapshot resumed", zap.Uint64("after_rows", earlier.Rows))
 	case earlier != nil && earlier.Rows > 0 && earlier.Rows < earlier.Total:
 		t.log.Warn("the interrupted snapshot starts over: it has no permanent slot, or the slot, tables, unread rows, topics or routing have changed",
-			zap.String("hint", "no action is needed: events that the deduplication scan finds are not sent again"))
+			zap.String("hint", "no action is needed: events that the deduplication scan recognizes are not sent again"))
 	}
 	c.progress.End = uint64(rows.History().LSN)
 	c.progress.Total = c.progress.Rows + rows.Remaining()

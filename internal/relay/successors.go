@@ -16,7 +16,7 @@ import (
 
 // A successor is a table that has the name of a dropped or renamed one. Only the stream has that table's last events, and
 // they precede the successor's rows. A backfill therefore publishes the other tables and leaves its gaps requested. It runs
-// again when the stream reaches the successor, and finds in Kafka what it has sent, as it does after a kill.
+// again when the stream reaches the successor, and looks in Kafka for what it has sent, as it does after a kill.
 
 // postponement is the state of a backfill between those runs.
 type postponement struct {
@@ -91,7 +91,7 @@ func (t *term) successorsAhead(dropped []string) (names []string) {
 
 // postpone records that the gaps are backfilled except for these tables.
 func (p *parts) postpone(gaps []checkpoint.Gap, rest postponement) {
-	p.log.Info("the backfill of recreated tables follows the last events of the dropped ones", zap.Strings("tables", rest.tables))
+	p.log.Info("the backfill of recreated tables follows the last events of their predecessors", zap.Strings("tables", rest.tables))
 	for _, g := range gaps {
 		p.postponed.Store(g.ID, rest)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -126,6 +127,9 @@ func Plan(ctx context.Context, a *command.App, cfg *config.Config, asked takeove
 		return nil, command.WithExitCode(a.NameServer(err, pg.Address(asked.Config), nil))
 	}
 	return plan, a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) error {
+		for _, w := range tablecheck.IDWarnings(ctx, s.Conn, started) {
+			plan.Findings = append(plan.Findings, takeover.Finding{Level: takeover.LevelNote, Text: w.Text, Fix: w.Remedy()})
+		}
 		set, err := started.Resolve(ctx, s.Conn, tables.ForSnapshot)
 		return cmp.Or(err, set.In(tables.Unfit, tables.Refused).Err())
 	})

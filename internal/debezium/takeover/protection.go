@@ -58,7 +58,7 @@ func protect(ctx context.Context, conn *pgx.Conn, store *checkpoint.Store) (Prot
 		p.Text = "the role " + role + " lacks write privileges on the checkpoint tables: " + lostProtection
 		p.Statements = checkpoint.Grants(role)
 	default:
-		p.Usable, p.Text = true, "the checkpoint tables exist: walpost publishes no duplicates after a restart"
+		p.Usable, p.Text = true, "the checkpoint tables exist: after a restart, walpost skips the events that it recognizes in Kafka"
 	}
 	c, err := store.Load(ctx)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {

@@ -42,7 +42,7 @@ func (p *Plan) steps(opt *Options) {
 	if opt.Snapshot == "initial" {
 		p.addStep(Walpost, "scans the topics of the existing rows and pending events from the beginning, and publishes the rows that are missing")
 	} else {
-		p.addStep(Walpost, "scans the topics of the pending events for records written "+since+", and skips events that are already in Kafka")
+		p.addStep(Walpost, "scans the topics of the pending events for records written "+since+", and skips the events that it recognizes in Kafka")
 	}
 	p.addStep(Walpost, fmt.Sprintf("streams from %s and runs like walpost run --debezium", p.Slot.ConfirmedFlushLSN))
 	p.addFinalSteps(opt, p.Slot.Name)

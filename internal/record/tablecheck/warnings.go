@@ -23,7 +23,7 @@ import (
 
 const (
 	idsAreRepeats = "consumers treat events with the same id as duplicates and drop them"
-	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill or a kill can repeat them"
+	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill, a takeover or a kill can repeat them"
 )
 
 // uniquenessOf returns what a table's indexes say about a column.

@@ -126,6 +126,8 @@ func (e *StartOverError) Error() string { return e.Why }
 //	another system identifier, after pg_upgrade                    upgraded
 //	another system identifier, after a dump                        another_cluster
 //
+// A polling cursor that is ahead of the checkpoint is no gap: its position jumps when a window opens.
+//
 // A process that reconnects begins at the newest transaction that it has read, and confirms nothing until
 // the server has sent that transaction again. It starts over as a new process if the server cannot, if
 // the database lacks its quarantine entries, or if the slot is newer than the promotion or than what the

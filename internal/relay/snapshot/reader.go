@@ -61,7 +61,7 @@ func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*s
 	}
 	opt.GaveWay = func(pid string) {
 		r.Log.Warn("the relay has stopped reading the tables: its lock blocked a migration, which in turn blocked the application's inserts",
-			zap.String("migration_pid", pid), zap.String("hint", "no action is needed: the relay reads the tables again and skips events that are already in Kafka"))
+			zap.String("migration_pid", pid), zap.String("hint", "no action is needed: the relay reads the tables again and skips the events that it recognizes in Kafka"))
 	}
 	return slot.OpenSnapshot(ctx, opt)
 }
