@@ -90,7 +90,9 @@ func (a *App) Say(text string) error {
 // PrintSQL prints a script without masking anything in it, or the same as JSON.
 func (a *App) PrintSQL(script string) error {
 	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, map[string]string{"sql": script})
+		return cli.WriteJSON(a.Stdout, struct {
+			SQL string `json:"sql"`
+		}{script})
 	}
 	_, err := fmt.Fprint(cli.Verbatim(a.Stdout), script)
 	return err

@@ -426,7 +426,7 @@ func (s *Sweeper) CheckPrivileges(ctx context.Context, tables []Table) error {
 
 // refused says which right is lacking.
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
-	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.Table.String(), SQLState: pg.SQLState(err), Err: err}
+	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.String(), SQLState: pg.SQLState(err), Err: err}
 	switch {
 	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
 		role, ways, failed := s.missingGrants(ctx, *t)
