@@ -32,8 +32,20 @@ type MonitorOptions struct {
 	// Primary is how far the primary was that a standby follows, and when that was read. May be nil,
 	// and zero where it is not known. It must not wait.
 	Primary func() (pglogrepl.LSN, time.Time)
+	Watcher Watcher
 	Log     *zap.Logger
 	Now     func() time.Time
+}
+
+// Watcher is what a Monitor calls, from the goroutine of Run. Each function may be nil.
+type Watcher struct {
+	// Broken is called once when the publication does not publish the tables any more, and only on a definite answer.
+	Broken func(error)
+	// Changed is called when it does again, or has been changed, also when that was taken back between two looks.
+	Changed func(PublicationChange)
+	// Shutdown is called when the server shuts down: when it ends our session for that, or when it cannot end our
+	// stream because we do not read.
+	Shutdown func()
 }
 
 // Observation is what one look at PostgreSQL found.
@@ -71,12 +83,9 @@ type Monitor struct {
 	mu             sync.Mutex
 	latest         Observation
 	expected       *Published
-	lastGood       *Info // of the newest look at which the publication was as expected
-	onBroken       func(error)
-	onChanged      func(PublicationChange)
+	lastGood       *Info              // of the newest look at which the publication was as expected
 	openChange     *PublicationChange // reported, but transactions from that time are still open
 	unpublished    []uint32           // expected tables that were seen outside of the publication; its loop's
-	onShutdown     func()
 	brokenReported bool
 	wake           context.CancelFunc // ends the wait of the session; nil while it works
 }
@@ -156,20 +165,6 @@ func (m *Monitor) Expect(p *Published, before *Info) {
 	}
 }
 
-// OnPublicationBroken sets what is called when the publication does not publish the
-// tables any more: once, from Run's goroutine, and only on a definite answer. Set it
-// before Run.
-func (m *Monitor) OnPublicationBroken(f func(error)) { m.onBroken = f }
-
-// OnPublicationChanged sets what is called when it does again, or has been changed, also
-// when that was taken back between two looks. Set it before Run.
-func (m *Monitor) OnPublicationChanged(f func(PublicationChange)) { m.onChanged = f }
-
-// OnServerShutdown sets what Run calls when the server shuts down: when it ends our
-// session for that, or when it cannot end our stream because we do not read. Set it
-// before Run.
-func (m *Monitor) OnServerShutdown(f func()) { m.onShutdown = f }
-
 // connectPatience is how long a new connection may take with all addresses and ways to encrypt. connect_timeout
 // counts for each of them. The relay counts as hung when nothing has come from here for three minutes.
 const connectPatience = 2 * time.Minute
@@ -194,8 +189,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 			continue
 		}
 		m.failed(started, err)
-		if m.onShutdown != nil && pg.IsShutdown(err) {
-			m.onShutdown()
+		if m.opt.Watcher.Shutdown != nil && pg.IsShutdown(err) {
+			m.opt.Watcher.Shutdown()
 		}
 		if !m.pause(ctx, failures) {
 			return context.Cause(ctx)
@@ -273,7 +268,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		return failed(err)
 	}
 	if lengthened != nil {
-		m.onChanged(*lengthened)
+		m.opt.Watcher.Changed(*lengthened)
 	}
 	change, err := m.compare(ctx, conn, info, c.before, published, pubErr)
 	if err != nil {
@@ -284,20 +279,20 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 	m.latest.SelectionErr = c.selection.Err
 	// The server cuts a long application_name off.
 	ours := info.HolderApplication != "" && strings.HasPrefix(m.opt.Application, info.HolderApplication)
-	ending := info.HolderEnding && ours && m.onShutdown != nil
+	ending := info.HolderEnding && ours && m.opt.Watcher.Shutdown != nil
 	tell := pubErr != nil && m.mustTell(info)
 	if tell {
 		m.brokenReported = true
 	}
 	m.mu.Unlock()
 	if tell {
-		m.onBroken(pubErr)
+		m.opt.Watcher.Broken(pubErr)
 	}
 	if info.SyncStandby && ours {
 		m.opt.Log.Warn(SyncStandbyText, zap.String("hint", SyncStandbyHint))
 	}
 	if change != nil {
-		m.onChanged(*change)
+		m.opt.Watcher.Changed(*change)
 		m.mu.Lock()
 		if m.expected == published {
 			m.lastGood = info // not before: until then the relay writes down the publication of before, with its last look
@@ -305,7 +300,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		m.mu.Unlock()
 	}
 	if ending {
-		m.onShutdown()
+		m.opt.Watcher.Shutdown()
 	}
 	m.mu.Lock()
 	if m.expected == c.before || m.expected == published { // else Expect was called meanwhile, and has asked for another look
@@ -330,7 +325,7 @@ func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info)
 // mustTell says whether a publication that is wrong concerns the relay, which does not know of it yet.
 // The caller holds mu.
 func (m *Monitor) mustTell(info *Info) bool {
-	if m.onBroken == nil || m.brokenReported {
+	if m.opt.Watcher.Broken == nil || m.brokenReported {
 		return false
 	}
 	return m.expected != nil && !m.expected.elsewhere(info) && len(m.serverMoved) == 0 // of the same server
@@ -340,7 +335,7 @@ func (m *Monitor) mustTell(info *Info) bool {
 func (m *Monitor) compares(info *Info, expected *Published, pubErr error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return expected != nil && expected == m.expected && pubErr == nil && m.onChanged != nil && !expected.elsewhere(info)
+	return expected != nil && expected == m.expected && pubErr == nil && m.opt.Watcher.Changed != nil && !expected.elsewhere(info)
 }
 
 // compare says whether the publication was something else since the last look.

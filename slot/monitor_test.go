@@ -15,7 +15,7 @@ import (
 )
 
 // watch runs a Monitor; looked receives after each thing that it did.
-func watch(t *testing.T, srv *pgserver.Server, opt MonitorOptions, set func(*Monitor)) (m *Monitor, looked <-chan struct{}) {
+func watch(t *testing.T, srv *pgserver.Server, opt MonitorOptions) (m *Monitor, looked <-chan struct{}) {
 	t.Helper()
 	cfg, err := pg.ParseDSN(srv.DSN("app"))
 	must.OK(t, err)
@@ -29,9 +29,6 @@ func watch(t *testing.T, srv *pgserver.Server, opt MonitorOptions, set func(*Mon
 		return time.Now()
 	}
 	m = NewMonitor(opt)
-	if set != nil {
-		set(m)
-	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	stopped := errors.New("the test is over")
 	done := make(chan error, 1)
@@ -71,11 +68,11 @@ func TestMonitor(t *testing.T) {
 			t.Fatal(err)
 		}
 		broken, shutdown, changed := make(chan error, 100), make(chan struct{}, 100), make(chan PublicationChange, 100)
-		m, looked := watch(t, srv, MonitorOptions{Interval: 20 * time.Millisecond}, func(m *Monitor) {
-			m.OnPublicationBroken(func(err error) { broken <- err })
-			m.OnPublicationChanged(func(c PublicationChange) { changed <- c })
-			m.OnServerShutdown(func() { shutdown <- struct{}{} })
-		})
+		m, looked := watch(t, srv, MonitorOptions{Interval: 20 * time.Millisecond, Watcher: Watcher{
+			Broken:   func(err error) { broken <- err },
+			Changed:  func(c PublicationChange) { changed <- c },
+			Shutdown: func() { shutdown <- struct{}{} },
+		}})
 		o := until(t, m, looked, "a first look", func(o Observation) bool { return o.Info != nil })
 		if o.Err != nil || !o.Info.Exists || o.Published == nil || o.PublicationErr != nil || o.Failures != 0 || o.At.IsZero() {
 			t.Errorf("first look: %+v", o)
@@ -199,9 +196,9 @@ func TestMonitorSeesAShutdownAtOnce(t *testing.T) {
 		database(t, srv, "app")
 		shutdown := make(chan struct{}, 100)
 		// Nothing but the server's own word can wake it within the hour.
-		m, looked := watch(t, srv, MonitorOptions{Interval: time.Hour}, func(m *Monitor) {
-			m.OnServerShutdown(func() { shutdown <- struct{}{} })
-		})
+		m, looked := watch(t, srv, MonitorOptions{Interval: time.Hour, Watcher: Watcher{
+			Shutdown: func() { shutdown <- struct{}{} },
+		}})
 		until(t, m, looked, "a first look", func(o Observation) bool { return o.Info != nil })
 		must.OK(t, srv.Stop(t.Context(), pgserver.Fast))
 		select {
@@ -225,7 +222,7 @@ func TestMonitorRoot(t *testing.T) {
 		must.OK(t, conn.QueryRow(t.Context(), "select 'parts_1'::regclass::oid").Scan(&oid))
 		// It is asked from the start on, by many, and answers although it has an
 		// hour to wait for.
-		m, looked := watch(t, srv, MonitorOptions{Interval: time.Hour}, nil)
+		m, looked := watch(t, srv, MonitorOptions{Interval: time.Hour})
 		ask := func() {
 			var all sync.WaitGroup
 			for range 40 {

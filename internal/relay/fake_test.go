@@ -367,7 +367,7 @@ func (k *kafka) values() []string {
 }
 
 type monitor struct {
-	Watcher
+	slot.Watcher
 	roots  map[uint32]string
 	former map[uint32]bool // no longer published
 	seen   atomic.Pointer[slot.Observation]
@@ -428,7 +428,7 @@ func setup(t testing.TB) *bench {
 		SlotName: "walpost",
 		Source: Source{
 			Open: b.open,
-			NewMonitor: func(w Watcher) Monitor {
+			NewMonitor: func(w slot.Watcher) Monitor {
 				b.monitor.Watcher = w
 				return b.monitor
 			},

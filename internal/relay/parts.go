@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
 
 // env is what every part has: the options, and the ways to reach the supervisor.
@@ -102,7 +103,7 @@ func assemble(opt Options) (*Relay, error) {
 	p.publication = &publication{
 		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, tables: p.tables, mended: make(chan struct{}, 1),
 	}
-	p.monitor = opt.Source.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
+	p.monitor = opt.Source.NewMonitor(slot.Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
 	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
 	p.checkpointer = &checkpointer{
 		env: e, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, backlog: p.backlog, confirmer: p.confirmer,

@@ -18,7 +18,7 @@ type Source struct {
 	// If consumer is nil, the session does not stream large transactions.
 	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error)
 	// NewMonitor creates the monitor, which reports what happens to the publication and the server.
-	NewMonitor func(Watcher) Monitor
+	NewMonitor func(slot.Watcher) Monitor
 
 	// Locate finds the server for the next session. It is called before any query.
 	Locate func(context.Context) error
@@ -87,11 +87,4 @@ type Monitor interface {
 	Outlast(slot.PublicationChange)
 	LookBehind(context.Context, pglogrepl.LSN) error
 	Root(ctx context.Context, oid uint32) (root slot.Table, published, ok bool, err error)
-}
-
-// Watcher is what the monitor calls.
-type Watcher struct {
-	Broken   func(error)                  // the publication does not publish the tables any more
-	Changed  func(slot.PublicationChange) // the publication publishes the tables, and may not have done so for a while
-	Shutdown func()                       // the server is about to stop
 }

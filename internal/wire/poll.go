@@ -14,8 +14,8 @@ import (
 // useCursor gives the relay a source that queries the table, and takes from it what only a slot can do.
 func (w *wiring) useCursor(opt *relay.Options, instance string) {
 	monitor := &poll.Monitor{}
-	var watcher relay.Watcher
-	opt.Source.NewMonitor = func(w relay.Watcher) relay.Monitor {
+	var watcher slot.Watcher
+	opt.Source.NewMonitor = func(w slot.Watcher) relay.Monitor {
 		watcher = w
 		return monitor
 	}

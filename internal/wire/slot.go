@@ -85,16 +85,13 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	return s, nil
 }
 
-func (w *wiring) monitor(watcher relay.Watcher) relay.Monitor {
+func (w *wiring) monitor(watcher slot.Watcher) relay.Monitor {
 	p := &w.opt.Config.Postgres
 	m := slot.NewMonitor(slot.MonitorOptions{
 		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.outbox.Named, Select: w.selector,
 		Application: w.name, Connector: w.outbox.Connector, Interval: p.PollInterval, Log: w.opt.Log,
-		Primary: w.servers.PrimaryWas,
+		Primary: w.servers.PrimaryWas, Watcher: watcher,
 	})
-	m.OnPublicationBroken(watcher.Broken)
-	m.OnPublicationChanged(watcher.Changed)
-	m.OnServerShutdown(watcher.Shutdown)
 	w.slotMonitor = m
 	return m
 }

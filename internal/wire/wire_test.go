@@ -41,7 +41,7 @@ func TestRelayEndsByItself(t *testing.T) {
 	r, err := relay.New(relay.Options{
 		SlotName: "walpost", Store: emptyStore{}, Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
 		Source: relay.Source{
-			NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
+			NewMonitor: func(slot.Watcher) relay.Monitor { return noMonitor{} },
 			Open: func(context.Context, slot.Begin, *slot.Published, streaming.Consumer) (relay.Stream, error) {
 				return nil, &slot.Error{Kind: slot.ErrForeign, Text: "another history"}
 			},

@@ -38,7 +38,7 @@ func (i *instance) options() relay.Options {
 		SlotName: slotName, Instance: i.name, NewSink: i.newSink,
 		Source: relay.Source{
 			Open: i.open,
-			NewMonitor: func(watcher relay.Watcher) relay.Monitor {
+			NewMonitor: func(watcher slot.Watcher) relay.Monitor {
 				i.shutdown = watcher.Shutdown
 				return monitor{}
 			},
@@ -60,7 +60,7 @@ func (i *instance) options() relay.Options {
 	}
 	if w.plan.Polls {
 		opt.SlotName += config.PollSuffix
-		opt.Source = relay.Source{Open: i.openCursor, NewMonitor: func(relay.Watcher) relay.Monitor { return &poll.Monitor{} }}
+		opt.Source = relay.Source{Open: i.openCursor, NewMonitor: func(slot.Watcher) relay.Monitor { return &poll.Monitor{} }}
 		opt.UseCursor()
 	}
 	opt.Source.Open = i.notingStream(opt.Source.Open)

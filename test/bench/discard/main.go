@@ -114,9 +114,6 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 	}
 	name := "walpost/" + opt.slot + "/discard"
 	tables := []slot.Table{opt.table}
-	monitor := slot.NewMonitor(slot.MonitorOptions{
-		Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Log: log,
-	})
 	r, err := relay.New(relay.Options{
 		SlotName: opt.slot,
 		Instance: "discard",
@@ -131,11 +128,10 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 				}
 				return s, nil
 			},
-			NewMonitor: func(watcher relay.Watcher) relay.Monitor {
-				monitor.OnPublicationBroken(watcher.Broken)
-				monitor.OnPublicationChanged(watcher.Changed)
-				monitor.OnServerShutdown(watcher.Shutdown)
-				return monitor
+			NewMonitor: func(watcher slot.Watcher) relay.Monitor {
+				return slot.NewMonitor(slot.MonitorOptions{
+					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Watcher: watcher, Log: log,
+				})
 			},
 		},
 		NewSink:    func(acked func([]sink.Ack)) (sink.Sink, error) { return newDiscard(acked, count), nil },
