@@ -98,7 +98,7 @@ func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definiti
 	if gone := read.Lacks(before.Unpublished); gone != nil {
 		replaced = Replaced(gone)
 	}
-	byOID := read.tableSet()
+	byOID := read.ByOID()
 	if _, err := readAltered(ctx, s.conn, byOID); err != nil {
 		return nil, err
 	}

@@ -116,7 +116,7 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 	}
 	var known tableSet
 	if previous := c.previous(); previous != nil {
-		known = previous.tableSet()
+		known = previous.ByOID()
 	}
 	var due []*partitionRows
 	for _, a := range list {

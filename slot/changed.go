@@ -201,7 +201,7 @@ func (p *Published) AddedSince(mark string, noted func(PublishedTable) bool) (ad
 	if before == nil {
 		return nil
 	}
-	byName, byOID := before.byName(), before.tableSet()
+	byName, byOID := before.byName(), before.ByOID()
 	wasKnown := func(oid uint32) bool { return byOID[oid] != nil }
 	for _, t := range p.Tables {
 		if _, named := byName[t.Table]; named || wasKnown(t.OID) || slices.ContainsFunc(t.Above, wasKnown) {

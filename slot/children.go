@@ -18,10 +18,9 @@ select n.nspname, c.relname
 // CheckChildren refuses an outbox table from which others inherit that are not configured.
 // What is written to them looks like rows of the outbox to a query, and not to the stream.
 func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tables []Table) error {
-	rows, _ := conn.Query(ctx, childrenSQL, int64(oid))
-	children, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
+	children, err := queryAll[Table](ctx, conn, "check for tables that inherit from "+t.String(), childrenSQL, int64(oid))
 	if err != nil {
-		return describe("check for tables that inherit from "+t.String(), err)
+		return err
 	}
 	for _, child := range children {
 		if !slices.Contains(tables, child) {

@@ -36,7 +36,8 @@ type tableSet map[uint32]*PublishedTable
 
 func (s tableSet) oids() []uint32 { return slices.AppendSeq([]uint32{}, maps.Keys(s)) }
 
-func (p *Published) tableSet() tableSet {
+// ByOID returns the tables by their OIDs.
+func (p *Published) ByOID() map[uint32]*PublishedTable {
 	set := make(tableSet, len(p.Tables))
 	for i := range p.Tables {
 		set[p.Tables[i].OID] = &p.Tables[i]
@@ -189,7 +190,7 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 		}
 		published.Tables = append(published.Tables, PublishedTable{Table: def.Table, OID: def.OID, Partitioned: def.Partitioned})
 	}
-	p, tables := &published.Publication, published.tableSet()
+	p, tables := &published.Publication, tableSet(published.ByOID())
 	if err := checkPartitions(ctx, conn, tables); err != nil {
 		return err
 	}

@@ -222,11 +222,6 @@ func waitedFor(ctx context.Context, conn *pgx.Conn) *Pinner {
 	return found.Unaged
 }
 
-// Creating is Create, to be called later.
-func Creating(ctx context.Context, conn *pgx.Conn, opt CreateOptions) func() (pglogrepl.LSN, error) {
-	return func() (pglogrepl.LSN, error) { return Create(ctx, conn, opt) }
-}
-
 func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err error) error {
 	doing := "create slot " + quote(opt.Name)
 	pe, ok := errors.AsType[*pgconn.PgError](err)

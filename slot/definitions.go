@@ -147,10 +147,9 @@ type columnRow struct {
 // readColumns fills in the columns of at least one table. A generated column counts as an ordinary one if the publication
 // includes it; an empty name means any publication.
 func readColumns(ctx context.Context, conn *pgx.Conn, defs []*Definition, publication string) error {
-	rows, _ := conn.Query(ctx, columnsSQL, OIDsOf(defs))
-	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[columnRow])
+	all, err := queryAll[columnRow](ctx, conn, "look up table "+defs[0].String(), columnsSQL, OIDsOf(defs))
 	if err != nil {
-		return describe("look up table "+defs[0].String(), err)
+		return err
 	}
 	return setColumns(ctx, conn, defs, all, publication)
 }

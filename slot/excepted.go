@@ -20,12 +20,7 @@ select n.nspname, c.relname, c.oid
 
 // Excepted lists the tables that a publication of all tables leaves out. Their partitions are left out, too.
 func Excepted(ctx context.Context, conn *pgx.Conn, publication string) ([]Unpublished, error) {
-	rows, _ := conn.Query(ctx, exceptedSQL, publication)
-	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Unpublished])
-	if err != nil {
-		return nil, describe("look up publication "+quote(publication), err)
-	}
-	return tables, nil
+	return queryAll[Unpublished](ctx, conn, "look up publication "+quote(publication), exceptedSQL, publication)
 }
 
 // excepts returns the error for an outbox table that the EXCEPT clause leaves out. entry is the OID

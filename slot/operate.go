@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -72,12 +73,7 @@ func KnownUsers(ctx context.Context, conn *pgx.Conn, name string) (list []User, 
 }
 
 func users(ctx context.Context, conn *pgx.Conn, sql, name string) ([]User, error) {
-	rows, _ := conn.Query(ctx, sql, name)
-	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[User])
-	if err != nil {
-		return nil, describe("identify the session using slot "+quote(name), err)
-	}
-	return list, nil
+	return queryAll[User](ctx, conn, "identify the session using slot "+quote(name), sql, name)
 }
 
 const insertedSQL = `select pg_snapshot_xmin(pg_current_snapshot())::text, pg_current_wal_insert_lsn()::text`
@@ -130,11 +126,7 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 			flushRequested = true
 			requestFlush(ctx, conn)
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
+		err = retry.Wait(ctx, 20*time.Millisecond)
 	}
 	if err != nil {
 		return 0, "", describe("read the end of the WAL", err)

@@ -38,10 +38,9 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil // tables of one publication are missed where their rows come
 	}
 	schemas, names := SplitTables(tables)
-	rows, _ := conn.Query(ctx, ownTablesSQL, before.OIDs(), schemas, names)
-	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
+	others, err := queryAll[Table](ctx, conn, "check which outbox the slot belongs to", ownTablesSQL, before.OIDs(), schemas, names)
 	if err != nil {
-		return describe("check which outbox the slot belongs to", err)
+		return err
 	}
 	if len(others) == 0 {
 		return nil

@@ -290,10 +290,5 @@ select p.schemaname, p.tablename
 // OtherTables lists up to ten tables in the publication that are none of the
 // outbox tables.
 func OtherTables(ctx context.Context, conn *pgx.Conn, p *Published) ([]Table, error) {
-	rows, _ := conn.Query(ctx, fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, p.OIDs())
-	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
-	if err != nil {
-		return nil, describe("look up publication "+quote(p.Name), err)
-	}
-	return tables, nil
+	return queryAll[Table](ctx, conn, "look up publication "+quote(p.Name), fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, p.OIDs())
 }

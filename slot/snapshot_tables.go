@@ -167,10 +167,5 @@ func (s *Snapshot) Alike(ctx context.Context, publication string, tables []*Defi
 }
 
 func alike(ctx context.Context, conn *pgx.Conn, publication string, tables []*Definition) ([]Table, error) {
-	rows, _ := conn.Query(ctx, fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, OIDsOf(tables))
-	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
-	if err != nil {
-		return nil, describe("check for tables that resemble the outbox", err)
-	}
-	return list, nil
+	return queryAll[Table](ctx, conn, "check for tables that resemble the outbox", fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, OIDsOf(tables))
 }

@@ -1,10 +1,12 @@
 package slot
 
 import (
+	"context"
 	"errors"
 	"strconv"
 
 	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/base/problem"
@@ -26,6 +28,16 @@ func describe(doing string, err error) error {
 	}
 	d := pg.Describe(err)
 	return &pg.Error{Text: doing + ": " + d.Text, Fix: d.Remedy(), Err: err}
+}
+
+// queryAll returns the rows of a query, with the columns in the order of T's fields. doing is that of describe.
+func queryAll[T any](ctx context.Context, conn *pgx.Conn, doing, sql string, args ...any) ([]T, error) {
+	rows, _ := conn.Query(ctx, sql, args...) // CollectRows returns the error
+	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[T])
+	if err != nil {
+		return nil, describe(doing, err)
+	}
+	return list, nil
 }
 
 var deniedHint = problem.Do("grant walpost's role the privilege named in the error; %q grants the privileges that the relay needs", walpost.InitGrantRelay)

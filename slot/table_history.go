@@ -105,7 +105,7 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	}
 	var known tableSet
 	if stored != nil && stored.OID == p.OID {
-		known = stored.tableSet()
+		known = stored.ByOID()
 	}
 	for _, h := range histories {
 		switch t, was := tables[h.OID], known[h.OID]; {

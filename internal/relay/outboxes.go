@@ -81,7 +81,7 @@ func (o *outboxes) note(table stored.Table) {
 // followRenames notes the new names of known tables, so that a table which later takes such a name counts as a
 // replacement. A table keeps its former name if another one has taken that. Safe for concurrent use.
 func (o *outboxes) followRenames(now *slot.Published) {
-	byOID := publishedByOID(now)
+	byOID := now.ByOID()
 	for _, entry := range o.entries() {
 		was, _ := stored.ParseTable(entry)
 		hasName := func(t slot.PublishedTable) bool { return t.String() == was.Name }

@@ -79,7 +79,7 @@ func (c *tableCheck) gaps() (gaps []checkpoint.Gap) {
 // vanished returns the facts of the reported tables that were dropped or renamed out of the selection. A table that an
 // operator has excluded in the configuration is not among them.
 func (c *tableCheck) vanished() (list []tableFacts) {
-	published, waiting := publishedByOID(c.now), waitingByOID(c.now)
+	published, waiting := c.now.ByOID(), waitingByOID(c.now)
 	reported := slices.Clone(c.before.Waiting)
 	for _, u := range c.before.Unpublished { // they were reported while no table flowed
 		replaced := slices.ContainsFunc(c.now.Tables, func(t slot.PublishedTable) bool { return t.Table == u.Table }) // see slot.Published.Lacks
@@ -100,7 +100,7 @@ func (c *tableCheck) vanished() (list []tableFacts) {
 
 // published returns the facts of the tables that are published.
 func (c *tableCheck) published() (list []tableFacts) {
-	flowed, waited, flows := publishedByOID(c.before), waitingByOID(c.before), publishedByOID(c.now)
+	flowed, waited, flows := c.before.ByOID(), waitingByOID(c.before), c.now.ByOID()
 	names := make(map[slot.Table]bool, len(flowed))
 	nameless := *c.before // so that AddedSince goes by OID
 	nameless.Tables = nil
@@ -108,7 +108,7 @@ func (c *tableCheck) published() (list []tableFacts) {
 		names[t.Table] = true
 		nameless.Tables = append(nameless.Tables, slot.PublishedTable{OID: t.OID})
 	}
-	late := publishedByOID(&slot.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)})
+	late := (&slot.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)}).ByOID()
 	for _, t := range c.now.Tables {
 		f := tableFacts{entries: []string{entry(t.OID, t.Table)}, since: c.last}
 		f.Facts = tables.Facts{Selected: true, Published: true, Fits: true, Young: c.selects != nil && isSince(t.Made, c.completeBefore, c.server)}
@@ -184,7 +184,7 @@ const mostRetired = 1000
 
 // retired returns the publication's entries of the tables that flowed and are no longer selected.
 func (c *tableCheck) retired() []uint32 {
-	list, flows := slices.Clone(c.before.Retired), publishedByOID(c.now)
+	list, flows := slices.Clone(c.before.Retired), c.now.ByOID()
 	for _, t := range c.before.Tables {
 		if c.selects != nil && flows[t.OID] == nil && t.Membership != 0 && !slices.Contains(list, t.Membership) {
 			list = append(list, t.Membership)
@@ -198,7 +198,7 @@ func (c *tableCheck) recreated(atStart bool) (oids []uint32) {
 	if !c.hasSeveral() {
 		return nil
 	}
-	flowed := publishedByOID(c.before)
+	flowed := c.before.ByOID()
 	for _, t := range c.now.Tables {
 		was := flowed[t.OID]
 		if (was == nil && (t.Always || t.Unwritten) || atStart && was != nil && was.Unwritten) && replacement(c.streamed, t) {
@@ -210,7 +210,7 @@ func (c *tableCheck) recreated(atStart bool) (oids []uint32) {
 
 // waiting returns the reported tables, each with the last check at which it was published.
 func (c *tableCheck) waiting() []slot.WaitingTable {
-	flowed, waited := publishedByOID(c.before), waitingByOID(c.before)
+	flowed, waited := c.before.ByOID(), waitingByOID(c.before)
 	list := slices.Clone(c.now.Waiting)
 	for i, t := range list {
 		if flowed[t.OID] != nil {
@@ -221,14 +221,6 @@ func (c *tableCheck) waiting() []slot.WaitingTable {
 		}
 	}
 	return list
-}
-
-func publishedByOID(p *slot.Published) map[uint32]*slot.PublishedTable {
-	byOID := make(map[uint32]*slot.PublishedTable, len(p.Tables))
-	for i, t := range p.Tables {
-		byOID[t.OID] = &p.Tables[i]
-	}
-	return byOID
 }
 
 func waitingByOID(p *slot.Published) map[uint32]*slot.WaitingTable {

@@ -89,8 +89,9 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	failover := r.Outbox.Failover
 	if what == planSlot {
 		defer r.tellRunning(ctx)()
-		at, err := checkpoint.Begin(ctx, conn, cfg.Postgres.Slot, info.SystemID,
-			slot.Creating(ctx, conn, slot.CreateOptions{Name: cfg.Postgres.Slot, Failover: failover, Patient: true}))
+		at, err := checkpoint.Begin(ctx, conn, cfg.Postgres.Slot, info.SystemID, func() (pglogrepl.LSN, error) {
+			return slot.Create(ctx, conn, slot.CreateOptions{Name: cfg.Postgres.Slot, Failover: failover, Patient: true})
+		})
 		if err == nil {
 			r.endFirstStart()
 			r.Log.Warn("creating the slot, which did not exist; events committed earlier are not published",
