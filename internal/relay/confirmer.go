@@ -155,8 +155,5 @@ func (c *confirmer) publicationError() error {
 }
 
 func (c *confirmer) signal() {
-	select {
-	case c.progress <- struct{}{}:
-	default:
-	}
+	trySend(c.progress, struct{}{})
 }

@@ -219,14 +219,10 @@ func (s *status) heard(now, server time.Time) {
 }
 
 func (s *status) clockSkew() (time.Duration, bool) {
-	switch {
-	case s.skewSet[0] && s.skewSet[1]:
+	if s.skewSet[1] { // heard leaves no current period without a sample
 		return max(s.skew[0], s.skew[1]), true
-	case s.skewSet[0]:
-		return s.skew[0], true
-	default:
-		return s.skew[1], s.skewSet[1]
 	}
+	return s.skew[0], s.skewSet[0]
 }
 
 // serverAhead returns the server's clock minus the local one.

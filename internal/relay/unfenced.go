@@ -68,11 +68,7 @@ func (t *term) sendIfUnclaimed(ctx context.Context) {
 	if !t.hasSuspendedEvents() {
 		return
 	}
-	var stored *checkpoint.Checkpoint
-	err := continuity.CallStore(ctx, func(ctx context.Context) (err error) {
-		stored, err = t.opt.Store.Load(ctx)
-		return err
-	})
+	stored, err := continuity.ReadStore(ctx, t.opt.Store.Load)
 	switch {
 	case err != nil && !errors.Is(err, checkpoint.ErrNoStore):
 		t.suspendSending()

@@ -50,11 +50,8 @@ func (k *KafkaOnly) NoteRestorePoint(ctx context.Context, c *checkpoint.Checkpoi
 
 // Compare carries out the stored requests.
 func (n *NewerTopics) Compare(ctx context.Context, k *KafkaOnly, c *Comparison) error {
-	var entries []checkpoint.KafkaOnly
-	if err := continuity.CallStore(ctx, func(call context.Context) (err error) {
-		entries, err = n.Store.RestorePoints(call)
-		return err
-	}); err != nil {
+	entries, err := continuity.ReadStore(ctx, n.Store.RestorePoints)
+	if err != nil {
 		return err
 	}
 	for _, entry := range entries {

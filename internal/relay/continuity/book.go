@@ -42,6 +42,13 @@ func CallStore(ctx context.Context, call func(context.Context) error) error {
 	return call(ctx)
 }
 
+// ReadStore is CallStore for a call with a result.
+func ReadStore[R any](ctx context.Context, read func(context.Context) (R, error)) (R, error) {
+	ctx, cancel := silence.WithTimeout(ctx, StoreTimeout)
+	defer cancel()
+	return read(ctx)
+}
+
 // BookOptions configure a Book.
 type BookOptions struct {
 	// Store may be nil if Sync, Reload and Change are never called.

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 // ErrFull reports that the quarantine takes no more events.
@@ -79,7 +80,7 @@ func (c *capacity) HasRoom(ctx context.Context, size int64) (bool, error) {
 	if fits || known.added.bytes <= 0 {
 		return fits, nil
 	}
-	summary, err := readSummary(ctx, c.config.Store)
+	summary, err := continuity.ReadStore(ctx, c.config.Store.Quarantine)
 	if err != nil {
 		return false, err
 	}

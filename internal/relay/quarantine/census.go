@@ -10,7 +10,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
@@ -133,7 +132,7 @@ func readAgainIn(took time.Duration) time.Duration { return max(Interval, 20*too
 func (c censusReader) read(ctx context.Context) (blocked int64, err error) {
 	began := c.now()
 	before := c.current()
-	summary, err := readSummary(ctx, c.opt.Store)
+	summary, err := continuity.ReadStore(ctx, c.opt.Store.Quarantine)
 	if err != nil {
 		c.invalidate()
 		return 0, err
@@ -150,12 +149,6 @@ func (c censusReader) read(ctx context.Context) (blocked int64, err error) {
 	c.added = usage{events: c.added.events - before.added.events}
 	c.addedUnasked = c.addedUnasked.minus(before.addedUnasked)
 	return summary.Behind, nil
-}
-
-func readSummary(ctx context.Context, store Store) (*checkpoint.QuarantineSummary, error) {
-	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	return store.Quarantine(ctx)
 }
 
 // rowsMissing counts the events stored by reference whose rows were deleted.

@@ -47,10 +47,7 @@ func (s *schedule) dueGroups(ctx context.Context) (due []checkpoint.Group, err e
 	}
 	s.probes.scheduleRetries(ctx, known.summary.Partly)
 	s.relabelLostTopics(ctx, &known.summary)
-	if err := continuity.CallStore(ctx, func(ctx context.Context) (err error) {
-		due, err = s.opt.Store.Due(ctx)
-		return err
-	}); err != nil {
+	if due, err = continuity.ReadStore(ctx, s.opt.Store.Due); err != nil {
 		return nil, err
 	}
 	for _, topic := range s.waitingTopics(ctx, known.summary.Topics) {
