@@ -10,7 +10,6 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
@@ -91,22 +90,6 @@ func (t *topic) changed(partitions []metadata.ResponsePartition) bool {
 		epoch, known := t.epochs[p.PartitionIndex]
 		return p.ErrorCode == 0 && (!known || epoch != p.LeaderEpoch)
 	})
-}
-
-// run checks the topics whose records wait for that.
-func (c *prechecker) run(ctx context.Context) error {
-	var again <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-c.work:
-		case <-again:
-		}
-		if again = nil; c.attempt(ctx) {
-			again = time.After(retry.Jittered(precheckRetry))
-		}
-	}
 }
 
 // attempt queries the ends of the waiting topics once, and reports whether another attempt is needed.

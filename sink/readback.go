@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -81,22 +80,6 @@ func whileReadingBack(v client.Verdict) client.Verdict {
 func (l *lane) expireReadBack(v client.Verdict) {
 	if sameRefusal := l.maybeStored > 0 && (v.ReadingBack || v.Class == client.Poison); !sameRefusal {
 		l.readBack = nil
-	}
-}
-
-// readBackLoop runs the searches that checkStored has begun.
-func (k *Kafka) readBackLoop(ctx context.Context) error {
-	var again <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.readBacks:
-		case <-again:
-		}
-		if again = nil; k.attemptReadBacks(ctx) {
-			again = time.After(retry.Jittered(k.timing.protect.Step / 10))
-		}
 	}
 }
 

@@ -3,6 +3,8 @@ package sink
 import (
 	"context"
 	"time"
+
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // retryQueue holds the lanes that back off after a failure. The sink's mutex guards it.
@@ -73,5 +75,22 @@ func (k *Kafka) retryLoop(ctx context.Context) error {
 		}
 		k.mu.Unlock()
 		timer.Reset(time.Until(next))
+	}
+}
+
+// attemptOnSignal calls attempt at each token in work, and again after about pause if it asks for that. It returns nil
+// when ctx ends.
+func attemptOnSignal(ctx context.Context, work <-chan struct{}, pause time.Duration, attempt func(context.Context) (again bool)) error {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-work:
+		case <-again:
+		}
+		if again = nil; attempt(ctx) {
+			again = time.After(retry.Jittered(pause))
+		}
 	}
 }
