@@ -184,7 +184,7 @@ func testQuarantinedRowComesAgain(t *testing.T) {
 		ran(t, c, e)
 		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 		must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t"}: 0}, Rows: rows}))
-		if there := r.Delivered([]*Record{e}); !there[0] || r.DeliveredDigest(Digest(e)) != rows {
+		if there := r.Delivered(e); !there || r.DeliveredDigest(Digest(e)) != rows {
 			t.Errorf("rows %t: in Kafka %v", rows, there)
 		}
 		r.submit(t, e)

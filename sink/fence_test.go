@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -87,7 +86,7 @@ func testI2RepeatedKeyIsSentAgain(t *testing.T) {
 	// The quarantine asks in three ways.
 	for _, rows := range []bool{false, true} {
 		r := takeOver(t, c, Recovery{Producers: plan.Producers, Rows: rows})
-		if r.HasDigest(Digest(a2)) || r.DeliveredDigest(Digest(a2)) || !slices.Equal(r.Delivered([]*Record{a3, b}), []bool{false, true}) {
+		if r.HasDigest(Digest(a2)) || r.DeliveredDigest(Digest(a2)) || r.Delivered(a3) || !r.Delivered(b) {
 			t.Errorf("rows %t: only the event of the other key may count as delivered", rows)
 		}
 		must.OK(t, r.stop())

@@ -87,16 +87,6 @@ func (p *replay) claim(d dedup.Digest) bool {
 	return p.matcher.Index().Claim(d)
 }
 
-// claimAll is claim for each record.
-func (p *replay) claimAll(list []*Record) []bool {
-	there, h := make([]bool, len(list)), dedup.NewHasher()
-	for i, r := range list {
-		c := r.content()
-		there[i] = p.active() && c.HasID() && p.claim(p.matcher.Index().DigestOf(h, c))
-	}
-	return there
-}
-
 // release frees the index once the replay is over, unless records that may match still wait for their topic's partitions.
 func (p *replay) release(topics map[string]*topic) {
 	if p.end == 0 || p.matcher == nil {
@@ -165,12 +155,13 @@ func (k *Kafka) ReplayOver(commit uint64) {
 	k.replay.release(k.topics)
 }
 
-// Delivered says which records are in Kafka since before the start. It must be asked
+// Delivered says whether a record is in Kafka since before the start. It must be asked
 // before the first Submit after Recover.
-func (k *Kafka) Delivered(list []*Record) []bool {
+func (k *Kafka) Delivered(r *Record) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.replay.claimAll(list)
+	p, c := &k.replay, r.content()
+	return p.active() && c.HasID() && p.claim(p.matcher.Index().DigestOf(dedup.NewHasher(), c))
 }
 
 // DeliveredDigest is Delivered for a record of which only the digest is known.

@@ -49,7 +49,7 @@ func (tenRefused) Forget(context.Context) error { return nil }
 
 type nothingDelivered struct{ quarantine.Sink }
 
-func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
+func (nothingDelivered) Delivered(*sink.Record) bool { return false }
 
 func (nothingDelivered) Superseded([]dedup.Digest) map[dedup.Digest]bool { return nil }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -113,7 +112,7 @@ func (s *Starter) findByRecord(ctx context.Context, f *kafkaFacts, entry *checkp
 			return err
 		}
 	}
-	f.delivered[entry.ID] = s.sink.Delivered([]*sink.Record{r})[0]
+	f.delivered[entry.ID] = s.sink.Delivered(r)
 	return nil
 }
 

@@ -85,7 +85,7 @@ func (tenRefused) NoteOvertaken(context.Context, []checkpoint.Overtaken) (int64,
 
 type nothingDelivered struct{ Sink }
 
-func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
+func (nothingDelivered) Delivered(*sink.Record) bool { return false }
 
 func (nothingDelivered) Superseded([]dedup.Digest) map[dedup.Digest]bool { return nil }
 
@@ -169,13 +169,7 @@ type hasValues struct {
 	values []string
 }
 
-func (h hasValues) Delivered(list []*sink.Record) []bool {
-	there := make([]bool, len(list))
-	for i, r := range list {
-		there[i] = slices.Contains(h.values, string(r.Value))
-	}
-	return there
-}
+func (h hasValues) Delivered(r *sink.Record) bool { return slices.Contains(h.values, string(r.Value)) }
 
 // forgotten is a quarantine that does not know of a release.
 type forgotten struct {

@@ -53,7 +53,7 @@ type Term interface {
 // Sink is the part of sink.Kafka that blocks keys and topics, and publishes released events.
 type Sink interface {
 	Refuse(ctx context.Context, r *sink.Record, reason, detail string) error
-	Delivered([]*sink.Record) []bool
+	Delivered(*sink.Record) bool
 	DeliveredDigest(digest [16]byte) bool
 	HasDigest(digest [16]byte) bool
 	Superseded([]dedup.Digest) map[dedup.Digest]bool
