@@ -385,31 +385,18 @@ func parse(topic string, m meta, body []byte) *Record {
 
 // setBody gives a record without headers what appendBody has encoded. The record refers to these bytes.
 func (r *Record) setBody(body []byte) {
-	bytes := func() []byte {
-		n, w := binary.Varint(body)
-		body = body[w:]
-		if n < 0 {
-			return nil
-		}
-		v := body[:n:n]
-		body = body[n:]
-		return v
-	}
-	r.Key, r.Value = bytes(), bytes()
-	n, w := binary.Varint(body)
-	body = body[w:]
+	in := codec.Input{Rest: body}
+	r.Key, r.Value = in.Field(), in.Field()
+	n := in.Varint()
 	r.Headers = slices.Grow(r.Headers, int(n))
 	for range n {
-		name := string(bytes())
-		r.Headers = append(r.Headers, Header{Name: name, Value: bytes()})
+		name := string(in.Field())
+		r.Headers = append(r.Headers, Header{Name: name, Value: in.Field()})
 	}
 }
 
 // bodyKey is the key of an encoded body.
 func bodyKey(body []byte) []byte {
-	n, w := binary.Varint(body)
-	if n < 0 {
-		return nil
-	}
-	return body[w : w+int(n)]
+	in := codec.Input{Rest: body}
+	return in.Field()
 }
