@@ -1,15 +1,13 @@
 package column
 
 import (
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
 // Array types that Debezium leaves out even with include.unknown.datatypes.
 func omittedArray(elem uint32) bool {
 	switch elem {
-	case oidMoney, pgtype.NameOID, pgtype.IntervalOID, pgtype.VarbitOID, pgtype.XMLOID, pgtype.PointOID, oidRefcursor:
+	case oidMoney, oidName, oidInterval, oidVarbit, oidXML, oidPoint, oidRefcursor:
 		return true
 	}
 	return false
@@ -19,11 +17,10 @@ func omittedArray(elem uint32) bool {
 // reason: then a null in the array loses the array.
 func requiredElements(t *TypeInfo) bool {
 	switch t.OID {
-	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.OIDOID, pgtype.QCharOID, pgtype.VarcharOID, pgtype.TextOID, pgtype.BPCharOID,
-		pgtype.InetOID, pgtype.CIDROID, pgtype.MacaddrOID, pgtype.Macaddr8OID, pgtype.TsrangeOID, pgtype.TstzrangeOID, pgtype.DaterangeOID,
-		pgtype.Int4rangeOID, pgtype.NumrangeOID, pgtype.Int8rangeOID, pgtype.NumericOID, pgtype.Float4OID, pgtype.Float8OID, pgtype.BoolOID,
-		pgtype.DateOID, pgtype.UUIDOID, pgtype.JSONOID, pgtype.JSONBOID, pgtype.TimeOID, pgtype.TimetzOID, pgtype.TimestampOID,
-		pgtype.TimestamptzOID, pgtype.ByteaOID:
+	case oidInt2, oidInt4, oidInt8, oidOID, oidChar, oidVarchar, oidText, oidBpchar, oidInet, oidCIDR,
+		oidMacaddr, oidMacaddr8, oidTsrange, oidTstzrange, oidDaterange, oidInt4range, oidNumrange,
+		oidInt8range, oidNumeric, oidFloat4, oidFloat8, oidBool, oidDate, oidUUID, oidJSON, oidJSONB,
+		oidTime, oidTimetz, oidTimestamp, oidTimestamptz, oidBytea:
 		return false
 	}
 	switch t.Name {
@@ -38,7 +35,7 @@ func (b *builder) buildArray(c *codec, t *TypeInfo) (*codec, error) {
 	if omittedArray(t.Elem.OID) {
 		return nil, nil
 	}
-	if t.Elem.OID == pgtype.BitOID {
+	if t.Elem.OID == oidBit {
 		// Debezium takes the schema of one bit string and the value of a list,
 		// which do not go together.
 		c.buildBits()
@@ -46,7 +43,7 @@ func (b *builder) buildArray(c *codec, t *TypeInfo) (*codec, error) {
 		return c, nil
 	}
 	c.delimiter = ','
-	if t.Elem.OID == pgtype.BoxOID {
+	if t.Elem.OID == oidBox {
 		c.delimiter = ';'
 	}
 	inner := *b

@@ -4,8 +4,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -108,7 +106,7 @@ func (b *builder) build(t *TypeInfo) (*codec, error) {
 		return nil, nil
 	}
 	switch t.OID {
-	case pgtype.BoxOID, pgtype.LsegOID, pgtype.PathOID, pgtype.PolygonOID, pgtype.CircleOID, pgtype.LineOID:
+	case oidBox, oidLseg, oidPath, oidPolygon, oidCircle, oidLine:
 		return c, c.buildShape(b.java)
 	}
 	c.buildUnknown()
@@ -119,17 +117,16 @@ func (b *builder) build(t *TypeInfo) (*codec, error) {
 func (b *builder) buildText(c *codec, t *TypeInfo) bool {
 	c.convert, c.zero, c.nested = pass, zeroText, errAddress
 	switch t.OID {
-	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.NameOID, pgtype.QCharOID, pgtype.InetOID, pgtype.CIDROID,
-		pgtype.MacaddrOID, pgtype.Macaddr8OID, pgtype.Int4rangeOID, pgtype.Int8rangeOID, pgtype.NumrangeOID, pgtype.TsrangeOID,
-		pgtype.TstzrangeOID, pgtype.DaterangeOID:
+	case oidText, oidVarchar, oidBpchar, oidName, oidChar, oidInet, oidCIDR, oidMacaddr, oidMacaddr8,
+		oidInt4range, oidInt8range, oidNumrange, oidTsrange, oidTstzrange, oidDaterange:
 		c.schema = plain(kafkaconnect.String)
-	case pgtype.UUIDOID:
+	case oidUUID:
 		c.schema = named(kafkaconnect.String, nameUUID)
-	case pgtype.JSONOID, pgtype.JSONBOID:
+	case oidJSON, oidJSONB:
 		c.schema = named(kafkaconnect.String, nameJSON)
-	case pgtype.XMLOID:
+	case oidXML:
 		c.schema = named(kafkaconnect.String, nameXML)
-	case pgtype.TSVectorOID:
+	case oidTsvector:
 		c.schema = named(kafkaconnect.String, nameTsvector)
 	default:
 		if t.Kind != 'e' {
@@ -145,19 +142,19 @@ func (b *builder) buildText(c *codec, t *TypeInfo) bool {
 func (b *builder) buildNumber(c *codec, t *TypeInfo) bool {
 	c.zero, c.nested = zeroNumber, errDimension
 	switch t.OID {
-	case pgtype.BoolOID:
+	case oidBool:
 		c.schema, c.convert = plain(kafkaconnect.Boolean), boolean
-	case pgtype.Int2OID:
+	case oidInt2:
 		c.schema, c.convert = plain(kafkaconnect.Int16), integer
-	case pgtype.Int4OID:
+	case oidInt4:
 		c.schema, c.convert = plain(kafkaconnect.Int32), integer
-	case pgtype.Int8OID, pgtype.OIDOID:
+	case oidInt8, oidOID:
 		c.schema, c.convert = plain(kafkaconnect.Int64), integer
-	case pgtype.Float4OID:
+	case oidFloat4:
 		c.schema, c.convert = plain(kafkaconnect.Float32), float32s
-	case pgtype.Float8OID:
+	case oidFloat8:
 		c.schema, c.convert = plain(kafkaconnect.Float64), float64s
-	case pgtype.NumericOID:
+	case oidNumeric:
 		c.buildNumeric()
 		if b.element {
 			c.driverNumeric()
@@ -173,11 +170,11 @@ func (b *builder) buildNumber(c *codec, t *TypeInfo) bool {
 // buildOther does the built-in types that are left.
 func (b *builder) buildOther(c *codec, t *TypeInfo) bool {
 	switch t.OID {
-	case pgtype.ByteaOID:
+	case oidBytea:
 		c.buildBinary(bytea)
-	case pgtype.BitOID, pgtype.VarbitOID:
+	case oidBit, oidVarbit:
 		c.buildBits()
-	case pgtype.PointOID:
+	case oidPoint:
 		c.buildPoint()
 	default:
 		return false

@@ -3,8 +3,6 @@ package column
 import (
 	"errors"
 
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -57,7 +55,7 @@ type TypeInfo struct {
 }
 
 // IsBytes reports whether a column is a bytea, or a domain over it.
-func IsBytes(c Info) bool { return c.Type.root().OID == pgtype.ByteaOID }
+func IsBytes(c Info) bool { return c.Type.root().OID == oidBytea }
 
 // root is the type under any number of domains.
 func (t *TypeInfo) root() *TypeInfo {
@@ -101,7 +99,7 @@ func New(info Info, m Modes) (*Column, error) {
 	c := &Column{
 		Name: info.Name, Schema: codec.schema, typeName: info.Type.Name, codec: codec,
 		optional: !info.NotNull, failure: p.failure,
-		snapshotOnly: root.OID == pgtype.NameOID && !p.unknown,
+		snapshotOnly: root.OID == oidName && !p.unknown,
 	}
 	// Debezium's builder of Geometry is optional from the start.
 	c.Schema.Optional = c.Schema.Optional || c.optional

@@ -1,8 +1,6 @@
 package column
 
 import (
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -23,15 +21,15 @@ func (c *codec) driverNumeric() {
 // they are taken apart again, and times have milliseconds, or not even those.
 func (c *codec) driverTime(t *TypeInfo) {
 	switch t.OID {
-	case pgtype.DateOID:
+	case oidDate:
 		c.convert = driverDate
-	case pgtype.TimeOID:
+	case oidTime:
 		c.convert = driverTimeOfDay
-	case pgtype.TimetzOID:
+	case oidTimetz:
 		c.convert = driverTimetz
-	case pgtype.TimestampOID:
+	case oidTimestamp:
 		c.convert = driverTimestamp
-	case pgtype.TimestamptzOID:
+	case oidTimestamptz:
 		c.convert = driverTimestamptz
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -43,18 +41,18 @@ func defaultOf(c *codec, s *Scratch, t *TypeInfo, expr string) (kafkaconnect.Val
 		return enumDefault(t.Name, expr)
 	}
 	trimmed := strings.TrimSpace(expr)
-	if c.stringArrays && t.Elem != nil && (t.Elem.OID == pgtype.TextOID || t.Elem.OID == pgtype.VarcharOID) {
+	if c.stringArrays && t.Elem != nil && (t.Elem.OID == oidText || t.Elem.OID == oidVarchar) {
 		return stringArrayDefault(c, s, trimmed)
 	}
 	isNull := strings.HasPrefix(trimmed, "NULL::")
 	switch t.OID {
-	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.XMLOID:
+	case oidText, oidVarchar, oidBpchar, oidXML:
 		return c.textDefault(expr, "")
-	case pgtype.JSONOID, pgtype.JSONBOID:
+	case oidJSON, oidJSONB:
 		return c.textDefault(expr, "{}")
-	case pgtype.UUIDOID:
+	case oidUUID:
 		return uuidDefault(trimmed)
-	case pgtype.BoolOID:
+	case oidBool:
 		if isNull {
 			return kafkaconnect.Value{}, nil
 		}
@@ -64,14 +62,14 @@ func defaultOf(c *codec, s *Scratch, t *TypeInfo, expr string) (kafkaconnect.Val
 			v.Int = 1
 		}
 		return v, nil
-	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.Float4OID, pgtype.Float8OID, pgtype.NumericOID:
+	case oidInt2, oidInt4, oidInt8, oidFloat4, oidFloat8, oidNumeric:
 		if isNull {
 			return kafkaconnect.Value{}, nil
 		}
 		return numberDefault(c, s, t.OID, trimmed)
-	case pgtype.BitOID, pgtype.VarbitOID:
+	case oidBit, oidVarbit:
 		return bitsDefault(c, s, t.OID, trimmed)
-	case pgtype.DateOID, pgtype.TimeOID, pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.IntervalOID:
+	case oidDate, oidTime, oidTimestamp, oidTimestamptz, oidInterval:
 		return timeDefault(c, s, t.OID, trimmed)
 	}
 	return kafkaconnect.Value{}, errNoDefault
@@ -147,11 +145,11 @@ func hexDigit(c byte) int { return strings.IndexByte("0123456789abcdef", c|0x20)
 func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder, size := "0", 0
 	switch oid {
-	case pgtype.Int2OID:
+	case oidInt2:
 		size = 16
-	case pgtype.Int4OID:
+	case oidInt4:
 		size = 32
-	case pgtype.Int8OID:
+	case oidInt8:
 		size = 64
 	default:
 		placeholder = "0.0"
@@ -164,7 +162,7 @@ func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.
 		n, err := strconv.ParseInt(text, 10, size)
 		return kafkaconnect.Value{Valid: true, Int: n}, err
 	}
-	if oid == pgtype.NumericOID {
+	if oid == oidNumeric {
 		if _, ok := parseDecimal([]byte(text)); !ok {
 			return kafkaconnect.Value{}, errNoDefault
 		}
@@ -180,14 +178,14 @@ func numberDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.
 // a byte; a call is "00" or, of varbit, "0".
 func bitsDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder := "00"
-	if oid == pgtype.VarbitOID {
+	if oid == oidVarbit {
 		placeholder = "0"
 	}
 	text, null, ok := extract(expr, placeholder)
 	if !ok || null || strings.Trim(text, "01") != "" {
 		return kafkaconnect.Value{}, errNoDefault
 	}
-	if oid == pgtype.BitOID && len(text) == 1 && c.schema.Type == kafkaconnect.Bytes {
+	if oid == oidBit && len(text) == 1 && c.schema.Type == kafkaconnect.Bytes {
 		return kafkaconnect.Value{Valid: true, Bytes: []byte{text[0] & 1}}, nil
 	}
 	return c.convert(c, s, []byte(text))
@@ -238,13 +236,13 @@ const (
 func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Value, error) {
 	placeholder := "1970-01-01"
 	switch oid {
-	case pgtype.TimeOID:
+	case oidTime:
 		placeholder = "00:00"
-	case pgtype.IntervalOID:
+	case oidInterval:
 		placeholder = "epoch"
 	}
 	word, null, ok := extract(expr, placeholder)
-	if null && oid == pgtype.IntervalOID {
+	if null && oid == oidInterval {
 		return c.convert(c, s, nil) // an interval of nothing
 	}
 	if !ok || null {
@@ -252,9 +250,9 @@ func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Va
 	}
 	text := []byte(word)
 	switch oid {
-	case pgtype.IntervalOID:
+	case oidInterval:
 		return c.convert(c, s, text)
-	case pgtype.TimeOID:
+	case oidTime:
 		return c.timeDefault(s, text)
 	}
 	sign := infinite(text)
@@ -269,9 +267,9 @@ func timeDefault(c *codec, s *Scratch, oid uint32, expr string) (kafkaconnect.Va
 		}
 	}
 	switch {
-	case oid == pgtype.DateOID:
+	case oid == oidDate:
 		return c.days(s, day)
-	case oid == pgtype.TimestampOID:
+	case oid == oidTimestamp:
 		return c.instant(s, at(day, nanos))
 	case sign != 0:
 		return kafkaconnect.Value{}, errNoDefault // not a year in UTC any more

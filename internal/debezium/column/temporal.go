@@ -1,8 +1,6 @@
 package column
 
 import (
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -32,29 +30,29 @@ func infinite(text []byte) int {
 func (b *builder) buildTime(c *codec, t *TypeInfo) bool {
 	c.zero, c.nested = zeroNumber, errDimension
 	switch t.OID {
-	case pgtype.DateOID:
+	case oidDate:
 		c.schema, c.convert = dateSchema(c.time), date
 		if c.time == timeISO {
 			c.zero = words("1970-01-01Z")
 		}
-	case pgtype.TimeOID:
+	case oidTime:
 		c.schema, c.convert = timeSchema(c.time, c.size.scale), timeOfDay
 		if c.time == timeISO {
 			c.zero = words("00:00:00Z")
 		}
-	case pgtype.TimestampOID:
+	case oidTimestamp:
 		c.schema, c.convert = timestampSchema(c.time, c.size.scale), timestamp
 		if c.time == timeISO {
 			c.zero = words("1970-01-01T00:00:00Z")
 		}
-	case pgtype.TimetzOID:
+	case oidTimetz:
 		c.schema, c.convert, c.zero = named(kafkaconnect.String, nameZonedTime), timetz, words("00:00:00Z")
-	case pgtype.TimestamptzOID:
+	case oidTimestamptz:
 		c.schema, c.convert, c.zero = named(kafkaconnect.String, nameZonedTimestamp), timestamptz, words("1970-01-01T00:00:00Z")
 		if c.shortTime {
 			c.size.scale = 0
 		}
-	case pgtype.IntervalOID:
+	case oidInterval:
 		c.schema, c.convert = named(kafkaconnect.Int64, nameMicroDuration), intervalMicros
 		if c.intervalISO {
 			c.schema, c.convert, c.zero = named(kafkaconnect.String, nameInterval), intervalText, words("P0Y0M0DT0H0M0S")

@@ -1,7 +1,5 @@
 package column
 
-import "github.com/jackc/pgx/v5/pgtype"
-
 // unbounded is the length of a type without one.
 const unbounded = 1<<31 - 1
 
@@ -29,20 +27,20 @@ func sizeOf(t *TypeInfo, mod int32) size {
 	}
 	s := size{length: unbounded}
 	switch oid {
-	case pgtype.NumericOID:
+	case oidNumeric:
 		s.length = unscaled
 		if mod != -1 {
 			s.length, s.scale = int((mod-4)>>16), int((mod-4)&0xffff)
 		}
-	case pgtype.BoolOID, pgtype.QCharOID:
+	case oidBool, oidChar:
 		s.length = 1
-	case pgtype.BitOID:
+	case oidBit:
 		s.length = int(mod)
-	case pgtype.VarbitOID:
+	case oidVarbit:
 		if mod != -1 {
 			s.length = int(mod)
 		}
-	case pgtype.TimeOID, pgtype.TimetzOID, pgtype.TimestampOID, pgtype.TimestamptzOID:
+	case oidTime, oidTimetz, oidTimestamp, oidTimestamptz:
 		s.scale = 6
 		if mod != -1 {
 			s.scale = int(mod)
