@@ -100,12 +100,19 @@ func TestConnectorsPayloadColumnAddedAgain(t *testing.T) {
 
 	expect(0, "recover", "--plan")
 	expect(3, "recover", "--offline")
-	expect(2, "replay", "--from", "1h")
 	if records := o.read("order"); len(records) != 0 {
 		t.Fatalf("an unfilled row has the record %q", records[0].Value)
 	}
 	o.exec(`update outbox_events set payload = '{"n": 1}'`)
 	expect(0, "recover", "--offline")
+
+	// A replay selects only published rows, which a running relay confirms whatever else the server writes.
+	r = o.runDebezium(connector, worker)
+	r.awaitReady()
+	o.exec(`alter table outbox_events drop payload, add payload jsonb`)
+	o.awaitOlderTransactions()
+	expect(2, "replay", "--from", "1h")
+	r.stop()
 	if records := o.read("order"); len(records) != 1 || string(records[0].Value) != `{"n": 1}` {
 		t.Errorf("records: %+v", records)
 	}
