@@ -183,8 +183,8 @@ func (r *round) renameTenant(ctx context.Context, s step) error {
 	if t.closed {
 		t.schema = "closed_" + t.name
 	}
-	if t.closed && s.downtime == "kill" {
-		r.history.closedAfterKill = append(r.history.closedAfterKill, t.name)
+	if t.closed {
+		r.noteUnselected(t)
 	}
 	return r.exec(ctx, fmt.Sprintf(`alter schema %s rename to %s`, old, t.schema))
 }
@@ -195,7 +195,17 @@ func (r *round) breakTenant(ctx context.Context, s step) error {
 	defer r.schemaMu.Unlock()
 	t := r.chooseTenant(s)
 	t.changed = time.Now()
+	if s.variant == "column" {
+		r.noteUnselected(t)
+	}
 	return r.setDefect(ctx, t, s.variant)
+}
+
+// noteUnselected adds a tenant that relays cannot select to closedAfterKill, unless a killed relay's successor has published already.
+func (r *round) noteUnselected(t *tenant) {
+	if !r.killed.IsZero() && !r.hasFlowed(untouched, r.killed) {
+		r.history.closedAfterKill = append(r.history.closedAfterKill, t.name)
+	}
 }
 
 // setDefect repairs a table's defect, if it has one, and causes the given one, if any. The caller holds schemaMu.

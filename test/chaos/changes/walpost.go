@@ -166,6 +166,9 @@ func (r *round) stopRelay(signal syscall.Signal) {
 		r.relay.End(syscall.SIGKILL)
 	}
 	r.log.Printf("the relay was %s", signal)
+	if signal == syscall.SIGKILL {
+		r.killed = time.Now()
+	}
 	if signal == syscall.SIGKILL && r.source == "poll" {
 		r.history.interruptions = append(r.history.interruptions, period{time.Now(), time.Now().Add(cursorLease)})
 	}
