@@ -29,7 +29,7 @@ func (s Schemas) swapped(now Schemas) bool {
 // of its TOAST table is not written with the name. So it is on 14, 15 and 18.
 //
 // Polling runs this on PostgreSQL 13, which has no bit_xor. The hashes are shortened so that their sum fits a bigint.
-const alteredSQL = `
+var alteredSQL = `
 with twin as (
   select c.oid, c.relname, hashtextextended(n.oid || ' ' || n.xmin, 0) >> 24 as hash
     from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -38,8 +38,10 @@ with twin as (
 select c.oid, n.nspname, c.relname, y.xmin::text, coalesce(toast.xmin = y.xmin, false), c.reltoastrelid::bigint,
        (select xmin::text::bigint from pg_attribute where attrelid = c.oid and attnum = -1),
        array(select relid::oid::bigint from pg_partition_ancestors(c.oid::regclass) where relid <> c.oid),
-       n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0), c.others
-  from (select c.oid, c.relname, c.relnamespace, c.reltype, c.reltoastrelid,
+       n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0), c.others,
+       c.relowner, ` + ownerWrittenSQL("pg_class", "c.oid") + `,
+       array(select atttypid from pg_attribute where attrelid = c.oid and attnum > 0 order by attnum), ` + rewriteSQL("c", "c.oid") + `
+  from (select c.oid, c.relname, c.relnamespace, c.reltype, c.reltoastrelid, c.relowner,
                (coalesce(sum(hash) over (partition by c.relname), 0) - coalesce(hash, 0))::bigint as others
           from (select oid, max(hash) as hash from (select oid, hash from twin union all select unnest($1::oid[]), null) u group by oid) h
           join pg_class c using (oid)) c
@@ -60,13 +62,20 @@ func readAltered(ctx context.Context, conn *pgx.Conn, tables tableSet) (unchange
 // addAlteredQuery is readAltered as part of a batch.
 func addAlteredQuery(b *pg.Batch, tables tableSet, unchanged *bool) {
 	var now PublishedTable
+	var rewrite Rewrite
 	same := 0
 	*unchanged = len(tables) == 0
 	b.Add(alteredSQL, []any{tables.oids()}, []any{
 		&now.OID, &now.Schema, &now.Name, &now.Named, &now.Reowned, &now.Toast, &now.Made, &now.Above, &now.Schemas.Written, &now.Schemas.Rights, &now.Schemas.Others,
+		&now.Owner.Role, &now.Owner.Written, &now.Types, &rewrite.LaterColumns,
 	}, func() error {
 		t := tables[now.OID]
 		t.Named, t.Reowned, t.Toast, t.Made, t.Above, t.Schemas = now.Named, now.Reowned, now.Toast, now.Made, slices.Clone(now.Above), now.Schemas
+		t.Owner = now.Owner
+		t.Types = slices.Clone(now.Types)
+		if rewrite.LaterColumns != nil {
+			t.Suspect = []Rewrite{{LaterColumns: slices.Clone(rewrite.LaterColumns)}}
+		}
 		if t.Table == now.Table {
 			same++
 		}
@@ -81,6 +90,7 @@ func PolledTable(ctx context.Context, conn *pgx.Conn, def *Definition, tx int16)
 	t := PublishedTable{Table: def.Table, OID: def.OID, Unwritten: true, Tx: tx}
 	_, err := readAltered(ctx, conn, tableSet{t.OID: &t})
 	t.Toast = 0 // a query finds the rows of a table that was written anew
+	t.Types = nil
 	return t, err
 }
 
@@ -107,7 +117,7 @@ func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definiti
 		if was.Named == "" || now == nil || now.Table != was.Table {
 			continue
 		}
-		if now.Named != was.Named && !now.Reowned || was.schemaSwapped(*now) {
+		if was.wasRenamed(*now) || was.schemaSwapped(*now) {
 			replaced = append(replaced, was.Table)
 		}
 	}

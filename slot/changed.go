@@ -10,7 +10,6 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 var changedHint = problem.Do("rows inserted in between may be missing from the stream: run %q unless the relay backfills them automatically",
@@ -22,8 +21,9 @@ var changedHint = problem.Do("rows inserted in between may be missing from the s
 // either. It names one difference. Replaced gives all tables that had another name meanwhile.
 //
 // It compares catalog entries, which every relevant change rewrites, even one that was reverted.
-// VACUUM, TRUNCATE, and a table's grants, indexes and owner do not count. It cannot detect these cases:
+// VACUUM, TRUNCATE, pg_repack, a new owner, and a table's columns, grants and indexes do not count. It cannot detect these cases:
 //
+//   - Between two checks a change is reverted, and one of those that do not count then writes the same entry.
 //   - Between two checks a table leaves the publication, is written to, and is replaced by a table that is
 //     published from its first row. The catalog keeps no record of when a dropped or renamed table left.
 //   - Two schemas swap names and back, and the other table is dropped or the schema's privileges change, too.
@@ -55,7 +55,12 @@ func (p *Published) Changed(now *Published) error {
 // hadAnotherName says that a table had another name for a while since, and that what was written to a table
 // which had its name then is not published.
 func (t PublishedTable) hadAnotherName(now PublishedTable) bool {
-	return now.OID == t.OID && now.Table == t.Table && now.Named != t.Named && t.Named != "" && !now.Reowned && now.Membership != 0
+	return now.OID == t.OID && now.Table == t.Table && t.wasRenamed(now) && now.Membership != 0
+}
+
+// wasRenamed reports whether the table's name or schema was changed since t, even if that was reverted.
+func (t PublishedTable) wasRenamed(now PublishedTable) bool {
+	return now.Named != t.Named && t.Named != "" && !now.Reowned && !now.Owner.explains(now.Named, t.Owner)
 }
 
 // schemaSwapped says the same of the table's schema.
@@ -82,7 +87,7 @@ func (p *Published) difference(now *Published) *Error {
 	if now.ViaRoot != p.ViaRoot {
 		return changed(ErrPublication, "publish_via_partition_root of publication %q is now %v", p.Name, now.ViaRoot)
 	}
-	if now.Version != p.Version {
+	if now.Version != p.Version && !now.Owner.explains(now.Version, p.Owner) {
 		return changed(ErrPublication, "publication %q was altered, and may not have published all inserts in between", p.Name)
 	}
 	byName := now.byName()
@@ -102,19 +107,19 @@ func (p *Published) difference(now *Published) *Error {
 			return changed(ErrPublication, "table %s was removed from publication %q and put back", was.Table, p.Name)
 		case was.hadAnotherName(is):
 			return changed(ErrTable, "table %s had another name for a while", was.Table)
-		case is.Named != was.Named && was.Named != "" && !is.Reowned && !now.AllTables:
+		case was.wasRenamed(is) && !now.AllTables:
 			return changed(ErrTable, "table %s had another name, or was in another schema, for a while", was.Table)
 		case was.schemaSwapped(is) && !now.AllTables:
 			return changed(ErrTable, "another schema with a table %s may have had the name of schema %s for a while", was.Name, was.Schema)
 		case is.Tx != was.Tx && was.Tx != 0:
 			return changed(ErrTable, "column tx of %s was dropped and recreated: the rows that were pending then are not published", was.Table)
-		case is.Toast != was.Toast && was.Named != "" && is.Membership == 0: // one that is named in a publication stays logged
-			return changed(ErrTable, "table %s was rewritten, and may have been unlogged", was.Table)
 		}
-		for _, entry := range is.Suspect {
-			if is.OID == was.OID && was.Rewritten != nil && !slices.Contains(was.Rewritten, entry) {
-				return changed(ErrTable, "partition %s of %s was rewritten, and may have been unlogged", stored.RewrittenPartition(entry).Name(), was.Table)
-			}
+		switch rewrite := was.unexplainedRewrite(is); {
+		case rewrite == nil || is.OID != was.OID:
+		case rewrite.Partition == "":
+			return changed(ErrTable, "table %s was rewritten, and may have been unlogged", was.Table)
+		default:
+			return changed(ErrTable, "partition %s of %s was rewritten, and may have been unlogged", rewrite.Partition.Name(), was.Table)
 		}
 	}
 	for _, t := range now.Tables {

@@ -11,12 +11,11 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition. The
-// entry of a column is written when it is added or changed.
+// The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition.
 var partitionsSQL = `
 select root, n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, 0),
        coalesce(toast.xmin <> own.xmin, false),
-       exists (select from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and a.xmin = toast.xmin),
+       ` + rewriteSQL("c", "root") + `,
        c.oid::bigint, c.reltoastrelid::bigint
   from unnest($1::oid[]) root cross join lateral ` + pg.Partitions("root") + ` t
   join pg_class c on c.oid = t.relid join pg_namespace n on n.oid = c.relnamespace
@@ -30,7 +29,7 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 	var roots []uint32
 	for _, t := range tables {
 		if t.Partitioned {
-			t.Rewritten, roots = []string{}, append(roots, t.OID)
+			t.Rewritten, roots = []stored.RewrittenPartition{}, append(roots, t.OID)
 		}
 	}
 	if len(roots) == 0 {
@@ -42,12 +41,13 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		Foreign, Unlogged bool
 		Parent            Table
 		Bound             string
-		Rewritten, Column bool
+		Rewritten         bool
+		LaterColumns      []int16
 		OID, Toast        int64
 	}
 	rows, _ := conn.Query(ctx, partitionsSQL, roots)
 	partitions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p partition, err error) {
-		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.Column, &p.OID, &p.Toast)
+		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.LaterColumns, &p.OID, &p.Toast)
 	})
 	if err != nil {
 		return describe("look up the partitions of the outbox", err)
@@ -72,10 +72,10 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 				Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 			}
 		case p.Rewritten:
-			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.String()))
+			entry := stored.NewRewrittenPartition(p.OID, p.Toast, p.String())
 			t.Rewritten = append(t.Rewritten, entry)
-			if !p.Column {
-				t.Suspect = append(t.Suspect, entry)
+			if p.LaterColumns != nil {
+				t.Suspect = append(t.Suspect, Rewrite{Partition: entry, LaterColumns: p.LaterColumns})
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Publication is what the catalogue says of a publication.
@@ -26,6 +27,7 @@ type Publication struct {
 	// Version is another one after every change, also when that was taken back: the
 	// transaction that wrote the catalogue's row.
 	Version string
+	Owner   Ownership `json:",omitzero"`
 }
 
 // Operations lists what is published, as the publish parameter is written.
@@ -64,9 +66,10 @@ type PublishedTable struct {
 	// Unwritten says that it has never had a row.
 	Unwritten bool
 	// Named is another one after each change of its name or schema, also when that was taken
-	// back. A change of its owner gives another one, too, and Reowned says that it was that.
+	// back. A change of its owner gives another one, too. Owner shows that, and so does Reowned if the table has a TOAST table.
 	Named   string
 	Reowned bool
+	Owner   Ownership `json:",omitzero"`
 	// Schemas tell whether another schema may have had the name of the table's.
 	Schemas Schemas `json:",omitzero"`
 	// Tx is the place of the column tx in a table that is polled. A column that is made anew has another one.
@@ -75,10 +78,12 @@ type PublishedTable struct {
 	// unlogged and is logged again. TRUNCATE and VACUUM FULL leave it as it is.
 	Toast uint32
 	// Rewritten are the partitions that ALTER TABLE has written again, as it does with one that was
-	// unlogged and is logged again. It is nil if a stored mark lacks the field. Suspect are those of
-	// them for which no change of a column explains it.
-	Rewritten []string `json:",omitzero"`
-	Suspect   []string `json:"-"`
+	// unlogged and is logged again. It is nil if a stored mark lacks the field.
+	Rewritten []stored.RewrittenPartition `json:",omitzero"`
+	// Suspect are the latest rewrites of the table and of its partitions, if SET LOGGED may have caused them.
+	Suspect []Rewrite `json:"-"`
+	// Types are the type OIDs of the columns, in the order of their numbers. A dropped column has zero.
+	Types []uint32 `json:",omitempty"`
 	// Attached is nil if the table has no partitions, or if a stored mark lacks the field.
 	Attached *Attachments `json:",omitempty"`
 	// Columns is the publication's column list; nil when all are published.
@@ -145,9 +150,10 @@ func (p *Published) elsewhere(info *Info) bool {
 	return p != nil && p.SystemID != "" && info.SystemID != "" && p.SystemID != info.SystemID
 }
 
-const publicationSQL = `
-select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtables, xmin::text
-  from pg_publication where pubname = $1`
+var publicationSQL = `
+select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtables, xmin::text,
+       pubowner, ` + ownerWrittenSQL("pg_publication", "p.oid") + `
+  from pg_publication p where pubname = $1`
 
 // CheckPublication says whether the publication publishes every inserted row of
 // the tables. An *Error is a definite answer; other errors mean that there was
@@ -185,7 +191,9 @@ func FindPublication(ctx context.Context, conn *pgx.Conn, name string) (*Publica
 // AddPublicationQuery is FindPublication as a part of a batch.
 func AddPublicationQuery(b *pg.Batch, name string, found **Publication) {
 	p := &Publication{Name: name}
-	b.Add(publicationSQL, []any{name}, []any{&p.OID, &p.Insert, &p.Update, &p.Delete, &p.Truncate, &p.ViaRoot, &p.AllTables, &p.Version}, func() error {
+	b.Add(publicationSQL, []any{name}, []any{
+		&p.OID, &p.Insert, &p.Update, &p.Delete, &p.Truncate, &p.ViaRoot, &p.AllTables, &p.Version, &p.Owner.Role, &p.Owner.Written,
+	}, func() error {
 		*found = p
 		return nil
 	})

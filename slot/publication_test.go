@@ -157,6 +157,7 @@ func TestPublishedChanged(t *testing.T) {
 	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
 		conn := database(t, srv, "app")
 		tables := []Table{{"public", "events"}, {"public", "parts"}}
+		exec(t, conn, "create role heir")
 		reset := []string{
 			"drop publication if exists p", "drop table if exists events, parts",
 			"create table events (id int primary key, t text)", "create table parts (id int, t text) partition by range (id)",
@@ -178,6 +179,18 @@ func TestPublishedChanged(t *testing.T) {
 			},
 			"partition with a column of another type": {
 				[]string{"create table parts_1 partition of parts for values from (0) to (10)", "alter table parts alter t type varchar(9)"}, nil, "",
+			},
+			"new owner of the tables":                   {[]string{"alter table events owner to heir", "vacuum full events", "alter table parts owner to heir"}, nil, ""},
+			"new built-in owner of a partitioned table": {[]string{"alter table parts owner to pg_monitor"}, nil, ""},
+			"another name after a new owner": {
+				[]string{"alter table parts owner to heir", "alter table parts rename to old", "alter table old rename to parts"},
+				ErrTable, "table public.parts had another name for a while: rows that were written to another table while that had the name public.parts are not published",
+			},
+			"new owner of the publication":          {[]string{"alter publication p owner to heir"}, nil, ""},
+			"new built-in owner of the publication": {[]string{"alter publication p owner to pg_monitor"}, nil, ""},
+			"inserts off and on after a new owner": {
+				[]string{"alter publication p owner to heir", "alter publication p set (publish = 'delete')", "alter publication p set (publish = 'insert')"},
+				ErrPublication, `publication "p" was altered, and may not have published all inserts in between`,
 			},
 			"partition that was detached": {
 				[]string{"create table parts_1 partition of parts for values from (0) to (10)", "alter table parts detach partition parts_1", "drop table parts_1"}, nil, "",

@@ -46,3 +46,9 @@ func (p RewrittenPartition) Name() string {
 	_, name, _ := strings.Cut(string(p), " ")
 	return name
 }
+
+// Is reports whether both entries are of the same rewrite, even if the partition was renamed in between.
+func (p RewrittenPartition) Is(other RewrittenPartition) bool {
+	ids, _, _ := strings.Cut(string(p), " ")
+	return strings.HasPrefix(string(other), ids+" ")
+}
