@@ -87,7 +87,7 @@ func (p *Published) difference(now *Published) *Error {
 	if now.ViaRoot != p.ViaRoot {
 		return changed(ErrPublication, "publish_via_partition_root of publication %q is now %v", p.Name, now.ViaRoot)
 	}
-	if now.Version != p.Version && !now.Owner.explains(now.Version, p.Owner) {
+	if !now.Continues(p.Publication) {
 		return changed(ErrPublication, "publication %q was altered, and may not have published all inserts in between", p.Name)
 	}
 	byName := now.byName()

@@ -158,7 +158,7 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active 
 	if err != nil || opt.Expected == nil {
 		return published, err
 	}
-	if opt.Select != nil && len(opt.Expected.Tables) > 1 && published.Publication == opt.Expected.Publication {
+	if opt.Select != nil && len(opt.Expected.Tables) > 1 && published.Continues(opt.Expected.Publication) {
 		return published, nil // one table's change stops no stream; a Monitor reports it
 	}
 	return published, opt.Expected.Changed(published)

@@ -30,6 +30,15 @@ type Publication struct {
 	Owner   Ownership `json:",omitzero"`
 }
 
+// Continues reports whether the publication is the same as before, and has at most another owner.
+func (p *Publication) Continues(before Publication) bool {
+	if p.Owner.explains(p.Version, before.Owner) {
+		before.Version = p.Version
+	}
+	before.Owner = p.Owner
+	return *p == before
+}
+
 // Operations lists what is published, as the publish parameter is written.
 func (p *Publication) Operations() string {
 	var list []string

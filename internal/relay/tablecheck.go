@@ -38,7 +38,7 @@ func (c *tableCheck) hasSeveral() bool {
 // isolates reports whether every difference concerns a single table. Otherwise the caller records one gap for all the
 // names that flowed before.
 func (c *tableCheck) isolates() bool {
-	return c.hasSeveral() && !c.broken && c.before.Publication == c.now.Publication && len(c.before.Unpublished) == 0
+	return c.hasSeveral() && !c.broken && c.now.Continues(c.before.Publication) && len(c.before.Unpublished) == 0
 }
 
 // tableFacts are the facts of one table, with what its gap would need.
