@@ -24,6 +24,15 @@ import (
 // UseDirectEndpoint is the remedy for a pooler in front of a connection that needs its own session.
 var UseDirectEndpoint = problem.Do("use the direct endpoint of the server in --dsn: replication and session settings do not work through a pooler")
 
+// declareOwnSession is the remedy for a pooler that may give each client a session of its own.
+var declareOwnSession = UseDirectEndpoint.Or("Only if the pooler is in session mode and forwards replication, add %s=on to the DSN instead", ownSession)
+
+// NeedsOwnSession reports whether a connection has failed because a pooler is in front of the server.
+func NeedsOwnSession(err error) bool {
+	remedy := problem.RemedyOf(err)
+	return remedy == UseDirectEndpoint || remedy == declareOwnSession
+}
+
 // Describe turns the error of a connection attempt, or of a connection that
 // broke, into one that says what to do. An *Error is returned as it is.
 func Describe(err error) *Error {
@@ -61,12 +70,13 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 	switch pe, ok := errors.AsType[*pgconn.PgError](err); {
 	case misled:
 		what = "a connection pooler answers instead of the server"
+		e.Fix = UseDirectEndpoint
 		if isSharedSession(err) {
 			what += `: the startup parameter "options" did not reach PostgreSQL`
+			e.Fix = declareOwnSession
 		} else if ok {
 			what += ": " + pe.Message
 		}
-		e.Fix = UseDirectEndpoint
 	case ok:
 		what, e.Fix = describeServer(pe, cfg)
 		if refusedByPooler(err) {

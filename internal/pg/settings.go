@@ -26,11 +26,14 @@ const patient = `select set_config(name, '0', false) from unnest(array['idle_ses
  where current_setting(name, true) is not null`
 
 // ownSession is a setting that a connection without the Pooled mark sends in the startup parameter options. A pooler's
-// server connections were opened without it, so it exists only in a session that no other client shares.
+// server connections were opened without it, so it is on only in a session that no other client shares. Behind a pooler in
+// session mode that drops options, the user puts it into the DSN, and the first query sets it like any other parameter.
 const ownSession = "walpost.own_session"
 
-// requireOwnSession fails in a shared session, which rolls back the settings that the same query has changed.
-const requireOwnSession = "select pg_catalog.current_setting('" + ownSession + "')"
+// requireOwnSession fails in a shared session, which rolls back the settings that the same query has changed. It reads
+// a setting that does not exist unless ownSession is on: a session that a pooler has reset keeps the name, with an empty value.
+const requireOwnSession = `select pg_catalog.current_setting(case when pg_catalog.current_setting('` + ownSession + `', true) = 'on'
+  then '` + ownSession + `' else '` + ownSession + ` is not on' end)`
 
 // begin applies the session's settings with the first query of a connection. The startup parameters are not enough:
 // a proxy may drop them, as Neon's does. They are read when the connection opens, so callers can still change cfg.

@@ -134,7 +134,7 @@ func TestSharedSessionKeepsItsSettings(t *testing.T) {
 	_, ordinary := Connect(ctx, Direct(cfg), "test")
 	_, derived := Connect(ctx, Direct(application.Config()), "test")
 	for _, err := range []error{ordinary, derived} {
-		if err == nil || Describe(err).Fix != UseDirectEndpoint || IsPassing(err) {
+		if err == nil || !NeedsOwnSession(err) || IsPassing(err) {
 			t.Errorf("got %v, want a permanent error that names the direct endpoint", err)
 		}
 	}

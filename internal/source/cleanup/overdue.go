@@ -32,7 +32,7 @@ const busy = 24 * time.Hour
 // needsOperator reports whether no retry can resolve a failure.
 func needsOperator(err error) bool {
 	denied := errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege
-	return denied || errors.Is(err, slot.ErrPublication) || problem.RemedyOf(err) == pg.UseDirectEndpoint
+	return denied || errors.Is(err, slot.ErrPublication) || pg.NeedsOwnSession(err)
 }
 
 // bearable reports whether a failure may still pass by itself, and is too recent for the status.
