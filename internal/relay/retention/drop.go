@@ -121,7 +121,7 @@ func (w *walk) readPartition(ctx context.Context, tx pgx.Tx) (gone Count, err er
 		if err := limitStatements(ctx, tx, lockedStatementTimeout); err != nil {
 			return gone, err
 		}
-		if _, err := tx.Exec(ctx, "lock table "+t.from()+" in exclusive mode"); err != nil {
+		if _, err := tx.Exec(ctx, "lock table only "+t.leaf.quoted()+" in exclusive mode"); err != nil {
 			return gone, err
 		}
 	}
@@ -129,8 +129,8 @@ func (w *walk) readPartition(ctx context.Context, tx pgx.Tx) (gone Count, err er
 	if err := tx.QueryRow(ctx, blocksSQL, t.leaf.quoted()).Scan(&blocks); err != nil {
 		return gone, err
 	}
-	sql := fmt.Sprintf("select %s, coalesce(%s, now()), %s, %s from %s t where %s",
-		t.id(), t.Written, w.rule.fate(t), w.rule.unpublished(), t.from(), w.blockCondition())
+	sql := fmt.Sprintf("select %s, coalesce(%s, now()), %s, %s from %s",
+		t.id(), t.Written, w.rule.fate(t), w.rule.unpublished(), t.rows(w.blockCondition()))
 	for block := int64(0); ; block += spanBlocks {
 		if err := w.yieldToWriters(ctx, tx); err != nil || block >= blocks {
 			return gone, err

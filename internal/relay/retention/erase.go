@@ -77,9 +77,9 @@ func (w *walk) findAggregate(ctx context.Context) error {
 		w.table.leaf = &h.leaf
 		sql := fmt.Sprintf(`
 select min(block), max(block) - min(block) + 1, array_agg(distinct xid) filter (where published)
-  from (select (t.ctid::text::point)[0]::bigint as block, %s as xid, not (%s) as published from %s t where %s) found
+  from (select (t.ctid::text::point)[0]::bigint as block, %s as xid, not (%s) as published from %s) found
  group by block / %d`,
-			xidAtAge(pg.RowAge("xmin")), youngerThan([]string{w.rule.bound()}), w.table.from(), w.table.aggregate, spanBlocks)
+			xidAtAge(pg.RowAge("xmin")), youngerThan([]string{w.rule.bound()}), w.table.rows(w.table.aggregate), spanBlocks)
 		err := w.search(ctx, func(tx pgx.Tx) (err error) {
 			rows, _ := tx.Query(ctx, sql)
 			w.extents[h], err = pgx.CollectRows(rows, pgx.RowToStructByPos[extent])
@@ -107,7 +107,7 @@ func (w *walk) keepAggregateIfLast(ctx context.Context) error {
 	newest := slices.Max(published)
 	for _, l := range slices.Backward(slices.Collect(locations(w.state.heaps...))) {
 		w.table.leaf = l.leaf
-		sql := "select exists (select from " + w.table.from() + " t where " + w.blockCondition() +
+		sql := "select exists (select from " + w.table.rows(w.blockCondition()) +
 			" and not (" + youngerThan([]string{w.rule.bound()}) + ") and " + xidAtAge(pg.RowAge("xmin")) + " > $1)"
 		var hasNewer bool
 		err := w.search(ctx, func(tx pgx.Tx) error {

@@ -71,7 +71,7 @@ func (w *walk) findLast(ctx context.Context, candidates []location, bound string
 			break
 		}
 		w.table.leaf = l.leaf
-		sql := "select xmin::text, " + xidAtAge(pg.RowAge("xmin")) + " from " + w.table.from() + " t where " + w.blockCondition() +
+		sql := "select xmin::text, " + xidAtAge(pg.RowAge("xmin")) + " from " + w.table.rows(w.blockCondition()) +
 			" and not (" + youngerThan([]string{bound}) + ") order by 2 desc limit $1"
 		var xmin string
 		var xid int64

@@ -25,6 +25,10 @@ type leaf struct {
 	Inserted     int64  // rows, according to the statistics
 	Deleted      int64  // likewise
 	Parent       string // quoted; empty unless it is a partition
+	OID          uint32
+	// Selector is the condition that a row t of the outbox table is in this partition. It is empty unless the role has its
+	// privileges only on that table. The partition's constraint in it lets PostgreSQL skip the other partitions.
+	Selector string
 }
 
 func (l *leaf) quoted() string { return pg.QuoteQualified(l.Schema, l.Name) }
@@ -35,11 +39,13 @@ const leavesSQL = `
 select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_size')::int,
        p.relid <> $1::bigint::oid and coalesce(case when pg_get_expr(c.relpartbound, c.oid) ~ 'TO \(''\d{4}-\d\d-\d\d[ 0-9:.+-]*''\)$'
             then substring(pg_get_expr(c.relpartbound, c.oid) from 'TO \(''([^'']+)''\)$')::timestamptz end <= $2::timestamptz, false),
-       pg_has_role(c.relowner, 'usage'), c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
+       pg_has_role(c.relowner, 'usage') and named, c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
        coalesce(pg_stat_get_tuples_deleted(c.oid), 0),
-       coalesce((select inhparent::regclass::text from pg_inherits where inhrelid = c.oid and c.relispartition), '')
+       coalesce((select inhparent::regclass::text from pg_inherits where inhrelid = c.oid and c.relispartition), ''), c.oid,
+       case when named or not $3 then '' else format('t.tableoid = %L::oid and (%s)', c.oid, coalesce(pg_get_partition_constraintdef(c.oid), 'true')) end
   from (select $1::bigint::oid::regclass as relid where not $3 union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and $3) p
-  join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace
+  join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace,
+       lateral (select has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete') as named) granted
  order by 1, 2`
 
 func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err error) {

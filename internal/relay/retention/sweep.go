@@ -68,22 +68,29 @@ type Table struct {
 // id is the event's id of row t, as the relay publishes it. A cast would take the spaces off a char(n).
 func (t *Table) id() string { return "concat(t." + pg.QuoteIdent(t.ID) + ")" }
 
-// from names the heap that is looked at, or the table as a whole.
-func (t *Table) from() string {
-	switch {
-	case t.leaf != nil:
-		return "only " + t.leaf.quoted()
-	case t.Def.Partitioned:
-		return pg.QuoteQualified(t.Def.Schema, t.Def.Name)
+// target returns the relation that statements name, and whether they also reach its partitions.
+func (t *Table) target() (name string, partitions bool) {
+	if t.leaf != nil && t.leaf.Selector == "" {
+		return t.leaf.quoted(), false
 	}
-	return "only " + pg.QuoteQualified(t.Def.Schema, t.Def.Name)
+	return pg.QuoteQualified(t.Def.Schema, t.Def.Name), t.Def.Partitioned
 }
 
-// work is a statement of a sweep on what from names.
+// rows returns SQL that follows FROM: the rows of the current heap that meet a condition, named t. Every statement on a
+// heap must use it, because a ctid repeats across partitions.
+func (t *Table) rows(condition string) string {
+	name, partitions := t.target()
+	if partitions {
+		return name + " t where " + t.leaf.Selector + " and " + condition
+	}
+	return "only " + name + " t where " + condition
+}
+
+// work describes a statement on the current heap, or on the whole table if there is none.
 func (t *Table) work(deletes bool) pg.Work {
-	name, only := strings.CutPrefix(t.from(), "only ")
+	name, partitions := t.target()
 	return pg.Work{
-		Table: name, Partitions: !only, Deletes: deletes,
+		Table: name, Partitions: partitions, Deletes: deletes,
 		Fix: problem.Do("run cleanup as a role with only SELECT and DELETE on the table, or as a table owner that is not an administrator; "+
 			"%q grants the privileges", walpost.InitGrantRelay),
 	}
@@ -382,18 +389,14 @@ func (w *walk) checkReaders(ctx context.Context, live Live) error {
 	return errInUse
 }
 
-// lackingSQL returns the role, and the schemas and tables on which it lacks privileges to delete rows. Each partition
-// needs them itself. It walks pg_inherits, which locks no table.
+// lackingSQL returns the role, and the schemas and tables on which it lacks privileges to delete rows.
 const lackingSQL = `
-with recursive family (oid, is_root) as (
-  select unnest($1::bigint[])::oid, true
-  union all select c.oid, false from family join pg_inherits on inhparent = family.oid join pg_class c on c.oid = inhrelid where c.relispartition)
 select quote_ident(current_user),
-       coalesce(string_agg(distinct quote_ident(n.nspname), ', ') filter (where is_root and not has_schema_privilege(n.oid, 'usage')), ''),
+       coalesce(string_agg(distinct quote_ident(n.nspname), ', ') filter (where not has_schema_privilege(n.oid, 'usage')), ''),
        coalesce(string_agg(format('%I.%I', n.nspname, c.relname), ', ' order by n.nspname, c.relname)
                 filter (where not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete'))), '')
-  from family join pg_class c using (oid) join pg_namespace n on n.oid = c.relnamespace
- where is_root or c.relkind <> 'p'`
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace
+ where c.oid = any ($1::bigint[]::oid[])`
 
 // missingGrants returns the quoted role, and the statements that let it delete rows of the tables.
 func (s *Sweeper) missingGrants(ctx context.Context, tables ...Table) (role string, grants []string, err error) {

@@ -241,14 +241,14 @@ func (w *walk) report(heaps ...*heap) {
 // keepingSQL finds the triggers that can keep a row from being deleted.
 const keepingSQL = `
 select coalesce(string_agg(quote_ident(tgname), ', ' order by tgname), '') from pg_trigger
- where tgrelid = $1::text::regclass and not tgisinternal and tgenabled in ('O', 'A') and tgtype & 11 = 11`
+ where tgrelid = $1 and not tgisinternal and tgenabled in ('O', 'A') and tgtype & 11 = 11`
 
 // undeletable is an error where a trigger has kept all rows that were to be deleted. Else another session
 // was faster.
 func (w *walk) undeletable(ctx context.Context) error {
 	name := w.table.leaf.quoted()
 	var triggers string
-	if err := w.Conn.QueryRow(ctx, keepingSQL, name).Scan(&triggers); err != nil || triggers == "" {
+	if err := w.Conn.QueryRow(ctx, keepingSQL, w.table.leaf.OID).Scan(&triggers); err != nil || triggers == "" {
 		return err
 	}
 	return &slot.Error{
@@ -278,7 +278,7 @@ func firstTID(block int64) string { return fmt.Sprintf("(%d,0)", block) }
 func (w *walk) seenSQL(fate string) string {
 	return `with seen as materialized (
   select t.ctid as place, coalesce(` + w.table.Written + `, now()) as written, ` + pg.RowAge("xmin") + ` as age, ` + fate + ` as fate
-    from ` + w.table.from() + ` t where ` + w.blockCondition() + ` and ` + cmp.Or(w.table.aggregate, "true") + `)`
+    from ` + w.table.rows(w.blockCondition()+" and "+cmp.Or(w.table.aggregate, "true")) + `)`
 }
 
 // countSQL ends that statement with one row for each fate.
@@ -313,7 +313,7 @@ func (w *walk) piece(ctx context.Context, block, blocks int64, left *contents) (
 	sql := w.seenSQL(w.rule.fate(t))
 	if !w.Plan {
 		sql += `, gone as (
-  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.step.rows) + `))
+  delete from ` + t.rows(`t.ctid = any (array(select place from seen where fate = '`+deletable+`' limit `+fmt.Sprint(w.step.rows)+`))`) + `
   returning ` + t.id() + ` as id, coalesce(` + t.Written + `, now()) as written, ` + w.rule.unpublished() + ` as unpublished)
 select '' as fate, id, 1::bigint, written, written, unpublished, 0, 0 from gone union all`
 	}

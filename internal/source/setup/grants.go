@@ -67,7 +67,7 @@ func relayGrants(d Desired, role string) []string {
 	for _, t := range d.Tables {
 		list = append(list, "grant "+privileges+" on "+pg.QuoteQualified(t.Schema, t.Name)+" to "+to,
 			grantOnSequences("select", role, identitySequences+regclass(t), defaultSequences+regclass(t)))
-		if d.Deletes { // cleanup deletes from the partitions directly
+		if d.Deletes { // cleanup is cheaper where it can name a partition
 			list = append(list, executeEach("walpost", "select format('grant select, delete on %s to %I', relid, "+pg.QuoteLiteral(role)+")\n    from (select relid from pg_partition_tree("+regclass(t)+") union select "+regclass(t)+") t"))
 		}
 	}

@@ -27,12 +27,6 @@ select array(select p from pg_class c, unnest($3::text[]) p
                     when relkind = 'S' then has_sequence_privilege(c.oid, p)
                     else has_table_privilege(c.oid, p) end)`
 	lackingUsageSQL = `select array(select nspname::text from pg_namespace where nspname = any ($1::text[]) and not has_schema_privilege(oid, 'usage') order by 1)`
-	partitionsSQL   = `
-with recursive tree as (
-  select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = $1 and relname = $2
-  union select inhrelid from pg_inherits join tree on inhparent = tree.oid)
-select array(select format('%I.%I', nspname, relname) from tree join pg_class c using (oid) join pg_namespace n on n.oid = relnamespace
-              where relispartition and not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete')) order by 1)`
 )
 
 // Lacking lists the privileges of relayGrants that the role of conn does not have.
@@ -67,9 +61,6 @@ func Lacking(ctx context.Context, conn *pgx.Conn, d Desired) (list []Privilege, 
 		}
 		if d.Deletes {
 			need(true, t.Schema, t.Name, "", "delete")
-			if partitions := names(partitionsSQL, t.Schema, t.Name); len(partitions) > 0 {
-				list = append(list, Privilege{"select, delete", strings.Join(partitions, ", "), true})
-			}
 		}
 	}
 	if d.polls() {
