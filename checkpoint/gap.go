@@ -31,6 +31,11 @@ type Gap struct {
 	Dropped []string
 	// Only limits the gap to the tables that NoteGap is given.
 	Only bool
+	// OfPartition limits such a gap to one partition. Tables has the outbox table and then the partition, so a release
+	// that does not know this flag takes the gap for one of the whole table.
+	OfPartition bool
+	// Manual keeps the relay from backfilling the gap without an operator, because its rows may be history.
+	Manual bool
 	// NewTables marks tables that were created while the slot was in use, and joined the publication late. None of
 	// their rows is published, so NoteGap also requests the backfill.
 	NewTables bool
@@ -137,6 +142,8 @@ func (g Gap) Anew() Gap {
 	}
 	if g.Reason == TableUnknown || g.limitedToTables() { // other gaps get their tables from the checkpoint
 		anew.Tables, anew.Only, anew.NewTables = g.Entries, true, g.NewTables
+		anew.OfPartition = g.OfPartition
+		anew.Manual = g.Manual
 	}
 	return anew
 }
@@ -162,11 +169,31 @@ func (g Gap) Same(other Gap) bool {
 // Unpublished reports whether the gap covers a change of the publication at a position, for all the given tables. The
 // stream may then resume after the gap.
 func (g Gap) Unpublished(at pglogrepl.LSN, tables []string) bool {
-	if g.Reason != PublicationChanged || at < g.From || at >= g.To {
+	if g.Reason != PublicationChanged || g.OfPartition || at < g.From || at >= g.To {
 		return false
 	}
 	names := g.tableNames()
 	return !g.limitedToTables() || !slices.ContainsFunc(tables, func(table string) bool { return !slices.Contains(names, table) })
+}
+
+// Partition returns the OID of the partition to which a stored gap is limited, or zero. A dump voids the OID.
+func (g Gap) Partition() uint32 {
+	if !g.OfPartition || len(g.Entries) < 2 {
+		return 0
+	}
+	partition, _ := stored.ParseTable(g.Entries[1])
+	return partition.OID
+}
+
+// PartitionsOf returns the partitions of some stored gaps, or nil if one of the gaps is not limited to a partition.
+func PartitionsOf(gaps []Gap) (oids []uint32) {
+	for _, g := range gaps {
+		if g.Partition() == 0 {
+			return nil
+		}
+		oids = append(oids, g.Partition())
+	}
+	return oids
 }
 
 func (g Gap) limitedToTables() bool { return g.Only || g.OfAnyAge() }
@@ -196,7 +223,7 @@ func (g Gap) OutOfReach() bool { return g.Unconfigured() || stored.KindOf(g.Reas
 // The events of old_primary are on another server.
 func (g *Gap) Refillable() bool {
 	rowsKnown := g.To > 0 && g.PublishedBefore != ""
-	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Requested && g.Problem == ""
+	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Manual && !g.Requested && g.Problem == ""
 }
 
 // OfAnyAge reports whether rows of any age in the gap's own tables may be unpublished, as in a newly configured table.
@@ -222,7 +249,7 @@ func needSeparateDecisions(gaps []Gap) bool {
 
 // MissingOf returns OldestOf the gaps that affect a table, and whether there are any.
 func MissingOf(gaps []Gap, table string) (xid string, some bool) {
-	gaps = slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OfAnyAge() && !slices.Contains(g.Tables, table) })
+	gaps = slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return (g.OfAnyAge() || g.OfPartition) && !slices.Contains(g.Tables, table) })
 	return OldestOf(gaps), len(gaps) > 0
 }
 

@@ -151,3 +151,32 @@ func TestI2BackfilledGapEndsWithItsBackfill(t *testing.T) {
 		t.Errorf("a gap that another change has extended needs another backfill: %+v", g)
 	}
 }
+
+// TestI9GapsOfPartitions records the gaps of two partitions and of their table at one position. Each stays apart, and the
+// stream may skip only for the table's.
+func TestI9GapsOfPartitions(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, withTables(t), "orders")
+	claim(t, s, "first")
+	for _, tables := range [][]string{{"11 public.a", "12 public.a_1"}, {"11 public.a", "13 public.a_2"}, {"11 public.a", "12 public.a_1"}, {"11 public.a"}} {
+		ofPartition := len(tables) > 1
+		must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{
+			From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, PublishedBefore: "700", Tables: tables, Only: true, OfPartition: ofPartition, Manual: ofPartition,
+		}))
+	}
+	var partitions []uint32
+	for _, g := range gaps(t, s) {
+		partitions = append(partitions, g.Partition())
+		if anew := g.Anew(); g.Refillable() == g.OfPartition || anew.OfPartition != g.OfPartition || anew.Manual != g.Manual {
+			t.Errorf("got %+v, and anew %+v", g, anew)
+		}
+	}
+	if !slices.Equal(partitions, []uint32{12, 13, 0}) {
+		t.Errorf("got the gaps of the partitions %v", partitions)
+	}
+	left, err := s.Unpublished(t.Context(), 0x150)
+	must.OK(t, err)
+	if left = slices.DeleteFunc(left, func(g checkpoint.Gap) bool { return !g.Unpublished(0x150, []string{"public.a"}) }); len(left) != 1 {
+		t.Errorf("gaps that have the rows of the table: %+v", left)
+	}
+}

@@ -44,11 +44,11 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) (err error) {
 			return err
 		}
 	}
-	flags := stored.GapFlags{Only: g.Only && g.Reason == PublicationChanged, NewTables: g.NewTables}
+	flags := stored.GapFlags{Only: g.Only && g.Reason == PublicationChanged, NewTables: g.NewTables, Partition: g.OfPartition, Manual: g.Manual}
 	err = bind("noteGap", args{
 		"slot": slot, "from": g.From.String(), "to": g.To.String(), "reason": g.Reason, "detail": logging.Mask(g.Detail),
 		"published_before": g.PublishedBefore, "lengthened": g.Lengthened, "requested": g.NewTables, "flags": flags.Entries(),
-		"tables": notNull(g.Tables), "only": g.Only || g.Reason == TableUnknown, "offsets": string(offsets),
+		"tables": notNull(g.Tables), "only": g.Only || g.Reason == TableUnknown, "partition": g.OfPartition, "offsets": string(offsets),
 	}).exec(ctx, db)
 	if err != nil || len(g.Lost) == 0 {
 		return err
@@ -79,6 +79,8 @@ func (r *gapRow) decode() (Gap, error) {
 	g := r.Gap
 	flags, recent, err := stored.CutGapFlags(g.Recent)
 	g.Recent, g.Only, g.NewTables, g.Asked = recent, flags.Only, flags.NewTables, flags.Asked
+	g.OfPartition = flags.Partition
+	g.Manual = flags.Manual
 	g.Wanted = Wanted{From: flags.WantedFrom, All: flags.WantedAll}
 	g.Polled, g.Offsets = IsCursor(g.Slot), offsetMap(r.OffsetList)
 	if g.Reason == KafkaLost {

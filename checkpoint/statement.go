@@ -49,6 +49,7 @@ var expressions = map[string]any{
 	"stored.MarkWithUnpublished":  stored.MarkWithUnpublishedSQL,
 	"stored.NotTried":             stored.NotTriedSQL,
 	"stored.OnlyFlag":             stored.OnlyFlagSQL,
+	"stored.PartitionFlag":        stored.PartitionFlagSQL,
 	"stored.PartitionNames":       stored.PartitionNamesSQL,
 	"stored.Partitions":           stored.PartitionsSQL,
 	"stored.PartitionsExcept":     stored.PartitionsExceptSQL,

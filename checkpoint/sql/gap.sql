@@ -18,7 +18,8 @@ with updated as (
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason
      and (reason <> 'publication_changed' or (published_before is null) = (@published_before = '')
-          and (@lengthened or @only = {{stored.OnlyFlag(recent)}} and (@published_before <> '' and not @only or tables @> @tables::text[])))
+          and (@lengthened or @only = {{stored.OnlyFlag(recent)}} and @partition = {{stored.PartitionFlag(recent)}}
+                              and (@published_before <> '' and not @only or tables @> @tables::text[])))
   returning id),
 evidence as (
   -- For a moved slot, the evidence of deletions comes from the column advanced. After a dump, only the partitions' names are valid.
@@ -41,7 +42,8 @@ select @slot, @from::pg_lsn, nullif(@to::pg_lsn, '0/0'), @reason, @detail, case 
        -- events are published before those of the gap.
        case when @published_before <> '' then least(nullif(@published_before, '')::xid8, e.published_before) end,
        coalesce(e.recent, '{}') || @flags::text[], e.deleted, coalesce(e.counted_in, ''), coalesce(e.deletes, false),
-       case when @only then {{stored.Partitions(select t.oid from {{stored.Tables(@tables::text[])}} t)}} else e.parts end,
+       case when @partition then {{stored.Partitions(select t.oid from {{stored.Tables(@tables::text[])}} t where t.entry <> (@tables::text[])[1])}}
+            when @only then {{stored.Partitions(select t.oid from {{stored.Tables(@tables::text[])}} t)}} else e.parts end,
        coalesce(e.dropped, false), @tables::text[] || coalesce(e.tables, '{}'),
        -- addLostPartitions supplies the offsets of a kafka_lost gap.
        coalesce(nullif(@offsets, '')::jsonb, (
@@ -184,7 +186,8 @@ select id, slot, from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, re
 -- name: findGaps
 -- findGaps returns the open and closed gaps with a reason that meet those of three conditions that are not null.
 select from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, coalesce(published_before::text, '') as published_before,
-       array(select t.entry from {{stored.Tables(tables)}} t where not t.replaced) as tables, {{stored.OnlyFlag(recent)}} as only
+       array(select t.entry from {{stored.Tables(tables)}} t where not t.replaced) as tables, {{stored.OnlyFlag(recent)}} as only,
+       {{stored.PartitionFlag(recent)}} as of_partition
   from walpost.gap
  where slot = @slot and reason = @reason
    and (@begins_at::pg_lsn is null or from_lsn = @begins_at::pg_lsn)

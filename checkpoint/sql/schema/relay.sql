@@ -139,7 +139,8 @@ create table if not exists walpost.gap (
   -- Where a backfill starts its deduplication scan, as a JSON list with `Topic`, `Number` and `Offset`. For
   -- `kafka_lost`, it lists the partitions that lost records.
   offsets           jsonb,
-  -- `checkpoint.recent` when the gap began, and flags: `only` (no other tables), `new` (new tables), `asked` (an
+  -- `checkpoint.recent` when the gap began, and flags: `only` (no other tables), `new` (new tables), `partition`
+  -- (only the partition that follows its outbox in `tables`), `manual` (no automatic backfill), `asked` (an
   -- operator requested the backfill), and `wanted:all` or `wanted:TIME` (the rows that the operator chose).
   recent            text[] not null default '{}',
   -- When the pending backfill was requested. Null if none is pending.

@@ -13,7 +13,8 @@ import (
 //
 //	771 public.outbox                         the last transaction of a table
 //	{"table":"public.outbox",...}             a LastRow
-//	only, new, asked, wanted:all, wanted:TIME GapFlags
+//	only, new, partition, manual              GapFlags
+//	asked, wanted:all, wanted:TIME            GapFlags
 //	{"deleted":true}                          see ForeignDeletionSQL
 //	{"counted":[16391],"rows":6}              CountedTables
 
@@ -82,6 +83,8 @@ func LastTransactionSQL(recent, table string) string {
 type GapFlags struct {
 	Only       bool
 	NewTables  bool
+	Partition  bool
+	Manual     bool
 	Asked      bool
 	WantedAll  bool
 	WantedFrom time.Time
@@ -90,6 +93,8 @@ type GapFlags struct {
 const (
 	onlyFlag      = "only"
 	newTablesFlag = "new"
+	partitionFlag = "partition"
+	manualFlag    = "manual"
 	askedFlag     = "asked"
 	wantedPrefix  = "wanted:"
 	wantedAllFlag = wantedPrefix + "all"
@@ -103,6 +108,12 @@ func (f GapFlags) Entries() []string {
 	}
 	if f.NewTables {
 		entries = append(entries, newTablesFlag)
+	}
+	if f.Partition {
+		entries = append(entries, partitionFlag)
+	}
+	if f.Manual {
+		entries = append(entries, manualFlag)
 	}
 	if f.Asked {
 		entries = append(entries, askedFlag)
@@ -124,6 +135,10 @@ func CutGapFlags(recent []string) (f GapFlags, others []string, err error) {
 			f.Only = true
 		case entry == newTablesFlag:
 			f.NewTables = true
+		case entry == partitionFlag:
+			f.Partition = true
+		case entry == manualFlag:
+			f.Manual = true
 		case entry == askedFlag:
 			f.Asked = true
 		case entry == wantedAllFlag:
@@ -141,6 +156,11 @@ func CutGapFlags(recent []string) (f GapFlags, others []string, err error) {
 
 // OnlyFlagSQL is the condition that a gap's recent has the flag Only.
 func OnlyFlagSQL(recent string) string { return `('` + onlyFlag + `' = any (` + recent + `))` }
+
+// PartitionFlagSQL is the condition that a gap's recent has the flag Partition.
+func PartitionFlagSQL(recent string) string {
+	return `('` + partitionFlag + `' = any (` + recent + `))`
+}
 
 // WithGapFlagsSQL is a gap's recent with the Entries of some flags appended. They replace entries of the same
 // flag, and WantedAll and WantedFrom replace each other.
