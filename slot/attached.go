@@ -3,31 +3,51 @@ package slot
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// Attachments describes the partitions that were tables of their own before they were attached to an outbox table.
-// The rows that they had then have not passed the stream.
+// Attachments describes the partitions of an outbox table. The rows that a table had when it was attached have not
+// passed the stream, and nothing in PostgreSQL distinguishes them from later rows. The relay compares them with Kafka.
 type Attachments struct {
 	// Made is the transaction that created the outbox table. A dump or an upgrade changes it, and attaches everything again.
 	Made uint32
 	// Links has a number for each partition's OID, which changes when the partition is attached again.
 	Links map[uint32]int64 `json:",omitempty"`
-	// Unchecked are the partitions whose rows could not be read yet. Cleanup reads them itself.
+	// Complete is false in a stored mark whose Links omit the partitions that were created in their place.
+	Complete bool `json:",omitempty"`
+	// Unchecked are the partitions whose comparison is pending. Cleanup keeps their rows.
 	Unchecked []uint32 `json:",omitempty"`
+	// Since has a transaction id for some unchecked and detached partitions. Older rows were in the outbox at an earlier check.
+	Since map[uint32]string `json:",omitempty"`
+	// Detached are the partitions that left the outbox most recently. A dropped one is among them too.
+	Detached []uint32 `json:",omitempty"`
 
-	// Filled are the partitions in which this check has found rows from before the attachment.
-	Filled []Table `json:"-"`
+	// Pending describes the partitions in Unchecked.
+	Pending []Partition `json:"-"`
+	// Filled are the partitions of a polled table in which this check has found rows from before the attachment.
+	Filled []Partition `json:"-"`
 	// Omitted are the partitions whose new rows the server may leave out of the stream; see Info.OmitsAttached.
-	Omitted []Table `json:"-"`
+	Omitted []Partition `json:"-"`
 	// NeedsSession reports that the stream must restart after the attachments, which ends such an omission.
 	NeedsSession bool `json:"-"`
 }
+
+// Partition is one attachment of a partition to an outbox table.
+type Partition struct {
+	Table
+	OID   uint32
+	Root  uint32 // the OID of the outbox table
+	Link  int64  // see Attachments.Links
+	Since string // see Attachments.Since; empty if rows of any age may be unpublished
+}
+
+// mostDetached bounds Attachments.Detached. A partition that returns after it was forgotten is compared as a whole.
+const mostDetached = 100
 
 // OmitsAttached reports whether the server is PostgreSQL 14. A session of it that has decoded a row of a table leaves out
 // all later ones, even after that table was attached to a published one.
@@ -36,28 +56,28 @@ func (i *Info) OmitsAttached() bool { return i != nil && i.ServerVersion/10000 =
 // notDetachingSQL is a condition on the link i. Polling runs on PostgreSQL 13, which lacks the column.
 const notDetachingSQL = `to_jsonb(i) ->> 'inhdetachpending' is distinct from 'true'`
 
-// attachedSQL lists the partitions of the tables $1 that were not created in their place. It locks no table.
+// attachedSQL lists the partitions of the tables $1. It locks no table.
 //
 // The latest link between a partition and the outbox table is its attachment. ATTACH PARTITION rewrites the entry of every
 // column, whereas PARTITION OF writes them before the link. The entry of a system column is written only by CREATE TABLE.
 var attachedSQL = `
-with recursive tree (root, relid, link, xid, command) as (
-  select inhparent, inhrelid, xmin::text::bigint, xmin, cmin::text::bigint from pg_inherits i where inhparent = any ($1::oid[]) and ` + notDetachingSQL + `
+with recursive tree (root, relid, link, xid, command, own) as (
+  select inhparent, inhrelid, xmin::text::bigint, xmin, cmin::text::bigint, true from pg_inherits i where inhparent = any ($1::oid[]) and ` + notDetachingSQL + `
   union all
   select t.root, i.inhrelid, t.link + i.xmin::text::bigint, case when later then i.xmin else t.xid end,
-         case when later then i.cmin::text::bigint else t.command end
+         case when later then i.cmin::text::bigint else t.command end, later
     from tree t join pg_inherits i on i.inhparent = t.relid and ` + notDetachingSQL + `,
          lateral (select ` + pg.RowAge("i.xmin") + ` < ` + pg.RowAge("t.xid") + ` or i.xmin = t.xid and i.cmin::text::bigint > t.command) link (later))
-select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, t.command, made.xmin::text, made.xmin = t.xid,
+select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, made.xmin = t.xid,
+       t.own and made.xmin = t.xid and exists (
+         select from pg_attribute a
+          where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped and a.xmin = t.xid and a.cmin::text::bigint < t.command),
        ` + pg.RowAge("t.xid") + ` <= since.age, ` + pg.RowAge("root.xmin") + ` <= since.age,
        coalesce(has_table_privilege(t.root, 'select') and not row_security_active(t.root), false)
   from tree t join pg_class c on c.oid = t.relid and c.relkind = 'r' and c.relispartition join pg_namespace n on n.oid = c.relnamespace
   join pg_attribute made on made.attrelid = c.oid and made.attnum = -1
   join pg_attribute root on root.attrelid = t.root and root.attnum = -1,
        (select ` + pg.AgeOf("nullif($2::text, '')::xid8") + `) since (age)
- where made.xmin <> t.xid or not exists (
-         select from pg_attribute a
-          where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped and a.xmin = t.xid and a.cmin::text::bigint < t.command)
  order by n.nspname, c.relname`
 
 // attachment is a row of attachedSQL.
@@ -66,9 +86,8 @@ type attachment struct {
 	Table
 	Link    int64
 	XID     string // the transaction that attached the partition
-	Command int64  // the number of that command
-	Creator string // the transaction that created the partition
 	Created bool   // the same transaction created the partition
+	InPlace bool   // it was created as a partition, according to command numbers; see coverage.trustsCommands
 	// Recent and RecentRoot report that the partition was attached, and the outbox table created, since the look of the
 	// previous Mark. Both hold if there is no such look.
 	Recent, RecentRoot bool
@@ -81,6 +100,17 @@ func (c coverage) previous() *Published {
 		return nil
 	}
 	return cmp.Or(c.before, c.stored)
+}
+
+// previousXID returns the oldest running transaction of the previous check, or "".
+func (c coverage) previousXID() string {
+	if previous := c.previous(); previous != nil && previous.Looked != nil {
+		return previous.Looked.OldestXID
+	}
+	if c.beforeAt != nil {
+		return c.beforeAt.OldestXID
+	}
+	return ""
 }
 
 // addAttachedQuery adds attachedSQL to a batch, if a table is partitioned.
@@ -96,131 +126,137 @@ func (c coverage) addAttachedQuery(b *pg.Batch, tables tableSet, list *[]attachm
 	pg.Collect(b, list, attachedSQL, roots, since)
 }
 
-// isNew reports whether a partition was attached to t since the previous check, which lists t as was, or not at all.
+// isNew reports whether a partition has joined t since the previous check, which lists t as was, or not at all.
 func (a attachment) isNew(t, was *PublishedTable) bool {
-	if was != nil && was.Attached != nil {
-		return was.Attached.Made == t.Made && was.Attached.Links[a.OID] != a.Link
-	}
-	if a.RecentRoot {
+	switch {
+	case was != nil && was.Attached != nil && was.Attached.Made != t.Made:
+		return false
+	case was != nil && was.Attached != nil:
+		link, listed := was.Attached.Links[a.OID]
+		return link != a.Link && (listed || was.Attached.Complete || a.Recent && !a.InPlace)
+	case a.RecentRoot:
 		return was == nil && t.Always // any other new table gets a gap for all its rows
 	}
 	return a.Recent
 }
 
-// checkAttached sets Attached in the partitioned tables, and reads the partitions that the previous check has not.
-func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment) error {
+// checkAttached sets Attached in the partitioned tables. trusted is the result of trustsCommands.
+func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment, trusted bool) error {
 	for _, t := range tables {
 		if t.Partitioned {
-			t.Attached = &Attachments{Made: t.Made, Links: make(map[uint32]int64)}
+			t.Attached = &Attachments{Made: t.Made, Links: make(map[uint32]int64), Complete: true, Since: make(map[uint32]string)}
 		}
 	}
-	var known tableSet
-	if previous := c.previous(); previous != nil {
-		known = previous.ByOID()
-	}
-	var due []*partitionRows
 	for _, a := range list {
-		t := tables[a.Root]
-		was := known[a.Root]
-		t.Attached.Links[a.OID] = a.Link
-		unchecked := was != nil && was.Attached != nil && slices.Contains(was.Attached.Unchecked, a.OID)
-		switch {
-		case known == nil, known[a.OID] != nil: // the rows of an outbox table are published
-		case a.isNew(t, was):
-			due = append(due, &partitionRows{attachment: a, root: t, isNew: true})
-		case unchecked && a.Created && !a.Readable:
-			t.Attached.Unchecked = append(t.Attached.Unchecked, a.OID)
-		case unchecked:
-			due = append(due, &partitionRows{attachment: a, root: t})
-		}
+		tables[a.Root].Attached.Links[a.OID] = a.Link
 	}
-	if len(due) == 0 {
+	if c.previous() == nil {
 		return nil
 	}
+	known := c.previous().ByOID()
+	for _, t := range tables {
+		if was := known[t.OID]; t.Attached != nil && was != nil && was.Attached != nil {
+			t.Attached.keepDetached(was.Attached, c.previousXID())
+		}
+	}
+	var joined, polled []attachment
+	for _, a := range list {
+		t, was := tables[a.Root], known[a.Root]
+		isNew := a.isNew(t, was) && (!a.InPlace || !trusted)
+		unchecked := was != nil && was.Attached != nil && slices.Contains(was.Attached.Unchecked, a.OID)
+		switch {
+		case known[a.OID] != nil, !isNew && !unchecked: // the rows of an outbox table are published
+		case t.Tx != 0:
+			polled = append(polled, a)
+		case isNew:
+			joined = append(joined, a)
+		case c.compared[a.OID] != a.Link:
+			t.Attached.addPending(c.partition(a, t, was))
+		}
+	}
+	if err := c.checkPolled(ctx, conn, tables, polled); err != nil || len(joined) == 0 {
+		return err
+	}
+	return c.checkJoined(ctx, conn, tables, known, joined)
+}
+
+// checkJoined decides by their sizes which of the new attachments need a comparison, a backfill or a new session.
+func (c coverage) checkJoined(ctx context.Context, conn *pgx.Conn, tables, known tableSet, joined []attachment) error {
 	version, err := serverVersion(ctx, conn)
 	if err != nil {
 		return err
 	}
-	limit := readPartitionsFor
-	if c.patient {
-		limit = time.Hour
-	}
-	if err := readPartitions(ctx, conn, due, time.Now().Add(limit)); err != nil {
+	sizes, err := measurePartitions(ctx, conn, joined)
+	if err != nil {
 		return err
 	}
-	for _, p := range due {
-		p.root.Attached.add(p, &Info{ServerVersion: version})
+	omits := (&Info{ServerVersion: version}).OmitsAttached()
+	for i, a := range joined {
+		t := tables[a.Root]
+		p := c.partition(a, t, known[a.Root])
+		if sizes[i].Pages != 0 {
+			t.Attached.addPending(p)
+		}
+		t.Attached.NeedsSession = omits
+		if omits && !sizes[i].Unwritten {
+			t.Attached.Omitted = append(t.Attached.Omitted, p)
+		}
 	}
 	return nil
 }
 
-// CheckPolledAttachments returns a copy of p, which describes a polled table with partitions, with its current attachments.
-func (p *Published) CheckPolledAttachments(ctx context.Context, conn *pgx.Conn) (*Published, error) {
-	c, table := coverage{before: p}, p.Tables[0]
-	table.Partitioned = true
-	tables := tableSet{table.OID: &table}
-	var b pg.Batch
-	var list []attachment
-	c.addAttachedQuery(&b, tables, &list)
-	err := b.Run(ctx, conn)
-	if err == nil {
-		err = c.checkAttached(ctx, conn, tables, list)
+// partition describes an attachment to t, which the previous check lists as was, or not at all.
+func (c coverage) partition(a attachment, t, was *PublishedTable) Partition {
+	p := Partition{Table: a.Table, OID: a.OID, Root: a.Root, Link: a.Link}
+	if was != nil && was.Attached != nil && was.Attached.Made == t.Made {
+		p.Since = was.Attached.accountedBefore(a.OID, c.previousXID())
 	}
-	if err != nil {
-		return nil, describe("check the attached partitions of the outbox", err)
-	}
-	now := *p
-	now.Tables = slices.Clone(p.Tables)
-	now.Tables[0].Attached = table.Attached
-	return &now, nil
+	return p
 }
 
-// add decides what follows from a partition's rows.
-func (a *Attachments) add(p *partitionRows, server *Info) {
-	switch {
-	case p.found == olderRows, p.found == unreadableRows && !p.Created:
-		a.Filled = append(a.Filled, p.Table)
-	case p.found == postponedRows, p.found == unreadableRows: // partition managers create and attach empty tables in one transaction
-		a.Unchecked = append(a.Unchecked, p.OID)
+// accountedBefore returns a transaction id such that a table's older rows have passed the stream, a comparison or a gap.
+// It is empty if there is none. xid is the oldest running transaction of the check that has produced a.
+func (a *Attachments) accountedBefore(oid uint32, xid string) string {
+	if _, attached := a.Links[oid]; attached && !slices.Contains(a.Unchecked, oid) {
+		return xid
 	}
-	if !p.isNew || !server.OmitsAttached() || p.root.Tx != 0 {
+	return a.Since[oid]
+}
+
+// addPending adds a partition to those whose comparison is pending.
+func (a *Attachments) addPending(p Partition) {
+	a.Unchecked = append(a.Unchecked, p.OID)
+	a.Pending = append(a.Pending, p)
+	if p.Since != "" {
+		a.Since[p.OID] = p.Since
+	}
+}
+
+// keepDetached remembers the partitions that earlier checks had and this one lacks. An operator's script can span several
+// checks between its DETACH and its ATTACH.
+func (a *Attachments) keepDetached(was *Attachments, xid string) {
+	if was.Made != a.Made {
 		return
 	}
-	omitted := !p.Created || p.emptied || p.found == olderRows || p.found == postponedRows
-	if omitted {
-		a.Omitted = append(a.Omitted, p.Table)
+	gone := slices.DeleteFunc(slices.Concat(was.Detached, slices.Sorted(maps.Keys(was.Links))), func(oid uint32) bool {
+		_, attached := a.Links[oid]
+		return attached || was.accountedBefore(oid, xid) == ""
+	})
+	a.Detached = gone[max(0, len(gone)-mostDetached):]
+	for _, oid := range a.Detached {
+		a.Since[oid] = was.accountedBefore(oid, xid)
 	}
-	a.NeedsSession = a.NeedsSession || omitted || p.found == unreadableRows
 }
 
-// checkSettled refuses a table that may have rows which neither the relay reads nor a recorded gap covers.
-func (t *PublishedTable) checkSettled() error {
-	if a := t.Attached; a == nil || len(a.Filled)+len(a.Omitted)+len(a.Unchecked) == 0 {
+// PendingPartitions returns the partitions whose rows are yet to be compared with Kafka. p may be nil.
+func (p *Published) PendingPartitions() (list []Partition) {
+	if p == nil {
 		return nil
 	}
-	return &Error{
-		Kind: ErrTable, Text: "a partition that was attached to " + t.String() + " may have unpublished rows, and no relay has checked them",
-		HintText: "start the relay, which needs SELECT on the table to check them",
+	for _, t := range p.Tables {
+		if t.Attached != nil {
+			list = append(list, t.Attached.Pending...)
+		}
 	}
-}
-
-// CheckPolledSince is checkSettled for the polled table of a Mark, if its relay checks the attachments.
-func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
-	before := marked(mark)
-	if before == nil || len(before.Tables) != 1 || before.Tables[0].Attached == nil {
-		return nil
-	}
-	before.Tables[0].Made = before.Tables[0].Attached.Made // a mark has it only there
-	now, err := before.CheckPolledAttachments(ctx, conn)
-	if err != nil {
-		return err
-	}
-	return now.Tables[0].checkSettled()
-}
-
-// KeepAttachments copies the attachments of a polled table from a Mark, as the basis of the next check.
-func (t *PublishedTable) KeepAttachments(mark string) {
-	if before := marked(mark); before != nil && len(before.Tables) == 1 && before.Tables[0].OID == t.OID {
-		t.Attached = before.Tables[0].Attached
-	}
+	return list
 }

@@ -3,12 +3,14 @@ package slot
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	fillPart   = `insert into part (day) values (1)`
 	attachPart = `alter table box attach partition part for values from (1) to (2)`
 	writeEvent = `insert into box (day) values (1)`
+	detachPart = `alter table box detach partition part`
+	partOfBox  = `create table part partition of box for values from (1) to (2)`
 )
 
 // partitionedBox returns a connection to a new database with the published table box, and that publication's mark.
@@ -23,11 +27,17 @@ func partitionedBox(t *testing.T, major int) (conn *pgx.Conn, dsn, mark string) 
 	t.Helper()
 	dsn = testkit.Postgres(t, major).NewDB(t)
 	conn = connect(t, dsn)
+	return conn, dsn, createBox(t, conn)
+}
+
+// createBox creates that table, and returns the mark.
+func createBox(t *testing.T, conn *pgx.Conn) string {
+	t.Helper()
 	exec(t, conn, `create table box (id bigserial, day int not null, pad text default repeat('x', 1500), primary key (id, day)) partition by range (day)`,
 		`create table other partition of box for values from (0) to (1)`, `create publication pub for table box`)
 	published, err := CheckPublication(t.Context(), conn, "pub", []Table{{"public", "box"}})
 	must.OK(t, err)
-	return conn, dsn, published.Mark()
+	return published.Mark()
 }
 
 func checkBox(t *testing.T, conn *pgx.Conn, mark string) *Published {
@@ -37,118 +47,165 @@ func checkBox(t *testing.T, conn *pgx.Conn, mark string) *Published {
 	return published
 }
 
-// TestI9AttachedPartitions checks which attachments are reported, once, and keep cleanup waiting. Each string is a transaction.
+// wantPending fails unless the comparison of exactly one partition is pending, for the rows since a transaction.
+func wantPending(t *testing.T, p *Published, since string) Partition {
+	t.Helper()
+	pending := p.PendingPartitions()
+	if len(pending) != 1 || pending[0].Since != since {
+		t.Fatalf("pending: got %+v, want one partition since %q", pending, since)
+	}
+	return pending[0]
+}
+
+// checkCompared is the check after the pending comparisons of p have ended.
+func checkCompared(t *testing.T, conn *pgx.Conn, p *Published) *Published {
+	t.Helper()
+	c := coverage{publication: "pub", named: []Table{{"public", "box"}}, before: p, beforeAt: &Info{OldestXID: "5"}, compared: make(map[uint32]int64)}
+	for _, partition := range p.PendingPartitions() {
+		c.compared[partition.OID] = partition.Link
+	}
+	now, err := c.check(t.Context(), conn)
+	must.OK(t, err)
+	return now
+}
+
+// TestI9AttachedPartitions checks which attachments are compared, once, and which PostgreSQL 14 backfills. Each string is a transaction.
 func TestI9AttachedPartitions(t *testing.T) {
 	t.Parallel()
-	const fillMany = `insert into part (day) select 1 from generate_series(1, 6000)`
+	const subpartitioned = createPart + ` partition by hash (id); create table leaf partition of part for values with (modulus 1, remainder 0)`
 	for _, major := range testkit.Majors(t) {
 		for name, c := range map[string]struct {
-			sql                            []string
-			blind                          bool // the role lacks SELECT
-			filled, omittedOn14, unchecked bool
+			sql                  []string
+			inPlace              bool
+			pending, omittedOn14 bool
 		}{
-			"partition of":           {sql: []string{`create table part partition of box for values from (1) to (2);` + fillPart}},
-			"partition of, blind":    {sql: []string{`create table part partition of box for values from (1) to (2);` + fillPart}, blind: true},
-			"one transaction":        {sql: []string{createPart + ";" + attachPart + ";" + writeEvent, writeEvent}},
-			"one transaction, blind": {sql: []string{createPart + ";" + attachPart, writeEvent}, blind: true, unchecked: true},
-			"filled at once":         {sql: []string{createPart + ";" + fillPart + ";" + attachPart}, filled: true, omittedOn14: true},
-			"emptied at once":        {sql: []string{createPart + ";" + fillPart + "; delete from part;" + attachPart, writeEvent}, omittedOn14: true},
-			"empty":                  {sql: []string{createPart, attachPart, writeEvent}, omittedOn14: true},
-			"empty, blind":           {sql: []string{createPart, attachPart}, blind: true, omittedOn14: true},
-			"emptied":                {sql: []string{createPart, fillPart, `delete from part`, attachPart, writeEvent}, omittedOn14: true},
-			"filled":                 {sql: []string{createPart, fillPart, attachPart, writeEvent}, filled: true, omittedOn14: true},
-			"filled, blind":          {sql: []string{createPart, fillPart, attachPart}, blind: true, filled: true, omittedOn14: true},
-			"many new rows":          {sql: []string{createPart, attachPart, fillMany}, omittedOn14: true},
-			"created and filled in a savepoint": {
-				sql:    []string{"begin; savepoint s;" + createPart + ";" + fillPart + "; release s;" + attachPart + "; commit"},
-				filled: true, omittedOn14: true,
-			},
-			"created in a savepoint": {
-				sql:         []string{"begin; savepoint s;" + createPart + "; release s;" + attachPart + ";" + writeEvent + "; commit", writeEvent},
-				omittedOn14: true,
-			},
-			"first pages reused": {
-				sql:    []string{createPart, fillMany, `delete from part where id <= 5000`, `vacuum part`, attachPart, `insert into box (day) select 1 from generate_series(1, 1000)`},
-				filled: true, omittedOn14: true,
-			},
-			"one row among many pages": {
-				sql:    []string{createPart, fillMany, `delete from part where id <> 8`, attachPart, writeEvent},
-				filled: true, omittedOn14: true,
-			},
-			"with its own partitions": {
-				sql:    []string{createPart + ` partition by hash (id)`, `create table leaf partition of part for values with (modulus 1, remainder 0)`, fillPart, attachPart},
-				filled: true, omittedOn14: true,
-			},
-			"detached meanwhile": {
-				sql:    []string{`alter table box detach partition other`, `insert into other (id, day) values (1, 0)`, `alter table box attach partition other default`},
-				filled: true, omittedOn14: true,
-			},
+			"partition of":        {sql: []string{partOfBox + ";" + fillPart}, inPlace: true},
+			"never written":       {sql: []string{createPart, attachPart}},
+			"written afterwards":  {sql: []string{createPart + ";" + attachPart, writeEvent}, pending: true, omittedOn14: true},
+			"filled":              {sql: []string{createPart, fillPart, attachPart}, pending: true, omittedOn14: true},
+			"filled at once":      {sql: []string{createPart + ";" + fillPart + ";" + attachPart}, pending: true, omittedOn14: true},
+			"filled in savepoint": {sql: []string{"begin;" + createPart + "; savepoint s;" + fillPart + "; release s;" + attachPart + "; commit"}, pending: true, omittedOn14: true},
+			"truncated":           {sql: []string{createPart, fillPart, `truncate part`, attachPart}, omittedOn14: true},
+			"subpartitioned":      {sql: []string{subpartitioned + ";" + fillPart + ";" + attachPart}, pending: true, omittedOn14: true},
 		} {
 			t.Run(fmt.Sprintf("%d %s", major, name), func(t *testing.T) {
 				t.Parallel()
 				conn, _, mark := partitionedBox(t, major)
 				exec(t, conn, c.sql...)
-				if c.blind {
-					role := testkit.Unique("blind")
-					exec(t, conn, "create role "+role, "set role "+role)
-				}
+				role := testkit.Unique("blind") // the check reads no row
+				exec(t, conn, "create role "+role, "set role "+role)
 				now := checkBox(t, conn, mark)
 				got := now.Tables[0].Attached
-				omitted := c.omittedOn14 && major == 14
-				if (len(got.Filled) > 0) != c.filled || (len(got.Omitted) > 0) != omitted || (len(got.Unchecked) > 0) != c.unchecked || omitted && !got.NeedsSession {
+				if (len(got.Pending) > 0) != c.pending || (len(got.Omitted) > 0) != (c.omittedOn14 && major == 14) || got.NeedsSession != (!c.inPlace && major == 14) {
 					t.Errorf("got %+v", got)
 				}
-				if err := now.Unchanged(mark); (err != nil) != (c.filled || omitted || c.unchecked) {
-					t.Errorf("cleanup gets %v", err)
+				if err := now.Unchanged(mark); err != nil {
+					t.Errorf("cleanup of the other partitions gets %v", err)
 				}
-				exec(t, conn, "reset role")
-				if err := checkBox(t, conn, now.Mark()).Unchanged(now.Mark()); err != nil {
-					t.Errorf("after the relay's check, cleanup gets %v", err)
+				later := checkBox(t, conn, now.Mark()).Tables[0].Attached
+				if !slices.Equal(later.Pending, got.Pending) || len(later.Omitted) > 0 || later.NeedsSession {
+					t.Errorf("after a restart: got %+v", later)
+				}
+				if pending := checkBox(t, conn, checkCompared(t, conn, now).Mark()).PendingPartitions(); len(pending) > 0 {
+					t.Errorf("after the comparison: got %+v", pending)
 				}
 			})
 		}
 	}
 }
 
-// TestAttachedPartitionAndLocks checks that only the partition's own lock postpones its check, and that no check fails.
-func TestAttachedPartitionAndLocks(t *testing.T) {
+// TestI9ReattachedPartition checks from which transaction on the rows of a returning partition are compared.
+func TestI9ReattachedPartition(t *testing.T) {
+	t.Parallel()
+	conn, _, mark := partitionedBox(t, 0)
+	checkAfter := func(p *Published, xid string, sql ...string) *Published {
+		exec(t, conn, sql...)
+		return checkBox(t, conn, p.MarkAt(&Info{OldestXID: xid}))
+	}
+	exec(t, conn, createPart, fillPart, attachPart)
+	now := checkAfter(checkBox(t, conn, mark), "100", detachPart, attachPart)
+	wantPending(t, now, "") // its first comparison has not ended
+
+	exec(t, conn, detachPart) // the comparison may have found no row
+	now = checkAfter(checkCompared(t, conn, now), "200", attachPart)
+	wantPending(t, now, "")
+
+	now = checkAfter(checkCompared(t, conn, now), "300", detachPart, attachPart)
+	wantPending(t, now, "300")
+	wantPending(t, checkAfter(now, "400"), "300")
+
+	now = checkAfter(checkCompared(t, conn, now), "500", detachPart)
+	wantPending(t, checkAfter(checkAfter(now, "600"), "700", attachPart), "500")
+}
+
+// TestAttachedPartitionIsLocked checks that a lock fails no check, and that the partition then counts as filled.
+func TestAttachedPartitionIsLocked(t *testing.T) {
 	t.Parallel()
 	conn, dsn, mark := partitionedBox(t, 0)
-	exec(t, conn, createPart, fillPart, attachPart)
-	locker := connect(t, dsn)
-	check := func(mark string) *Published {
-		c := coverage{publication: "pub", named: []Table{{"public", "box"}}, before: marked(mark)}
-		published, err := c.check(t.Context(), conn)
-		must.OK(t, err)
-		return published
+	exec(t, conn, createPart, attachPart)
+	exec(t, connect(t, dsn), "begin", "lock table part")
+	now, err := coverage{publication: "pub", named: []Table{{"public", "box"}}, before: marked(mark)}.check(t.Context(), conn)
+	must.OK(t, err)
+	wantPending(t, now, "")
+}
+
+// TestI9CommandNumbersAfterACrash checks that neither a partition nor a table that is new since a crash counts as published
+// from its first row, and that the older partitions do not count as new.
+func TestI9CommandNumbersAfterACrash(t *testing.T) {
+	t.Parallel()
+	server := testkit.PrivatePostgres(t, pgserver.Options{})
+	dsn := server.DSN("postgres")
+	conn := connect(t, dsn)
+	mark := createBox(t, conn)
+	exec(t, conn, "insert into box (day) values (0)", partOfBox, writeEvent,
+		"create table late (n int); insert into late values (1); alter publication pub add table late")
+	must.OK(t, server.Restart(t.Context(), pgserver.Immediate))
+	now, err := CheckPublicationSince(t.Context(), connect(t, dsn), mark, []Table{{"public", "box"}, {"public", "late"}})
+	must.OK(t, err)
+	if p := wantPending(t, now, ""); p.Name != "part" {
+		t.Errorf("pending: got %+v", p)
 	}
-	exec(t, locker, "begin", "lock table part")
-	postponed := check(mark)
-	if got := postponed.Tables[0].Attached; len(got.Unchecked) != 1 || len(got.Filled) > 0 {
-		t.Errorf("while the partition is locked: got %+v", got)
-	}
-	exec(t, locker, "rollback", "begin", "lock table other")
-	if got := check(postponed.Mark()).Tables[0].Attached; len(got.Unchecked) > 0 || len(got.Filled) != 1 {
-		t.Errorf("while another partition is locked: got %+v", got)
+	if added := now.AddedSince(mark, nil); len(added) != 1 {
+		t.Errorf("tables with unpublished rows: got %+v, want late", added)
 	}
 }
 
-// TestAttachedSinceAnOlderMark uses marks that list no attachments, as after an upgrade of walpost or the script of init.
+// TestAttachedSinceAnOlderMark uses marks that list no attachments, as after the script of init, or not all partitions.
 func TestAttachedSinceAnOlderMark(t *testing.T) {
 	t.Parallel()
 	conn, _, mark := partitionedBox(t, 0)
-	markNow := func() string {
+	exec(t, conn, "insert into box (day) values (0)")
+	markNow := func(attached *Attachments) string {
 		var next string
 		must.OK(t, conn.QueryRow(t.Context(), "select pg_current_xact_id()::text").Scan(&next))
 		older := marked(mark)
-		older.Tables[0].Attached = nil
+		older.ServerRun = ""
+		older.Tables[0].Attached = attached
 		return older.MarkAt(&Info{OldestXID: next})
 	}
-	before := markNow()
+	before, incomplete := markNow(nil), markNow(&Attachments{Made: marked(mark).Tables[0].Attached.Made})
 	exec(t, conn, createPart, fillPart, attachPart)
-	for mark, want := range map[string]int{before: 1, markNow(): 0} {
-		if got := checkBox(t, conn, mark).Tables[0].Attached; len(got.Filled) != want {
-			t.Errorf("got %+v, want %d filled partitions", got, want)
+	for mark, want := range map[string]int{before: 1, incomplete: 1, markNow(nil): 0} {
+		if got := checkBox(t, conn, mark).PendingPartitions(); len(got) != want {
+			t.Errorf("got %+v, want %d pending partitions", got, want)
+		}
+	}
+}
+
+// TestInPartitionsLocksNoOther reads an ordinary and the default partition while a third one is locked.
+func TestInPartitionsLocksNoOther(t *testing.T) {
+	t.Parallel()
+	conn, dsn, _ := partitionedBox(t, 0)
+	exec(t, conn, partOfBox, "create table rest partition of box default", "insert into box (day) values (0), (1), (2), (3)", "set lock_timeout = '1s'")
+	exec(t, connect(t, dsn), "begin", "lock table other")
+	for name, want := range map[string]int{"part": 1, "rest": 2} {
+		var oid uint32
+		var rows int
+		must.OK(t, conn.QueryRow(t.Context(), "select $1::regclass::oid", name).Scan(&oid))
+		condition, err := InPartitions(t.Context(), conn, oid)
+		must.OK(t, err)
+		if err := conn.QueryRow(t.Context(), "select count(*) from box where "+condition).Scan(&rows); err != nil || rows != want {
+			t.Errorf("%s: got %d rows, %v", name, rows, err)
 		}
 	}
 }
@@ -157,10 +214,12 @@ func TestAttachedSinceAnOlderMark(t *testing.T) {
 func TestI9CheckPolledSince(t *testing.T) {
 	t.Parallel()
 	conn, _, mark := partitionedBox(t, 0)
-	exec(t, conn, createPart, fillPart)
-	must.OK(t, CheckPolledSince(t.Context(), conn, mark))
-	exec(t, conn, attachPart)
-	if err := CheckPolledSince(t.Context(), conn, mark); !errors.Is(err, ErrTable) {
-		t.Errorf("after the attachment: got %v, want ErrTable", err)
+	polled := marked(mark)
+	polled.Tables[0].Tx = 4
+	exec(t, conn, "alter table box add tx xid8 default pg_current_xact_id()", createPart+";"+attachPart, writeEvent)
+	must.OK(t, CheckPolledSince(t.Context(), conn, polled.Mark()))
+	exec(t, conn, detachPart, attachPart)
+	if err := CheckPolledSince(t.Context(), conn, polled.Mark()); !errors.Is(err, ErrTable) {
+		t.Errorf("after the attachment of a table with an older row: got %v, want ErrTable", err)
 	}
 }

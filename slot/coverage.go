@@ -26,9 +26,11 @@ type coverage struct {
 	fits      func(*Definition) error // checks the columns; may be nil
 
 	before    *Published // the previous result, or nil
+	beforeAt  *Info      // the look that gave before, or nil
 	stored    *Published // the Mark of an earlier process, or nil
 	noHistory bool       // the caller needs neither Always nor Unwritten
-	patient   bool       // no stream waits for the result
+
+	compared map[uint32]int64 // see Watcher.Compared
 }
 
 // tableSet has published tables by OID.
@@ -207,6 +209,7 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 			b.Add(parentsSQL, []any{tables.oids()}, []any{&parents}, nil)
 		}
 		c.addAttachedQuery(b, tables, &attached)
+		published.addServerRunQuery(b)
 		installed.addQuery(b)
 		addAlteredQuery(b, tables, &unchanged)
 	})
@@ -231,8 +234,9 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 	case membership != nil:
 		return membership
 	}
+	trusted := c.trustsCommands(published)
 	if !c.noHistory {
-		if err := p.readHistory(ctx, conn, tables, c.before, c.stored); err != nil {
+		if err := p.readHistory(ctx, conn, tables, c.before, c.stored, trusted); err != nil {
 			return describe("look up when the outbox tables were created", err)
 		}
 	}
@@ -249,7 +253,7 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 			return err
 		}
 	}
-	if err := c.checkAttached(ctx, conn, tables, attached); err != nil {
+	if err := c.checkAttached(ctx, conn, tables, attached, trusted); err != nil {
 		return describe("check the attached partitions of the outbox", err)
 	}
 	return nil

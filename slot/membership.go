@@ -62,7 +62,7 @@ func (p *Publication) readEntries(ctx context.Context, conn *pgx.Conn, oids []ui
 	var all []entry
 	pg.Collect(&b, &all, fmt.Sprintf(entriesSQL, filters), int64(p.OID), oids)
 	also(&b)
-	err = b.Run(ctx, conn)
+	err = b.Inquire(ctx, conn)
 	entries, schemas = make(map[uint32][]entry, len(oids)), make(map[uint32]uint32)
 	for _, e := range all {
 		entries[e.Outbox] = append(entries[e.Outbox], e)

@@ -43,6 +43,9 @@ type Watcher struct {
 	Broken func(error)
 	// Changed is called when it does again, or has been changed, also when that was taken back between two looks.
 	Changed func(PublicationChange)
+	// Compared returns the Link of each partition, by OID, whose comparison with Kafka has ended. The monitor calls it before
+	// it reads the catalog, so a partition that still has this link was attached during the whole comparison.
+	Compared func() map[uint32]int64
 	// Shutdown is called when the server shuts down: when it ends our session for that, or when it cannot end our
 	// stream because we do not read.
 	Shutdown func()
@@ -315,7 +318,11 @@ func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info)
 	c := coverage{publication: m.opt.Publication, named: m.opt.Tables, connector: m.opt.Connector, complete: !m.opt.Connector}
 	m.mu.Lock()
 	c.before = m.expected
+	c.beforeAt = m.lastGood
 	m.mu.Unlock()
+	if m.opt.Watcher.Compared != nil {
+		c.compared = m.opt.Watcher.Compared()
+	}
 	streams := c.before != nil && !c.before.elsewhere(info)
 	c.noHistory = !streams
 	published, err := c.selectAndCheck(ctx, conn, m.opt.Select, streams)

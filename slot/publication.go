@@ -93,6 +93,8 @@ type Published struct {
 	Dropped []Table `json:"-"`
 	// SystemID is that of the server on which it was found; empty: not known.
 	SystemID string `json:"-"`
+	// ServerRun changes when the server starts, recovers from a crash or is promoted. It is empty on a standby, and if unknown.
+	ServerRun string `json:",omitempty"`
 	// Looked is the last look at which it was so, in a Mark.
 	Looked *Looked `json:",omitempty"`
 	// Unpublished are tables that a relay has seen since, in a Mark.
@@ -156,10 +158,10 @@ func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables [
 	return coverage{publication: name, named: tables}.check(ctx, conn)
 }
 
-// CheckPublicationSince is CheckPublication for the publication of a Mark. It also reads the partitions that were attached
-// since then, which Unchanged needs.
+// CheckPublicationSince is CheckPublication for the publication of a Mark. Its PendingPartitions include those that were
+// attached since then.
 func CheckPublicationSince(ctx context.Context, conn *pgx.Conn, mark string, tables []Table) (*Published, error) {
-	return coverage{publication: MarkedName(mark), named: tables, stored: marked(mark), patient: true}.check(ctx, conn)
+	return coverage{publication: MarkedName(mark), named: tables, stored: marked(mark)}.check(ctx, conn)
 }
 
 const versionSQL = `select current_setting('server_version_num')::int`

@@ -23,8 +23,23 @@ func (s *Snapshot) stateOf(def *Definition) *tableState {
 	return s.tables[def.OID]
 }
 
-// all returns every row of a table.
-func (s *Snapshot) all(def *Definition) rowSet { return rowSet{conn: s.conn, def: def} }
+// LimitToPartitions makes the snapshot show only the rows of these partitions. With none, it does nothing.
+func (s *Snapshot) LimitToPartitions(ctx context.Context, oids []uint32) error {
+	if len(oids) == 0 {
+		return nil
+	}
+	condition, err := InPartitions(ctx, s.conn, oids...)
+	if err != nil {
+		return describe("look up the partitions of the outbox", err)
+	}
+	s.limits = []string{condition}
+	return nil
+}
+
+// all returns every row that the snapshot shows of a table.
+func (s *Snapshot) all(def *Definition) rowSet {
+	return rowSet{conn: s.conn, def: def, conditions: s.limits}
+}
 
 // inGap returns the condition for the rows since WrittenSince, which must be set.
 func (s *Snapshot) inGap() string {

@@ -62,7 +62,8 @@ type tableHistory struct {
 
 // readHistory sets Always and Unwritten. They matter only for a table that is new since before, which may be nil, so the
 // others keep their values. The first rows of a table are not read again if stored, which may be nil too, has its entry.
-func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all tableSet, before, stored *Published) error {
+// Unless trusted is set, command numbers prove nothing; see coverage.trustsCommands.
+func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all tableSet, before, stored *Published, trusted bool) error {
 	tables := maps.Clone(all)
 	if before != nil && before.OID == p.OID {
 		for _, was := range before.Tables {
@@ -84,7 +85,7 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	}
 	var oid uint32
 	createdInSchema := make(map[uint32]bool)
-	if len(inSchema) > 0 {
+	if len(inSchema) > 0 && trusted {
 		rows, _ := conn.Query(ctx, createdInSchemaSQL, inSchema, int64(p.OID))
 		if _, err := pgx.ForEachRow(rows, []any{&oid}, func() error { createdInSchema[oid] = true; return nil }); err != nil {
 			return err
@@ -115,7 +116,7 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 			t.Always = h.PublishedWhenCreated
 		case was != nil && was.Membership == t.Membership && was.Version == t.Version:
 			t.Always = h.PublishedWhenCreated && was.Always
-		case h.PublishedWhenCreated && h.Readable && read < mostRead:
+		case trusted && h.PublishedWhenCreated && h.Readable && read < mostRead:
 			read++
 			if t.Always, err = firstRowsPublished(ctx, conn, t, h); err != nil {
 				return err

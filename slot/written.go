@@ -96,15 +96,13 @@ func BegunAgain(ctx context.Context, conn *pgx.Conn, def *Definition) (bool, err
 }
 
 // Unchanged says that the publication is what it was at the time of a Mark, and had the same
-// tables then. All that was committed to them until then has come from it, or is noted as a gap.
+// tables then. All that was committed to them until then has come from it, is noted as a gap, or is in
+// one of the PendingPartitions.
 func (p *Published) Unchanged(mark string) error {
 	before := marked(mark)
 	for _, t := range p.Tables {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
 			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"}
-		}
-		if err := t.checkSettled(); err != nil {
-			return err
 		}
 	}
 	return p.ChangedSince(mark)

@@ -15,7 +15,7 @@ import (
 
 // CountWritten counts and describes a table's rows since transaction xid, or all of them if xid is empty. It scans the
 // table, however long that takes. If the table cannot be read, counted is false and the text has no number.
-func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string) (n int64, text string, counted bool) {
+func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, partitions ...uint32) (n int64, text string, counted bool) {
 	defer cli.NewProgress(s.Stderr, nil).ShowElapsed("counting the rows of " + t.String())()
 	e, err := status.CountWritten(ctx, conn, s.Config, t, xid, func(scan func() error) error {
 		return pg.InTransaction(ctx, conn, func() error {
@@ -24,7 +24,7 @@ func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table
 			}
 			return scan()
 		})
-	})
+	}, partitions...)
 	n, times := e.Rows, ""
 	if !e.First.IsZero() {
 		times = fmt.Sprintf(", from %s to %s,", words.Stamp(e.First), words.Stamp(e.Last))

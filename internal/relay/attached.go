@@ -10,37 +10,38 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// noteAttached records the gaps of the partitions that were attached between the check last and the position end.
-// The rows that they had then wait for an operator, because they may be history. The later rows that PostgreSQL 14
+// noteAttached records the gaps of the partitions that were attached between the check last and the position end. The
+// rows that a cursor has passed wait for an operator, because they may be history. The later rows that PostgreSQL 14
 // omits are backfilled automatically, once a session has begun after the attachment.
 func (p *publication) noteAttached(now *slot.Published, last slot.Looked, end pglogrepl.LSN) {
 	for _, t := range now.Tables {
 		if t.Attached == nil {
 			continue
 		}
-		gap := checkpoint.Gap{From: last.LSN, To: end, Reason: checkpoint.PublicationChanged, Tables: []string{entry(t.OID, t.Table)}, Only: true}
-		if filled := t.Attached.Filled; len(filled) > 0 {
-			gap.Detail = fmt.Sprintf("partition %s may have had rows when it was attached to %s", namePartitions(filled), t.Table)
+		for _, partition := range t.Attached.Filled {
+			gap := partitionGap(t, partition, last.LSN, end)
+			gap.Detail = fmt.Sprintf("partition %s may have had rows when it was attached to %s", partition.Table, t.Table)
 			p.gaps.Note(gap)
 		}
-		gap.PublishedBefore = last.OldestXID
 		if t.Attached.NeedsSession {
-			p.restartAfter(gap)
+			p.restartAfter(checkpoint.Gap{From: last.LSN, To: end, Reason: checkpoint.PublicationChanged, PublishedBefore: last.OldestXID, Only: true})
 		}
-		if omitted := t.Attached.Omitted; len(omitted) > 0 {
-			gap.Detail = fmt.Sprintf("partition %s was attached to %s, and PostgreSQL 14 may have omitted its new rows", namePartitions(omitted), t.Table)
+		for _, partition := range t.Attached.Omitted {
+			gap := partitionGap(t, partition, last.LSN, end)
+			gap.PublishedBefore = last.OldestXID
+			gap.Detail = fmt.Sprintf("partition %s was attached to %s, and PostgreSQL 14 may have omitted its new rows", partition.Table, t.Table)
 			p.gaps.Note(gap)
 			p.backfills.Reconsider()
 		}
 	}
 }
 
-// namePartitions names the first partition, and counts the others.
-func namePartitions(list []slot.Table) string {
-	if len(list) == 1 {
-		return list[0].String()
+// partitionGap returns a gap that covers only one partition of t.
+func partitionGap(t slot.PublishedTable, partition slot.Partition, from, to pglogrepl.LSN) checkpoint.Gap {
+	return checkpoint.Gap{
+		From: from, To: to, Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true,
+		Tables: []string{entry(t.OID, t.Table), entry(partition.OID, partition.Table)},
 	}
-	return fmt.Sprintf("%s (and %d more)", list[0], len(list)-1)
 }
 
 // restartAfter makes the relay begin a session after a gap's end, and backfill no publication's gap before that.
@@ -59,7 +60,7 @@ func (p *publication) restartAfterStored(stored *checkpoint.Checkpoint, found sl
 		return
 	}
 	for _, gap := range stored.Gaps {
-		if gap.Reason == checkpoint.PublicationChanged && gap.Only && gap.PublishedBefore != "" && gap.To > stored.LSN {
+		if gap.Reason == checkpoint.PublicationChanged && gap.Only && !gap.Manual && gap.PublishedBefore != "" && gap.To > stored.LSN {
 			p.restartAfter(gap)
 		}
 	}

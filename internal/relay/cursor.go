@@ -16,6 +16,7 @@ func (o *Options) UseCursor() {
 	o.Source.Reserve = math.MaxInt64 / 4 // positions follow a sequence, whose numbers can be far apart within one window
 	o.Store = cursorStore{o.Store}
 	o.Initial, o.Backfill, o.CountMissing, o.Timed = nil, nil, nil, false
+	o.CountMissingIn = nil
 }
 
 // cursorStore is a checkpoint whose positions are none of the WAL: nothing is compared with it.

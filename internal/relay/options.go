@@ -145,6 +145,9 @@ type Options struct {
 	// id before or by a later one; empty: since about that time. It waits until everything is confirmed that is committed
 	// now, and gives audit.ErrNotConfirmed where that takes long. May be nil.
 	CountMissing func(ctx context.Context, since time.Time, before string) (missing int64, err error)
+	// CountMissingIn is CountMissing for the rows of an attached partition, whatever their times. A record that has
+	// expired counts as missing. May be nil.
+	CountMissingIn func(context.Context, slot.Partition) (missing int64, err error)
 	// KeepRows keeps every cleanup from deleting rows until release is called. May be nil.
 	KeepRows func(context.Context) (release func(), err error)
 	// InDatabase says which events the database has; certain is false where that cannot be told

@@ -102,8 +102,11 @@ func assemble(opt Options) (*Relay, error) {
 	p.confirmer = &confirmer{env: e, progress: make(chan struct{}, 1)}
 	p.publication = &publication{
 		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, tables: p.tables, mended: make(chan struct{}, 1),
+		attached: attachedPartitions{due: make(chan struct{}, 1)},
 	}
-	p.monitor = opt.Source.NewMonitor(slot.Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
+	p.monitor = opt.Source.NewMonitor(slot.Watcher{
+		Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Compared: p.publication.attached.compared, Shutdown: r.serverStopping,
+	})
 	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
 	p.checkpointer = &checkpointer{
 		env: e, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, backlog: p.backlog, confirmer: p.confirmer,

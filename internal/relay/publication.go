@@ -34,6 +34,8 @@ type publication struct {
 	checkpointer *checkpointer
 	tables       *outboxes
 
+	attached attachedPartitions
+
 	recreated  sync.Map      // the OIDs of tableCheck.recreated
 	mended     chan struct{} // a token when the publication is right again
 	changesEnd atomic.Uint64 // all known changes of the catalog were committed before this LSN
@@ -135,6 +137,7 @@ func (p *publication) set(expected *slot.Published) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.expected, p.uncompared, p.unpublished = expected, "", nil
+	p.attached.follow(expected.PendingPartitions())
 }
 
 // forget leaves the publication to the slot's holder. The next session compares the catalog with the checkpoint, as a

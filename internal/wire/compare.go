@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -41,6 +42,12 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	}
 	opt.Conn, opt.Timed, opt.Beside = conn, outbox.Timed, outbox.Connector
 	opt.Tables, opt.Were, opt.LeftOut = set.Readable(), set.FormerNames(), set.LeftOut()
+	if opt.Root != 0 {
+		opt.Tables = slices.DeleteFunc(opt.Tables, func(def *slot.Definition) bool { return def.OID != opt.Root })
+		if len(opt.Tables) == 0 {
+			return nil, cmp.Or(opt.LeftOut.Err(), errors.New("the partition's table is not an outbox any more"))
+		}
+	}
 	opt.Shared = opt.Shared || len(opt.LeftOut) > 0 // their records would count as having no row
 	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil && !pg.IsMissingTable(err) {
 		return nil, err
@@ -56,7 +63,9 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 			opt.Written = append(opt.Written, e.Topic)
 		}
 	}
-	opt.Topics = writtenTopics(opt.Written, outbox)
+	if opt.Partition == "" { // otherwise only the topics of its rows matter
+		opt.Topics = writtenTopics(opt.Written, outbox)
+	}
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
 		there, _, err := outbox.KnownIn(ctx, conn, set, "", ids) // no slot has this name, and so no quarantine
 		return there, err
@@ -128,6 +137,24 @@ func (w *wiring) keepRows(ctx context.Context) (release func(), err error) {
 
 // lacking implements relay.Options.CountMissing.
 func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (missing int64, err error) {
+	return w.countMissing(ctx, since, before, nil)
+}
+
+// lackingOfPartitionFunc returns relay.Options.CountMissingIn, which is nil where nothing is delivered.
+func (w *wiring) lackingOfPartitionFunc() func(context.Context, slot.Partition) (int64, error) {
+	if w.confirmsNothing() {
+		return nil
+	}
+	return func(ctx context.Context, p slot.Partition) (int64, error) {
+		if w.outbox.NoID {
+			return 0, audit.ErrNoIDs
+		}
+		return w.countMissing(ctx, time.Now(), p.Since, &p)
+	}
+}
+
+// countMissing compares the rows of the outbox with Kafka, or those of a partition unless that is nil.
+func (w *wiring) countMissing(ctx context.Context, since time.Time, before string, partition *slot.Partition) (missing int64, err error) {
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return 0, err
@@ -148,11 +175,17 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 	if opt.PublishedBefore, err = opt.Confirmed(ctx); err != nil { // before the tables are read in vain
 		return 0, err
 	}
+	if partition != nil {
+		opt.Root = partition.Root
+		if opt.Partition, err = slot.InPartitions(ctx, conn, partition.OID); err != nil {
+			return 0, pg.Describe(err)
+		}
+	}
 	report, err := Compare(ctx, w.opt.Config, w.opt.ReadFile, conn, w.outbox, opt)
 	if report != nil && report.Counts[verify.Missing] > 0 {
 		return report.Counts[verify.Missing], nil // whatever else cannot be told
 	}
-	if err == nil {
+	if err == nil && partition == nil {
 		err = report.LeftOut.In(tables.Unfit, tables.Refused).Err()
 	}
 	return 0, err

@@ -145,6 +145,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		BackfillWait:   cfg.Relay.BackfillWait,
 		WaitOnLoss:     cfg.Kafka.OnLostRecords == config.LostWait,
 		CountMissing:   w.lackingFunc(),
+		CountMissingIn: w.lackingOfPartitionFunc(),
 		KeepRows:       w.keepRows,
 		PresentColumns: w.presentColumns,
 		InDatabase:     w.inDatabase,

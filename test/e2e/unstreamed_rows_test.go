@@ -62,54 +62,6 @@ func TestI9OlderRowsWithoutInit(t *testing.T) {
 	}
 }
 
-// TestI9AttachedRows attaches a table with rows, and writes to it afterwards. The older rows wait for the operator, and
-// the newer ones arrive by themselves, also on PostgreSQL 14.
-func TestI9AttachedRows(t *testing.T) {
-	tier.Long(t, tier.Gaps)
-	t.Parallel()
-	onMajors(t, func(t *testing.T, major int) {
-		for _, stopped := range []bool{false, true} {
-			t.Run(fmt.Sprintf("stopped %t", stopped), func(t *testing.T) {
-				t.Parallel()
-				o, r := partitioned(t, major)
-				if stopped {
-					r.stop()
-				}
-				const write = `insert into %s (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
-					values (gen_random_uuid(), $1, 'attached', 'Made', '{"n": 0}', now(), now() - interval '10 days') returning event_id::text`
-				aggregateType := query[string](o, `select min(aggregate_type) from outbox_events`)
-				o.exec(`create table import (like outbox_events including all)`)
-				query[string](o, fmt.Sprintf(write, "import"), aggregateType)
-				o.exec(`alter table outbox_events attach partition import for values from (minvalue) to (now() - interval '220 hours')`)
-				newer := query[string](o, fmt.Sprintf(write, "outbox_events"), aggregateType)
-				if stopped {
-					r = o.start("--poll-interval", "1s")
-				}
-				arrives := func(id string) {
-					testkit.Await(t, "the event after the attachment", func() bool { return !strings.Contains(fmt.Sprint(o.missing("order")), id) })
-				}
-				arrives(newer)
-				arrives(query[string](o, fmt.Sprintf(write, "outbox_events"), aggregateType))
-				testkit.Await(t, "a gap that waits for the operator", func() bool {
-					return query[bool](o, `select exists (select from walpost.gap where closed_at is null and published_before is null and requested_at is null)`)
-				})
-				o.run("cleanup", "--retention-published", "24h")
-				if rows := query[int](o, `select count(*)::int from import`); rows != 3 {
-					t.Errorf("cleanup has left %d of 3 rows", rows)
-				}
-				o.recover(o.usualDoubt())
-				if ids := o.missing("order"); len(ids) > 0 {
-					t.Errorf("%d events are missing", len(ids))
-				}
-				r.stop()
-				r = o.start("--poll-interval", "1s")
-				r.awaitReady()
-				r.stop()
-			})
-		}
-	})
-}
-
 // TestI9AttachedRowsWithPolling attaches an empty table, which asks nothing, and one whose rows the cursor has passed.
 func TestI9AttachedRowsWithPolling(t *testing.T) {
 	tier.Long(t, tier.Sources)

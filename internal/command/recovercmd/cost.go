@@ -103,7 +103,7 @@ func (c *Cost) add(list []candidate, inKafka map[[16]byte]bool) {
 
 // compare returns a plan's rows in their order, and marks those that Kafka has.
 func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfill.Store) (list []candidate, err error) {
-	tables, err := snapshot.Preview(ctx, e.Conn, e.Config, e.Outbox, e.Translator, plan.Since)
+	tables, err := snapshot.Preview(ctx, e.Conn, e.Config, e.Outbox, e.Translator, plan)
 	if err != nil {
 		return nil, err
 	}

@@ -59,9 +59,13 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
-		n, written, _ := r.CountWritten(ctx, r.SlotConn, t, since)
+		partitions, where := checkpoint.PartitionsOf(here), t.String()
+		if partitions != nil {
+			where = "the attached partitions of " + where
+		}
+		n, written, _ := r.CountWritten(ctx, r.SlotConn, t, since, partitions...)
 		r.rows += n
-		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
+		rows = append(rows, fmt.Sprintf("%s in %s", written, where))
 		for _, was := range replaced {
 			if was.Name != t {
 				continue
@@ -87,7 +91,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 func (r *recovering) refuseFrom() error {
 	tells := func(g checkpoint.Gap) bool {
 		asked := g.Wanted != checkpoint.Wanted{} || stored.ParseGapProblem(g.Problem).NeedsFrom
-		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
+		return !asked && !g.Copied && !g.OfAnyAge() && !g.Manual && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 	}
 	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {
 		return nil

@@ -70,7 +70,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 		counted := false
 		for _, t := range f.Tables {
 			if since, some := checkpoint.MissingOf([]checkpoint.Gap{gap}, t.String()); some && err == nil {
-				counted, err = true, g.count(ctx, conn, t, since, time.Until(deadline), &sum)
+				counted, err = true, g.count(ctx, conn, t, since, checkpoint.PartitionsOf([]checkpoint.Gap{gap}), time.Until(deadline), &sum)
 			}
 		}
 		if counted && err == nil {
@@ -80,11 +80,11 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 }
 
 // count adds a table's rows to sum; see CountWritten.
-func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, within time.Duration, sum *diagnosis.Exposure) error {
+func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, partitions []uint32, within time.Duration, sum *diagnosis.Exposure) error {
 	if within < time.Millisecond {
 		return context.DeadlineExceeded
 	}
-	e, err := CountWritten(ctx, conn, g.Config, t, xid, func(scan func() error) error { return pg.WithTimeout(ctx, conn, within, scan) })
+	e, err := CountWritten(ctx, conn, g.Config, t, xid, func(scan func() error) error { return pg.WithTimeout(ctx, conn, within, scan) }, partitions...)
 	if !e.First.IsZero() && (sum.First.IsZero() || e.First.Before(sum.First)) {
 		sum.First = e.First
 	}
@@ -96,8 +96,8 @@ func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid 
 }
 
 // CountWritten counts the rows that the transaction xid and later ones wrote; with an empty xid, all rows. limit runs
-// the scan of the table with the caller's timeout.
-func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slot.Table, xid string, limit func(scan func() error) error) (e diagnosis.Exposure, err error) {
+// the scan of the table with the caller's timeout. If partitions are given, only their rows count.
+func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slot.Table, xid string, limit func(scan func() error) error, partitions ...uint32) (e diagnosis.Exposure, err error) {
 	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
 	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
 		def.TimeZone = cfg.Retention.TimeZone
@@ -105,9 +105,9 @@ func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slo
 			at = slot.Finite(written)
 		}
 	}
-	sql, args := "select count(*), min("+at+"), max("+at+") from "+table, []any(nil)
+	sql, args := "select count(*), min("+at+"), max("+at+") from "+table+" where true", []any(nil)
 	if xid != "" {
-		sql, args = sql+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
+		sql, args = sql+" and "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
 	err = limit(func() error {
 		if err := pg.MayRead(ctx, conn, table); err != nil {
@@ -115,6 +115,13 @@ func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slo
 		}
 		if err := pg.Set(ctx, conn, "row_security", "off"); err != nil { // hidden rows would not be counted
 			return err
+		}
+		if len(partitions) > 0 {
+			condition, err := slot.InPartitions(ctx, conn, partitions...)
+			if err != nil {
+				return err
+			}
+			sql += " and " + condition
 		}
 		return conn.QueryRow(ctx, sql, args...).Scan(&e.Rows, (*zeronull.Timestamptz)(&e.First), (*zeronull.Timestamptz)(&e.Last))
 	})

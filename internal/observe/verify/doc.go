@@ -20,6 +20,8 @@
 // After the last pass, conclude checks the order of each key's events (order.go), and examines the suspect records. It
 // compares the rows that cleanup has deleted by their number and the hashes of their ids (ledger.go).
 //
+// With Options.Partition, Run keeps only the records with the rows' ids, and returns after the last pass.
+//
 // Consumer (consumer.go) checks the next hop, from the topics to a consumer's tables.
 //
 // # What is proven

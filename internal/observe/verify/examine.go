@@ -17,9 +17,13 @@ func examineRows(ctx context.Context, g *gatherer, batch []suspectRow, s *suspec
 	if err != nil {
 		return err
 	}
+	judge := judgeRow
+	if g.opt.Partition != "" {
+		judge = judgeAttachedRow
+	}
 	var missing []*rowEvidence
 	for _, e := range evidence {
-		if v := judgeRow(e); v.action == checkRetention {
+		if v := judge(e); v.action == checkRetention {
 			missing = append(missing, e)
 		} else if err := applyToRow(ctx, g, v, e, s, t); err != nil {
 			return err
@@ -47,7 +51,7 @@ func applyToRow(ctx context.Context, g *gatherer, v verdict, e *rowEvidence, s *
 		return s.byKey.add(absentEntry(g.opt, e, g.inv.topics.number(e.topic), time.Now()))
 	case v.action == reportUnproven:
 		t.apply(v, Finding{Partition: -1, Offset: -1, Time: t.From, Until: t.To, Deleted: 1})
-	case v.kind.Replays():
+	case v.kind.Replays() && g.opt.Partition == "":
 		restarted, err := g.db.sequenceRestarted(ctx, f.row.table)
 		if err != nil {
 			return err

@@ -25,22 +25,26 @@ type inventory struct {
 
 const sessionSQL = `set statement_timeout = 0; set row_security = off; set idle_in_transaction_session_timeout = 0; set default_transaction_read_only = on`
 
-// read takes the inventory. It first pauses cleanup, which resumes when the connection is closed.
+// read takes the inventory. Unless it reads a partition, it first pauses cleanup, which resumes when the connection is closed.
 func read(ctx context.Context, opt *Options, db *tableReader) (_ *inventory, err error) {
 	if _, err := opt.Conn.Exec(ctx, sessionSQL); err != nil {
 		return nil, pg.Describe(err)
 	}
-	if err := retention.Pause(ctx, opt.Conn); err != nil {
-		return nil, pg.Describe(err)
-	}
 	inv := &inventory{topics: new(numbering[string])}
-	if err := inv.readBookkeeping(ctx, opt, db); err != nil {
+	if opt.Partition != "" { // deleted rows do not matter
+		inv.window = window{opt.From, opt.To}
+	} else if err := retention.Pause(ctx, opt.Conn); err != nil {
+		return nil, pg.Describe(err)
+	} else if err := inv.readBookkeeping(ctx, opt, db); err != nil {
 		return nil, err
 	}
 	if inv.rows, err = readRows(ctx, opt, db, inv.window, inv.topics); err != nil {
 		return nil, err
 	}
 	defer inv.rows.entries.closeOnError(&err)
+	if opt.Partition != "" && !inv.rows.newest.IsZero() { // the records are probably as old as the rows
+		inv.window.to = inv.rows.newest
+	}
 	if err := db.awaitPublished(ctx); err != nil {
 		return nil, err
 	}
@@ -49,7 +53,7 @@ func read(ctx context.Context, opt *Options, db *tableReader) (_ *inventory, err
 			return nil, err
 		}
 	}
-	inv.records, err = readRecords(ctx, &summarizer{opt: opt, window: inv.window}, inv.topics, inv.rows.oldest, inv.start)
+	inv.records, err = readRecords(ctx, &summarizer{opt: opt, window: inv.window}, inv.topics, inv.rows, inv.start)
 	return inv, err
 }
 

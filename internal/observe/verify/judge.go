@@ -60,6 +60,20 @@ func judgeRow(e *rowEvidence) verdict {
 	return fault(e.kind)
 }
 
+// judgeAttachedRow is judgeRow for Options.Partition. Every fault is Missing, and so is a record that Kafka may have
+// removed: nothing shows that it ever had one. A record with the row's UUID and key counts even if its value differs,
+// as it does after a change of the payload's type. Other ids may be those of other events.
+func judgeAttachedRow(e *rowEvidence) verdict {
+	if e.kind == Changed && isUUID([]byte(e.id)) {
+		return verdict{action: accept}
+	}
+	switch v := judgeRow(e); v.action {
+	case reportSettled, reportError, searchFurther:
+		return v
+	}
+	return fault(Missing)
+}
+
 // judgeMissing is the part of judgeRow for a row without any record.
 func judgeMissing(e *rowEvidence) verdict {
 	switch d := e.decision; {

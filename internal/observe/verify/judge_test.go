@@ -69,6 +69,27 @@ func TestJudgeRow(t *testing.T) {
 	}
 }
 
+func TestJudgeAttachedRow(t *testing.T) {
+	t.Parallel()
+	const uuid = "0b7c1f0e-54c6-4a53-9d1b-6f2a8c3e7d10"
+	missing, changed := suspectRow{kind: Missing}, suspectRow{kind: Changed}
+	for name, tc := range map[string]struct {
+		e    rowEvidence
+		want verdict
+	}{
+		"perhaps expired":       {rowEvidence{suspectRow: missing, topicInfo: dedup.TopicInfo{Keeps: time.Hour}, timestamp: yesterday}, fault(Missing)},
+		"updated meanwhile":     {rowEvidence{suspectRow: missing, vanished: true}, fault(Missing)},
+		"in an unread period":   {rowEvidence{suspectRow: missing, moreToRead: true}, verdict{action: searchFurther}},
+		"quarantined":           {rowEvidence{suspectRow: missing, decision: refused}, settled("quarantined", "", "")},
+		"another value, UUID":   {rowEvidence{suspectRow: changed, id: uuid}, verdict{action: accept}},
+		"another value, number": {rowEvidence{suspectRow: changed, id: "7"}, fault(Missing)},
+		"another key":           {rowEvidence{suspectRow: suspectRow{kind: WrongKey}, id: uuid}, fault(Missing)},
+		"hidden topic":          {rowEvidence{suspectRow: missing, topicInfo: dedup.TopicInfo{Hidden: true}}, undetermined(dedup.ErrHidden)},
+	} {
+		checkVerdict(t, name, judgeAttachedRow(&tc.e), tc.want)
+	}
+}
+
 func TestJudgeRetention(t *testing.T) {
 	t.Parallel()
 	denied := errors.New("denied")

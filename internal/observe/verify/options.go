@@ -57,6 +57,11 @@ type Options struct {
 	// Since, if not empty, selects exactly the rows written from this point on, whatever their times. A row's time can
 	// be the start of its transaction, and the server's clock can be set back.
 	Since string
+	// Partition, if not empty, is a condition from slot.InPartitions. Run then only finds out which of these rows, whatever
+	// their times, lack a record. One that Kafka has removed is missing too. The caller keeps cleanup from the rows.
+	Partition string
+	// Root is the OID of that partition's outbox table, to which the caller limits Tables.
+	Root uint32
 	// Shared is set if other producers write to the topics.
 	Shared bool
 	// Beside is set if the topics may hold records without an id, such as a connector's heartbeats and change events.
@@ -75,3 +80,6 @@ type Options struct {
 
 	ignoredIDs codec.SchemaIDs // the schema ids that keys and values are compared without
 }
+
+// ignoresTimes reports whether the rows are selected by something other than their times.
+func (o *Options) ignoresTimes() bool { return o.Since != "" || o.Partition != "" }

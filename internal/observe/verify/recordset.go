@@ -34,9 +34,9 @@ type position struct {
 	offset int64
 }
 
-// readRecords summarizes the records of the window and its margins. It starts at oldestRow if that is earlier.
-func readRecords(ctx context.Context, z *summarizer, topics *numbering[string], oldestRow time.Time, start firstStart) (_ *recordSet, err error) {
-	opt, w := z.opt, z.window
+// readRecords summarizes the records of the window and its margins. It starts at the oldest row if that is earlier.
+func readRecords(ctx context.Context, z *summarizer, topics *numbering[string], rows *rowSet, start firstStart) (_ *recordSet, err error) {
+	opt, w, oldestRow := z.opt, z.window, rows.oldest
 	if z.backfills, err = checkpoint.FilledGaps(ctx, opt.Conn, opt.Slot); err != nil && !pg.IsMissingTable(err) {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func readRecords(ctx context.Context, z *summarizer, topics *numbering[string], 
 		}
 		s.unread = append(s.unread, dedup.ScanOptions{To: scan.From})
 	}
-	s.spans, err = s.scan(ctx, scan, func(*entry) bool { return true })
+	s.spans, err = s.scan(ctx, scan, func(e *entry) bool { return opt.Partition == "" || rows.ids.mayHave(&entry{id: e.id}) })
 	return s, err
 }
 

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -22,8 +23,10 @@ import (
 type rowSet struct {
 	entries     *sorter // rows and replacements, by id
 	heaps       heapList
-	oldest      time.Time // of the rows that Options.Since selects; zero if none has a time
-	afterWindow bool      // see Report.Later
+	oldest      time.Time   // of the rows that are selected whatever their times; zero if none has a time
+	newest      time.Time   // likewise
+	ids         eventFilter // with Options.Partition, the rows' ids in topic 0
+	afterWindow bool        // see Report.Later
 }
 
 // heap is a relation that stores rows: an outbox table, or one of its partitions.
@@ -110,7 +113,10 @@ func (l *rowLoader) loadTable(ctx context.Context, db *tableReader, i int) error
 // whereSQL selects the rows to read, given the expression for their write time.
 func (l *rowLoader) whereSQL(written string) string {
 	if l.opt.Since != "" {
-		return " where " + pg.WrittenAfter(l.opt.Since)
+		return " where " + pg.WrittenAfter(l.opt.Since) + " and " + cmp.Or(l.opt.Partition, "true")
+	}
+	if l.opt.Partition != "" {
+		return " where " + l.opt.Partition
 	}
 	var terms []string
 	if written != "" && !l.window.from.IsZero() {
@@ -134,7 +140,7 @@ func (l *rowLoader) whereSQL(written string) string {
 // just before the read started, and are not known to be published.
 func (l *rowLoader) isDue(row *outboxRow, started time.Time) bool {
 	switch {
-	case l.opt.Since != "":
+	case l.opt.ignoresTimes():
 		return true
 	case row.written.IsZero(): // leave out what was committed since the run began
 		return !row.unconfirmed || l.opt.Behind
@@ -146,8 +152,11 @@ func (l *rowLoader) isDue(row *outboxRow, started time.Time) bool {
 
 func (l *rowLoader) add(row *outboxRow, heap int, due bool) error {
 	isOldest := !row.written.IsZero() && (l.set.oldest.IsZero() || row.written.Before(l.set.oldest))
-	if l.opt.Since != "" && isOldest {
+	if l.opt.ignoresTimes() && isOldest {
 		l.set.oldest = row.written
+	}
+	if l.opt.ignoresTimes() && row.written.After(l.set.newest) {
+		l.set.newest = row.written
 	}
 	if due && l.opt.Whole && !l.window.contains(row.written) {
 		l.set.afterWindow = true
@@ -157,6 +166,9 @@ func (l *rowLoader) add(row *outboxRow, heap int, due bool) error {
 		return err
 	}
 	e.id = retention.Hash(row.id)
+	if l.opt.Partition != "" {
+		l.set.ids.add(e.id, 0)
+	}
 	e.at = rowPlace(heap, row.ctid)
 	e.setIf(inWindow, due)
 	if row.rejected {

@@ -89,7 +89,7 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 		return nil, err
 	}
 	written, err := slot.WrittenAt(ctx, r.opt.Conn, def, r.opt.TimeColumn)
-	timeOptional := r.opt.Whole || r.opt.Since != "" || r.deletions[i].emptied()
+	timeOptional := r.opt.Whole || r.opt.ignoresTimes() || r.deletions[i].emptied()
 	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable && timeOptional {
 		written = ""
 	} else if err != nil {

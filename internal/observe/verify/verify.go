@@ -47,6 +47,9 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 // conclude examines the suspects that the last pass has left, and completes the report.
 func conclude(ctx context.Context, g *gatherer, s *suspects, t *tally) (*Report, error) {
 	defer s.close()
+	if g.opt.Partition != "" {
+		return t.finish(), t.undetermined
+	}
 	examine := func(batch []absentEvent) error { return examineCompacted(ctx, g, batch, s, t) }
 	if err := checkOrder(ctx, g.db, s.byKey, t, examine); err != nil {
 		return nil, err

@@ -2,19 +2,14 @@ package audit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -57,24 +52,6 @@ type AdvancedSlot struct {
 	CheckpointOff func() bool
 }
 
-// missingTries is how often the comparison is tried: for about ten minutes in which the relay is ready. While it is
-// not, as without Kafka, its readiness tells so, and the comparison may succeed later.
-const missingTries = 15
-
-// ErrNotConfirmed is the error of CountMissing while the relay is still catching up.
-var ErrNotConfirmed = errors.New("the slot has not yet confirmed the transactions committed before the comparison began")
-
-// comesLater says that the comparison waits for the relay, or for a partition of Kafka.
-func comesLater(err error) bool {
-	_, stalled := errors.AsType[*client.StalledError](err)
-	return stalled || errors.Is(err, ErrNotConfirmed)
-}
-
-// noRight says that this relay may not compare: it runs without, as without other rights that protect.
-func noRight(err error) bool {
-	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || client.IsDenied(err)
-}
-
 // Compare reports whether the comparison is over. It notes the gap if events are missing. It keeps the rows meanwhile: those that were
 // passed over count as published, and may be old.
 func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
@@ -86,33 +63,12 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 			defer release()
 		}
 	}
-	var missing int64
-	var err error
-	logged := false
-	backoff := retry.Backoff{Min: 3 * time.Second, Max: time.Minute}
-	// A server went away, or an operator altered the table meanwhile. And what leaves the
-	// quarantine at that moment is in neither place: so a loss has to be there twice.
-	for try, found := 0, false; try < missingTries; {
-		if a.Relay().State == health.WaitingForSlot {
-			return false
-		}
-		missing, err = a.CountMissing(ctx, gap.NotedAt, gap.PublishedBefore)
-		if err == nil && (missing == 0 || found) {
-			break
-		}
-		if err != nil && !logged && !comesLater(err) && ctx.Err() == nil {
-			a.Log.Warn("cannot yet compare the events with Kafka after this start; retrying", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
-			logged = true
-		}
-		if found = err == nil; found || noRight(err) || a.Relay().Ready && !comesLater(err) {
-			try++
-		}
-		if try < missingTries && retry.Wait(ctx, backoff.Next()) != nil {
-			return false
-		}
-	}
+	missing, over, err := comparison{
+		count:       func(ctx context.Context) (int64, error) { return a.CountMissing(ctx, gap.NotedAt, gap.PublishedBefore) },
+		deniedTries: missingTries, retrying: "cannot yet compare the events with Kafka after this start; retrying", relay: a.Relay, log: a.Log,
+	}.run(ctx)
 	switch {
-	case ctx.Err() != nil:
+	case !over:
 		return false
 	case err != nil && noRight(err):
 		a.Log.Warn("cannot determine whether the slot was advanced before this start", zap.Error(err),
@@ -123,26 +79,19 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 			gap.Detail = "the last relay was killed, or the server was started after it, and walpost could not determine whether the slot was advanced since: " + err.Error()
 			a.Log.Error("the events could not be compared with Kafka", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 		}
-		a.noteGap(ctx, gap)
+		noteGap(ctx, a.Gaps, gap, a.CheckpointOff)
 	case !a.rowsAreDeleted(ctx):
 		a.Log.Info("verified that the slot was not advanced before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
 	case gap.Promoted:
 		gap.Detail = "after a failover, the slot may have passed quarantined events whose entries the standby had not received; " +
 			"Kafka has all events that remain in the table, but the table's rows get deleted"
-		a.noteGap(ctx, gap)
+		noteGap(ctx, a.Gaps, gap, a.CheckpointOff)
 	default:
 		// No gap: an application that deletes its rows at once would get one with each kill.
 		a.Log.Warn("cannot determine whether the slot was advanced before this start: Kafka has all events that remain in the table, but the table's rows get deleted",
 			zap.Stringer("hint", AdvancedHint))
 	}
 	return true
-}
-
-// noteGap records a gap and waits until it is stored. From then on the gap keeps the rows.
-func (a *AdvancedSlot) noteGap(ctx context.Context, gap checkpoint.Gap) {
-	a.Gaps.Note(gap)
-	for a.Gaps.Unwritten() && !a.CheckpointOff() && retry.Wait(ctx, 100*time.Millisecond) == nil {
-	}
 }
 
 // AdvancedHint is for a start at which the relay cannot compare the events.

@@ -121,6 +121,7 @@ func (j *Job) planScan(idsTell bool) {
 	if j.ofAnyAge() {
 		return // planSearch finds the topics of these tables
 	}
+	idsTell = idsTell || j.Partitions != nil // a new partition has no older row, and planSearch covers those that it has
 	offsets := j.offsets()
 	j.Scan.AnyProducer = j.WasPublished()
 	if !j.WasPublished() { // else the offsets count records that are gone
@@ -149,7 +150,7 @@ func (j *Job) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherS
 // narrow leaves out the rows published before the gaps where transaction ids do not identify them, as
 // after a dump or a table rewrite.
 func (j *Job) narrow(ctx context.Context, t *Table) error {
-	if (j.WasPublished() || j.ofAnyAge()) && j.Wanted.From.IsZero() {
+	if (j.WasPublished() || j.ofAnyAge() || j.manual()) && j.Wanted.From.IsZero() {
 		return nil // everything that Kafka lacks is wanted
 	}
 	by := slot.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}

@@ -24,8 +24,10 @@ type Plan struct {
 type Selection struct {
 	Tables map[string]bool // by slot.Definition.PublishedAs
 	OIDs   map[uint32]bool // the same tables, which may have been renamed
-	Topics map[string]bool
-	Unread map[string]*problem.Error // tables that are left out, with the reason
+	// Partitions, unless nil, are the OIDs of the only partitions that are read of these tables.
+	Partitions []uint32
+	Topics     map[string]bool
+	Unread     map[string]*problem.Error // tables that are left out, with the reason
 	// Postponed are tables that are left to another backfill of the same gaps.
 	Postponed []string
 }
@@ -35,7 +37,7 @@ func Limited(g checkpoint.Gap) bool { return g.Only || g.OfAnyAge() }
 
 // selectTables selects the tables of some gaps.
 func selectTables(gaps ...checkpoint.Gap) Selection {
-	s := Selection{Tables: make(map[string]bool), OIDs: make(map[uint32]bool)}
+	s := Selection{Tables: make(map[string]bool), OIDs: make(map[uint32]bool), Partitions: checkpoint.PartitionsOf(gaps)}
 	for _, g := range gaps {
 		if !Limited(g) {
 			return Selection{}
@@ -72,7 +74,7 @@ func (s Selection) Partial() bool { return s.Tables != nil || s.Topics != nil ||
 // Gaps of single tables come first, because they can have older rows than a gap of all tables. They are filled
 // together only if they begin at the same transaction. Topics that lost records come last, by
 // themselves, because the other topics may have deleted their old records by retention. Gaps of which an
-// operator wants different rows are never filled together.
+// operator wants different rows are never filled together, nor are those of partitions and of whole tables.
 func Next(due []checkpoint.Gap) (Plan, bool) {
 	const anyAge, someTables, allTables, lostTopics = 0, 1, 2, 3
 	rank := func(g checkpoint.Gap) int {
@@ -91,7 +93,8 @@ func Next(due []checkpoint.Gap) (Plan, bool) {
 	}
 	first := slices.MinFunc(due, func(a, b checkpoint.Gap) int { return rank(a) - rank(b) })
 	gaps := slices.DeleteFunc(slices.Clone(due), func(g checkpoint.Gap) bool {
-		return rank(g) != rank(first) || g.Wanted != first.Wanted || Limited(g) && (g.PublishedBefore != first.PublishedBefore || g.Asked != first.Asked)
+		otherKind := (g.Partition() == 0) != (first.Partition() == 0) || g.Manual != first.Manual
+		return otherKind || rank(g) != rank(first) || g.Wanted != first.Wanted || Limited(g) && (g.PublishedBefore != first.PublishedBefore || g.Asked != first.Asked)
 	})
 	plan := Plan{Gaps: gaps, Since: checkpoint.OldestOf(gaps), Wanted: first.Wanted, Selection: selectTables(gaps...)}
 	if rank(first) == lostTopics {
@@ -124,6 +127,11 @@ func (p Plan) asked() bool {
 
 // ofAnyAge reports whether the plan is for all rows of some tables.
 func (p Plan) ofAnyAge() bool { return p.Tables != nil && p.Since == "" }
+
+// manual reports whether the plan is for attached rows, whose numbers and times do not show which were published.
+func (p Plan) manual() bool {
+	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return g.Manual })
+}
 
 func (p Plan) historyLost() bool { return p.any(func(k stored.GapKind) bool { return k.HistoryLost }) }
 func (p Plan) fromDump() bool    { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }

@@ -21,6 +21,10 @@ func TestNext(t *testing.T) {
 	noSlot := checkpoint.Gap{ID: 4, Reason: checkpoint.SlotLost, PublishedBefore: "700"}
 	newer := changed
 	newer.ID, newer.Wanted.From = 5, time.Date(2026, 1, 1, 11, 0, 0, 0, time.UTC)
+	attached := added
+	attached.OfPartition = true
+	attached.Entries = []string{"2 public.b", "3 public.b_1"}
+	onlyPartition := Selection{Tables: onlyB.Tables, OIDs: map[uint32]bool{2: true, 3: true}, Partitions: []uint32{3}}
 	for name, tt := range map[string]struct {
 		due                  gaps
 		want                 Plan
@@ -30,6 +34,7 @@ func TestNext(t *testing.T) {
 		"together, from the oldest":     {gaps{changed, noSlot}, Plan{Gaps: gaps{changed, noSlot}, Since: "700"}, true, false},
 		"a new table first":             {gaps{lost, changed, added}, Plan{Gaps: gaps{added}, Selection: onlyB}, false, true},
 		"one table since a transaction": {gaps{changed, returned}, Plan{Gaps: gaps{returned}, Since: "5", Selection: onlyB}, false, true},
+		"a partition by itself":         {gaps{attached, added}, Plan{Gaps: gaps{attached}, Selection: onlyPartition}, false, true},
 		"lost topics last":              {gaps{lost}, Plan{Gaps: gaps{lost}, Selection: Selection{Topics: map[string]bool{"t": true}}}, false, false},
 		"without the limited gap":       {gaps{changed, newer}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
 		"the limited gap by itself":     {gaps{newer, changed}, Plan{Gaps: gaps{newer}, Since: "1000", Wanted: newer.Wanted}, false, true},

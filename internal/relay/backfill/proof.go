@@ -135,7 +135,7 @@ type count struct {
 // counterOf compares the count with the one that each of the plan's gaps began with.
 func (now count) counterOf(p Plan) Counter {
 	cleaned := p.WasPublished() && now.Cleaned > 0
-	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed}
+	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed && !p.followsAttachment()}
 	for _, gap := range p.Gaps {
 		deleted, valid := gap.DeletedSince(now.Deletions)
 		counted := cleaned || now.ByOthers || now.Rows > 0 || gap.Deleted != nil && *gap.Deleted > 0
@@ -151,6 +151,10 @@ func (now count) counterOf(p Plan) Counter {
 	}
 	return c
 }
+
+// followsAttachment reports whether the plan is PostgreSQL 14's automatic backfill of attached partitions. Its proof accepts
+// that version's counter, or else routine work on partitions would always end in a question.
+func (p Plan) followsAttachment() bool { return checkpoint.PartitionsOf(p.Gaps) != nil && !p.manual() }
 
 // deletedFromTables counts the deletions in a gap that is limited to some tables. A gap stores only the sum over all
 // tables, so that is known if its own are new, or if others have never deleted from them.
@@ -200,9 +204,13 @@ func (c *Conclusion) readDeletions(ctx context.Context) (checkpoint.Deletions, e
 	return c.opt.Store.Deleted(ctx, c.tables)
 }
 
-// oidsOfGaps returns the tables of those gaps that are limited to some.
+// oidsOfGaps returns the tables of those gaps that are limited to some, or their partitions.
 func oidsOfGaps(gaps ...checkpoint.Gap) (list []uint32) {
 	for _, gap := range gaps {
+		if partition := gap.Partition(); partition != 0 {
+			list = append(list, partition)
+			continue
+		}
 		for _, entry := range gap.Entries {
 			if table, err := stored.ParseTable(entry); err == nil && isLimited(gap) {
 				list = append(list, table.OID)

@@ -180,6 +180,9 @@ func (j *Job) unconfiguredTables(ctx context.Context) (*problem.Error, error) {
 			if err != nil {
 				return nil, err
 			}
+			if table.OID == gap.Partition() && table.OID != 0 {
+				continue // gonePartitions checks it, whatever its name is
+			}
 			if table.Replaced || readOIDs[table.OID] || read[table.Name] && !isLimited(gap) {
 				continue
 			}

@@ -150,18 +150,15 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 	if err != nil {
 		return err
 	}
-	checksAttached := s.opt.Changed != nil && t.Partitioned && pinned.Tx != 0 // marks find every row
-	if checksAttached {
+	s.published = &slot.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
+		Publication: slot.Publication{Name: "poll", Insert: true}, Tables: []slot.PublishedTable{pinned}, SystemID: s.history.SystemID,
+	}
+	if s.opt.Changed != nil && t.Partitioned && pinned.Tx != 0 { // marks find every row
 		mark, err := checkpoint.Publication(ctx, conn, s.opt.Cursor)
 		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return pg.Describe(err)
 		}
-		pinned.KeepAttachments(mark)
-	}
-	s.published = &slot.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
-		Publication: slot.Publication{Name: "poll", Insert: true}, Tables: []slot.PublishedTable{pinned}, SystemID: s.history.SystemID,
-	}
-	if checksAttached {
+		s.published.KeepAttachments(mark)
 		s.attached = &attachedCheck{conn: conn, last: s.published}
 	}
 	s.startEnd, err = s.reader.Resume(ctx, scan.Session{

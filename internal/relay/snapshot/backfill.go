@@ -62,7 +62,10 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 	if err != nil {
 		return nil, err
 	}
-	if err := m.AwaitStandbys(ctx); err != nil {
+	if err = m.LimitToPartitions(ctx, plan.Partitions); err == nil {
+		err = m.AwaitStandbys(ctx)
+	}
+	if err != nil {
 		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
@@ -231,7 +234,11 @@ func (r outboxSource) Small(ctx context.Context, selected backfill.Selection) (s
 	if len(m.read) == 0 {
 		return selected.Partial(), nil // a role that can read no table is checked again later
 	}
-	if err := pg.InquireRow(ctx, conn, smallSQL, slot.OIDsOf(m.read), int64(r.Config.Relay.AutoBackfillBytes)).Scan(&small); err != nil {
+	measured := slot.OIDsOf(m.read)
+	if selected.Partitions != nil {
+		measured = selected.Partitions
+	}
+	if err := pg.InquireRow(ctx, conn, smallSQL, measured, int64(r.Config.Relay.AutoBackfillBytes)).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
 	return small, nil

@@ -12,18 +12,22 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Preview returns the rows that a backfill from transaction since would read, without a slot. It opens a second
+// Preview returns the rows that a backfill of the plan would read, without a slot. It opens a second
 // connection to conn's server.
-func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, outbox *tables.Outbox, translator route.Translator, since string) (backfill.Rows, error) {
+func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, outbox *tables.Outbox, translator route.Translator, plan backfill.Plan) (backfill.Rows, error) {
 	m, err := outboxSource{Reader: &Reader{Config: cfg, Outbox: outbox, Translator: translator}}.resolve(ctx, conn, backfill.Selection{})
 	if err != nil {
 		return nil, err
 	}
 	m.Snapshot, err = slot.PreviewSnapshot(ctx, slot.SnapshotOptions{
 		Config: conn.Config(), Application: conn.Config().RuntimeParams["application_name"], Slot: cfg.Postgres.Slot,
-		Tables: m.read, Order: cfg.Postgres.SnapshotOrder, WrittenSince: since, LongRow: int(cfg.Relay.MaxEventBytes),
+		Tables: m.read, Order: cfg.Postgres.SnapshotOrder, WrittenSince: plan.Since, LongRow: int(cfg.Relay.MaxEventBytes),
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := m.LimitToPartitions(ctx, plan.Partitions); err != nil {
+		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
 	return m, nil
