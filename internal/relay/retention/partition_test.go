@@ -3,6 +3,7 @@ package retention
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -124,6 +125,41 @@ func TestPartitions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestI9AttachedPartitionStays follows an attached partition from before the relay's check to its gap. Cleanup keeps only
+// that partition.
+func TestI9AttachedPartitionStays(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	p.partitioned(3)
+	p.exec("alter table outbox_events detach partition day_3")
+	p.exec(strings.Replace(insertOld, "outbox_events", "day_3", 1), "order", 3, "3 days")
+	p.old("order", 2)
+	p.published()
+	p.exec(`do $$ begin execute format('alter table outbox_events attach partition day_3 for values from (minvalue) to (%L)', date_trunc('day', now()) - interval '2 days'); end $$`)
+	want := func(when string, why Kept, plan bool) {
+		t.Helper()
+		if diff := cmp.Diff(map[Kept]int64{deletable: 2, why: 3}, counts(p.sweep(plan))); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", when, diff)
+		}
+	}
+	want("before the relay's check", Unpublished, true)
+
+	mark, err := checkpoint.Publication(t.Context(), p.conn, p.slot)
+	must.OK(t, err)
+	checked, err := slot.CheckPublicationSince(t.Context(), p.conn, mark, []slot.Table{outboxTable})
+	must.OK(t, err)
+	p.exec("update walpost.checkpoint set publication = $1", checked.Mark())
+	want("during the comparison", Unpublished, true)
+
+	partition := checked.PendingPartitions()[0]
+	must.OK(t, checkpoint.NoteGap(t.Context(), p.conn, p.slot, checkpoint.Gap{
+		To: 1, Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true, Manual: true,
+		Tables: []string{fmt.Sprint(partition.Root, " ", outboxTable), fmt.Sprint(partition.OID, " ", partition.Table)},
+	}))
+	p.published()
+	want("with a gap", InGap, false)
 }
 
 // TestCondition: a row that fails the condition, or makes it NULL, stays and keeps its partition. A refused table

@@ -57,6 +57,8 @@ type rule struct {
 	idle   *problem.Remedy
 	before uint64
 	gap    *problem.Remedy
+	// pendingPartitions and gapPartitions are the OIDs of the partitions that await a comparison with Kafka, or have a gap.
+	pendingPartitions, gapPartitions []uint32
 	// without are relays for which no row is kept.
 	without []without
 }
@@ -138,7 +140,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		}
 		left := false
 		if why == "" {
-			if left, err = s.publishes(ctx, p, t.Def); err != nil {
+			if left, err = s.publishes(ctx, p, t.Def, &r); err != nil {
 				if _, definite := errors.AsType[*slot.Error](err); !definite {
 					return r, err
 				}
@@ -161,6 +163,10 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		r.gap = problem.Do("gap %d of slot %s: %q shows how to close it", g.ID, g.Slot, walpost.Status.For(checkpoint.RelayFlags(g.Slot)))
 		if g.Slot != s.Slot {
 			r.gap = r.gap.Or(ifRetired)
+		}
+		if partition := g.Partition(); partition != 0 {
+			r.gapPartitions = append(r.gapPartitions, partition)
+			continue
 		}
 		if g.PublishedBefore == "" {
 			r.blocked, r.hint = "all rows may be missing in Kafka", r.gap
@@ -242,7 +248,8 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why string, hint *problem.R
 
 // publishes says whether the publication is as that relay has seen it last. left says that the table is not one of
 // another relay's any more: what that relay has published tells of the rows from before, and no later ones come to it.
-func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition) (left bool, err error) {
+// It adds the partitions that the relay has yet to compare to r.
+func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition, r *rule) (left bool, err error) {
 	var now *slot.Published
 	err = (&Table{Def: def}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
 		now, err = slot.CheckPublicationSince(ctx, s.Conn, p.Publication, []slot.Table{def.Table})
@@ -253,6 +260,9 @@ func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *s
 	}
 	if err != nil {
 		return false, err
+	}
+	for _, partition := range now.PendingPartitions() {
+		r.pendingPartitions = append(r.pendingPartitions, partition.OID)
 	}
 	return false, now.Unchanged(p.Publication)
 }
@@ -299,6 +309,15 @@ func youngerThan(ages []string) string {
 
 func oldest(ages []string) string { return "greatest(" + strings.Join(ages, ", ") + ")" }
 
+// inPartitions is a condition: row t is in one of the partitions.
+func inPartitions(oids []uint32) string {
+	terms := []string{"false"}
+	for _, oid := range oids {
+		terms = append(terms, fmt.Sprintf("t.tableoid = '%d'", oid))
+	}
+	return strings.Join(terms, " or ")
+}
+
 // fate is an SQL expression: what becomes of a row, which is named t. $1 is since when rows are
 // young.
 func (r *rule) fate(t *Table) string {
@@ -308,8 +327,8 @@ func (r *rule) fate(t *Table) string {
 	}
 	return `case when ` + t.Written + ` is null then '` + string(Undated) + `'
        when ` + t.Written + ` >= $1 then '` + string(Young) + `'
-       when ` + youngerThan(r.gaps) + ` then '` + string(InGap) + `'
-       when ` + published + ` then '` + string(Unpublished) + `'
+       when ` + youngerThan(r.gaps) + ` or ` + inPartitions(r.gapPartitions) + ` then '` + string(InGap) + `'
+       when ` + published + ` or ` + inPartitions(r.pendingPartitions) + ` then '` + string(Unpublished) + `'
        when ` + youngerThan(r.last) + ` then '` + string(Last) + `'
        when exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = ` + t.id() + `) or ` + nameless(t) + ` then '` + string(Quarantined) + `'
        when exists (select from walpost.hold h where (h.until is null or h.until > now()) and ` + covered(t) + `) then '` + string(Held) + `'
