@@ -3,6 +3,8 @@ package backfill
 import (
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 func TestJudge(t *testing.T) {
@@ -34,6 +36,32 @@ func TestJudge(t *testing.T) {
 		}
 		if (doubt == nil) != (tt.doubt == "") || doubt != nil && (!strings.Contains(doubt.Text, tt.doubt) || doubt.Hint() == "") {
 			t.Errorf("%s: doubt %+v, want %q with a hint", name, doubt, tt.doubt)
+		}
+	}
+}
+
+// TestI9CounterOfAPartition checks that only the partition's deletions count, and that PostgreSQL 14's counter proves
+// only the automatic backfill.
+func TestI9CounterOfAPartition(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		deletedFrom     uint32
+		manual, delayed bool
+		proven          bool
+	}{
+		"another partition":   {deletedFrom: 13, manual: true, proven: true},
+		"this partition":      {deletedFrom: 12, manual: true},
+		"14, automatic":       {deletedFrom: 13, delayed: true, proven: true},
+		"14, this partition":  {deletedFrom: 12, delayed: true},
+		"14, for an operator": {deletedFrom: 13, delayed: true, manual: true},
+	} {
+		gap := checkpoint.Gap{
+			Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true, Manual: c.manual, CountedIn: "period", Entries: []string{"11 public.a", "12 public.a_1"},
+		}
+		now := checkpoint.Deletions{In: "period", Rows: 5, Delayed: c.delayed, ByTable: map[uint32]checkpoint.Deletions{11: {Rows: 5}, c.deletedFrom: {Rows: 5}}}
+		v := Evidence{Counter: count{Deletions: now}.counterOf(Plan{Gaps: []checkpoint.Gap{gap}})}.Judge()
+		if (v.Doubt == nil) != c.proven {
+			t.Errorf("%s: got %+v", name, v)
 		}
 	}
 }
