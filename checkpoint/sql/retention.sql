@@ -71,7 +71,7 @@ select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then kno
 -- name: listGapsOfTable
 -- listGapsOfTable returns the open gaps of all slots that list a table, or list none.
 select id, slot, coalesce(published_before::text, '') as published_before, {{stored.LastTransaction(recent, @table)}} as last,
-       {{stored.PartitionFlag(recent)}} as of_partition, tables as entries
+       {{stored.PartitionFlag(recent)}} as of_partition, case when {{stored.PartitionFlag(recent)}} then tables end as entries
   from walpost.gap g
  where closed_at is null and (tables = '{}' or exists (select from {{stored.Tables(g.tables)}} t where t.oid::text = @oid or t.name = @table))
  order by id;
