@@ -127,7 +127,8 @@ func (c coverage) addAttachedQuery(b *pg.Batch, tables tableSet, list *[]attachm
 }
 
 // isNew reports whether a partition has joined t since the previous check, which lists t as was, or not at all.
-func (a attachment) isNew(t, was *PublishedTable) bool {
+// first is set if that check lists no table, as after the script of init.
+func (a attachment) isNew(t, was *PublishedTable, first bool) bool {
 	switch {
 	case was != nil && was.Attached != nil && was.Attached.Made != t.Made:
 		return false
@@ -135,7 +136,7 @@ func (a attachment) isNew(t, was *PublishedTable) bool {
 		link, listed := was.Attached.Links[a.OID]
 		return link != a.Link && (listed || was.Attached.Complete || a.Recent && !a.InPlace)
 	case a.RecentRoot:
-		return was == nil && t.Always // any other new table gets a gap for all its rows
+		return was == nil && t.Always || first && !a.InPlace // any other new table gets a gap for all its rows
 	}
 	return a.Recent
 }
@@ -162,7 +163,7 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 	var joined, polled []attachment
 	for _, a := range list {
 		t, was := tables[a.Root], known[a.Root]
-		isNew := a.isNew(t, was) && (!a.InPlace || !trusted)
+		isNew := a.isNew(t, was, len(known) == 0) && (!a.InPlace || !trusted)
 		unchecked := was != nil && was.Attached != nil && slices.Contains(was.Attached.Unchecked, a.OID)
 		switch {
 		case known[a.OID] != nil, !isNew && !unchecked: // the rows of an outbox table are published

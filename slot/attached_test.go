@@ -174,6 +174,7 @@ func TestI9CommandNumbersAfterACrash(t *testing.T) {
 func TestAttachedSinceAnOlderMark(t *testing.T) {
 	t.Parallel()
 	conn, _, mark := partitionedBox(t, 0)
+	ofScript := new(Published{Publication: Publication{Name: "pub"}}).MarkAt(&Info{OldestXID: "3"})
 	exec(t, conn, "insert into box (day) values (0)")
 	markNow := func(attached *Attachments) string {
 		var next string
@@ -185,7 +186,7 @@ func TestAttachedSinceAnOlderMark(t *testing.T) {
 	}
 	before, incomplete := markNow(nil), markNow(&Attachments{Made: marked(mark).Tables[0].Attached.Made})
 	exec(t, conn, createPart, fillPart, attachPart)
-	for mark, want := range map[string]int{before: 1, incomplete: 1, markNow(nil): 0} {
+	for mark, want := range map[string]int{ofScript: 1, before: 1, incomplete: 1, markNow(nil): 0} {
 		if got := checkBox(t, conn, mark).PendingPartitions(); len(got) != want {
 			t.Errorf("got %+v, want %d pending partitions", got, want)
 		}
