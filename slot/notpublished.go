@@ -53,7 +53,7 @@ func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Defi
 		return e
 	}
 	if p.Update || p.Delete {
-		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {
+		if lacks, _ := pg.FindNoIdentity(ctx, conn, []string{def.quoted()}, p.Name); lacks != nil {
 			e.Fix = problem.Do("%s, so its updates or deletes would fail in this publication. "+
 				"Give it one, or first run: alter publication %s set (publish = 'insert'). Then: %s", lacks.String(), pg.QuoteIdent(publication), e.Remedy())
 		}

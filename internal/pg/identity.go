@@ -22,10 +22,11 @@ func (n *NoIdentity) String() string {
 // partition inherits the primary key, but not the REPLICA IDENTITY setting. From version 18 on, the identity
 // must not contain a generated column that the publication leaves out.
 const noIdentitySQL = `
-with recursive family (oid, depth) as (
-  select oid, 0 from pg_class -- regclass would need USAGE on the schema
-   where relname = (parse_ident($1))[2]::name and relnamespace = (select oid from pg_namespace where nspname = (parse_ident($1))[1]::name)
-  union all select inhrelid, depth + 1 from pg_inherits join family on inhparent = family.oid)
+with recursive family (oid, place, depth) as (
+  select (select oid from pg_class -- regclass would need USAGE on the schema
+           where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name)), place, 0
+    from unnest($1::text[]) with ordinality given (quoted, place), parse_ident(quoted) part
+  union all select inhrelid, place, depth + 1 from pg_inherits join family on inhparent = family.oid)
 select format('%I.%I', n.nspname, c.relname), why
   from family join pg_class c using (oid) join pg_namespace n on n.oid = c.relnamespace
   left join pg_index i on i.indrelid = c.oid and i.indisvalid
@@ -43,13 +44,13 @@ select format('%I.%I', n.nspname, c.relname), why
               and not (a.attgenerated = 's' and exists (select from pg_publication p where pubname = $2 and to_jsonb(p) ->> 'pubgencols' = 's')))
       then 'it includes a generated column that is not published' end) reason (why)
  where c.relkind in ('r', 'p') and why is not null
- order by depth, 1 limit 1`
+ order by place, depth, 1 limit 1`
 
-// FindNoIdentity checks whether a publication, which need not exist yet, can publish updates and deletes of a table
-// (a quoted name) and of its present and future partitions. It returns nil if so.
-func FindNoIdentity(ctx context.Context, conn *pgx.Conn, table, publication string) (*NoIdentity, error) {
+// FindNoIdentity checks whether a publication, which need not exist yet, can publish updates and deletes of some tables
+// (quoted names) and of their present and future partitions. It returns nil if so, and otherwise the first obstacle.
+func FindNoIdentity(ctx context.Context, conn *pgx.Conn, tables []string, publication string) (*NoIdentity, error) {
 	var n NoIdentity
-	err := conn.QueryRow(ctx, noIdentitySQL, table, publication).Scan(&n.Table, &n.Why)
+	err := conn.QueryRow(ctx, noIdentitySQL, tables, publication).Scan(&n.Table, &n.Why)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}

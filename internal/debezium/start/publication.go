@@ -159,15 +159,13 @@ func widen(spec *connectorconfig.Spec, narrow Step) Step {
 
 // operations lists those that make records: inserts, updates that change a primary key, and deletes if they are wanted.
 // The list applies to all tables, so one without a usable replica identity limits it to inserts.
-func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
+func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, captured []slot.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
 	skipped := func(op string) bool { return spec.HasSkipped && slices.Contains(splitOperations(spec), op) }
 	if skipped("u") {
 		return "insert", nil, nil
 	}
-	for _, t := range tables {
-		if limit, err = pg.FindNoIdentity(ctx, conn, pg.QuoteQualified(t.Schema, t.Name), spec.PublicationName); limit != nil || err != nil {
-			return "insert", limit, err
-		}
+	if limit, err = pg.FindNoIdentity(ctx, conn, tables.QuoteEach(captured), spec.PublicationName); limit != nil || err != nil {
+		return "insert", limit, err
 	}
 	if deletes && !skipped("d") {
 		return "insert, update, delete", nil, nil

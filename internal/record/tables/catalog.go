@@ -76,7 +76,7 @@ func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publicatio
 	}
 }
 
-// readFacts is one attempt of inspect. Its number of queries grows only with the tables that the publication lacks.
+// readFacts is one attempt of inspect. Its number of queries grows only if a table cannot be added to the publication.
 func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
 	outbox := setOf(found.Outbox)
 	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
@@ -95,6 +95,7 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 		return nil, err
 	}
 	lacks := setOf(lacking)
+	allWritable := checkWritable(ctx, conn, p, lacking) == nil
 	// Only outbox tables are ever read.
 	refused, err := Refusals(ctx, conn, slices.DeleteFunc(lacking, func(t slot.Table) bool { return !outbox[t] }), false)
 	if err != nil {
@@ -105,8 +106,8 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 		t := table{layout: l, outbox: outbox[l.Table], published: l.Logged && !lacks[l.Table], unfit: unfit[l.Table]}
 		if t.refused = refused[t.Table] != nil; t.refused {
 			t.obstacle = refused[t.Table]
-		} else if lacks[t.Table] {
-			t.obstacle = checkWritable(ctx, conn, p, t.Table)
+		} else if lacks[t.Table] && !allWritable {
+			t.obstacle = checkWritable(ctx, conn, p, []slot.Table{t.Table})
 		}
 		if _, definite := errors.AsType[*slot.Error](t.obstacle); t.obstacle != nil && !definite {
 			return nil, t.obstacle

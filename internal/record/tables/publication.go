@@ -51,20 +51,21 @@ func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes 
 // Addable returns those of the tables that a publication lacks, or an error if one of them must not be added.
 func Addable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []slot.Table) ([]slot.Table, error) {
 	lacking, err := p.Lacking(ctx, conn, tables)
-	for _, t := range lacking {
-		if err := checkWritable(ctx, conn, p, t); err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return nil, err
 	}
-	return lacking, err
+	if err := checkWritable(ctx, conn, p, lacking); err != nil {
+		return nil, err
+	}
+	return lacking, nil
 }
 
-// checkWritable refuses to add a table to a publication that would make its updates or deletes fail.
-func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, t slot.Table) error {
-	if !p.Update && !p.Delete {
+// checkWritable refuses to add tables to a publication that would make their updates or deletes fail.
+func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []slot.Table) error {
+	if len(tables) == 0 || !p.Update && !p.Delete {
 		return nil
 	}
-	lacks, err := pg.FindNoIdentity(ctx, conn, pg.QuoteQualified(t.Schema, t.Name), p.Name)
+	lacks, err := pg.FindNoIdentity(ctx, conn, QuoteEach(tables), p.Name)
 	if lacks == nil {
 		return err
 	}
