@@ -1,7 +1,6 @@
 package checkpoint_test
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -54,11 +53,13 @@ func TestPinnedRetention(t *testing.T) {
 		p.ok(gone.store.NoteAdvanced(p.ctx, &checkpoint.Gap{PublishedBefore: older}))
 		gone.save(checkpoint.Checkpoint{Recent: []string{"8 public.outbox"}})
 		p.ok(p.claimAs(p.dsn, "loading").store.NoteSnapshot(p.ctx, checkpoint.SnapshotBegun))
-		p.wantPair([]checkpoint.Publisher{
+		publishers, err := checkpoint.ReadPublishers(p.ctx, p.db, p.slot)
+		p.want([]checkpoint.Publisher{
 			{Slot: p.slot, PublishedBefore: before, Publication: "{}", Last: "6", Knows: true, Began: true, Snapshot: checkpoint.SnapshotDelivered, InDoubt: "why"},
 			{Slot: "gone", PublishedBefore: older, Last: "7", Knows: true, Snapshot: checkpoint.SnapshotNone, NoSlot: true, Gone: true},
 			{Slot: "loading", Snapshot: checkpoint.SnapshotBegun, NoSlot: true},
-		}, []checkpoint.Gap{{ID: gap.ID, Slot: p.slot, PublishedBefore: older, Recent: []string{"6"}}})(checkpoint.Publishers(p.ctx, p.db, p.slot, fmt.Sprint(oid), "public.outbox"))
+		})(publishers.Of(oid, "public.outbox"), err)
+		p.want([]checkpoint.Gap{{ID: gap.ID, Slot: p.slot, PublishedBefore: older, Recent: []string{"6"}}})(checkpoint.GapsOfTable(p.ctx, p.db, oid, "public.outbox"))
 	})
 
 	p.step("readers", func(p *pinned) {

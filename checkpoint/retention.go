@@ -2,10 +2,13 @@ package checkpoint
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Cleaned is one line of the ledger of the outbox rows that walpost has deleted.
@@ -125,26 +128,46 @@ type Publisher struct {
 	Gone bool
 }
 
-// Publishers returns the relays of a table and the open gaps that affect it, from one snapshot. The relay of slot comes
-// first, if it has a checkpoint.
-func Publishers(ctx context.Context, conn *pgx.Conn, slot, oid, table string) (list []Publisher, gaps []Gap, err error) {
+// Publishers is what the checkpoints of all relays say, as of one moment.
+type Publishers struct{ rows []publisherRow }
+
+type publisherRow struct {
+	Publisher
+	Recent      []string
+	OIDs        []uint32 // of the tables that the checkpoint lists
+	OfAllTables bool     // the relay also counts for other tables
+}
+
+// ReadPublishers reads the checkpoints. Read the gaps afterwards: a relay records a gap before its checkpoint passes it.
+func ReadPublishers(ctx context.Context, conn *pgx.Conn, slot string) (Publishers, error) {
+	rows, err := all[publisherRow](ctx, conn, bind("listPublishers", args{"slot": slot}))
+	return Publishers{rows}, err
+}
+
+// Of returns the relays of a table. That of the slot comes first, if it has a checkpoint.
+func (p Publishers) Of(oid uint32, table string) (list []Publisher) {
+	for _, r := range p.rows {
+		r.Knows = slices.Contains(r.OIDs, oid)
+		if r.Knows || r.OfAllTables {
+			r.Last, _ = stored.LastTransaction(r.Recent, table)
+			list = append(list, r.Publisher)
+		}
+	}
+	return list
+}
+
+// GapsOfTable returns the open gaps of all slots that affect a table.
+func GapsOfTable(ctx context.Context, conn *pgx.Conn, oid uint32, table string) ([]Gap, error) {
 	type row struct {
 		Gap
 		Last string
 	}
-	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-		if list, err = all[Publisher](ctx, tx, bind("listPublishers", args{"slot": slot, "oid": oid, "table": table})); err != nil {
-			return err
+	return allAs(ctx, conn, bind("listGapsOfTable", args{"oid": fmt.Sprint(oid), "table": table}), func(r *row) (Gap, error) {
+		if r.Last != "" {
+			r.Recent = []string{r.Last}
 		}
-		gaps, err = allAs(ctx, tx, bind("listGapsOfTable", args{"oid": oid, "table": table}), func(r *row) (Gap, error) {
-			if r.Last != "" {
-				r.Recent = []string{r.Last}
-			}
-			return r.Gap, nil
-		})
-		return err
+		return r.Gap, nil
 	})
-	return list, gaps, err
 }
 
 // NoteUnpublished records that cleanup deletes rows which a slot's relay may not have published. For that relay they

@@ -42,7 +42,7 @@ func createBox(t *testing.T, conn *pgx.Conn) string {
 
 func checkBox(t *testing.T, conn *pgx.Conn, mark string) *Published {
 	t.Helper()
-	published, err := CheckPublicationSince(t.Context(), conn, mark, []Table{{"public", "box"}})
+	published, err := CheckPublicationSince(t.Context(), conn, ParseMark(mark), []Table{{"public", "box"}})
 	must.OK(t, err)
 	return published
 }
@@ -99,7 +99,7 @@ func TestI9AttachedPartitions(t *testing.T) {
 				if (len(got.Pending) > 0) != c.pending || (len(got.Omitted) > 0) != (c.omittedOn14 && major == 14) || got.NeedsSession != (!c.inPlace && major == 14) {
 					t.Errorf("got %+v", got)
 				}
-				if err := now.Unchanged(mark); err != nil {
+				if err := now.Unchanged(ParseMark(mark)); err != nil {
 					t.Errorf("cleanup of the other partitions gets %v", err)
 				}
 				later := checkBox(t, conn, now.Mark()).Tables[0].Attached
@@ -160,7 +160,7 @@ func TestI9CommandNumbersAfterACrash(t *testing.T) {
 	exec(t, conn, "insert into box (day) values (0)", partOfBox, writeEvent,
 		"create table late (n int); insert into late values (1); alter publication pub add table late")
 	must.OK(t, server.Restart(t.Context(), pgserver.Immediate))
-	now, err := CheckPublicationSince(t.Context(), connect(t, dsn), mark, []Table{{"public", "box"}, {"public", "late"}})
+	now, err := CheckPublicationSince(t.Context(), connect(t, dsn), ParseMark(mark), []Table{{"public", "box"}, {"public", "late"}})
 	must.OK(t, err)
 	if p := wantPending(t, now, ""); p.Name != "part" {
 		t.Errorf("pending: got %+v", p)

@@ -224,14 +224,5 @@ func (p *Published) AddedSince(mark string, noted func(PublishedTable) bool) (ad
 // ChangedSince is Changed against a Mark. Tables that were not asked for then, or are
 // not now, say nothing: see AddedSince.
 func (p *Published) ChangedSince(mark string) error {
-	before := marked(mark)
-	if before == nil {
-		return nil
-	}
-	byName := p.byName()
-	before.Tables = slices.DeleteFunc(before.Tables, func(t PublishedTable) bool {
-		_, there := byName[t.Table]
-		return !there
-	})
-	return before.Changed(p)
+	return p.changedSince(ParseMark(mark))
 }

@@ -175,8 +175,8 @@ func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables [
 
 // CheckPublicationSince is CheckPublication for the publication of a Mark. Its PendingPartitions include those that were
 // attached since then.
-func CheckPublicationSince(ctx context.Context, conn *pgx.Conn, mark string, tables []Table) (*Published, error) {
-	return coverage{publication: MarkedName(mark), named: tables, stored: marked(mark)}.check(ctx, conn)
+func CheckPublicationSince(ctx context.Context, conn *pgx.Conn, mark ParsedMark, tables []Table) (*Published, error) {
+	return coverage{publication: mark.name(), named: tables, stored: mark.before}.check(ctx, conn)
 }
 
 const versionSQL = `select current_setting('server_version_num')::int`

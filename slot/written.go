@@ -94,30 +94,3 @@ func BegunAgain(ctx context.Context, conn *pgx.Conn, def *Definition) (bool, err
 	}
 	return rowSet{conn: conn, def: def}.sequenceRestarted(ctx, k)
 }
-
-// Unchanged says that the publication is what it was at the time of a Mark, and had the same
-// tables then. All that was committed to them until then has come from it, is noted as a gap, or is in
-// one of the PendingPartitions.
-func (p *Published) Unchanged(mark string) error {
-	before := marked(mark)
-	for _, t := range p.Tables {
-		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
-			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"}
-		}
-	}
-	return p.ChangedSince(mark)
-}
-
-// MarkedWithout says that a table was not one of the relay's at the time of a Mark.
-func MarkedWithout(mark string, oid uint32) bool {
-	before := marked(mark)
-	return before != nil && !slices.ContainsFunc(before.Tables, func(t PublishedTable) bool { return t.OID == oid })
-}
-
-// MarkedName is the name of the publication that a Mark is of.
-func MarkedName(mark string) string {
-	if before := marked(mark); before != nil {
-		return before.Name
-	}
-	return ""
-}

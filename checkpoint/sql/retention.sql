@@ -49,23 +49,22 @@ select id, coalesce(tenant_id, '') as tenant, coalesce(aggregate_type, '') as ag
 delete from walpost.hold where id = @id;
 
 -- name: listPublishers
--- listPublishers returns the checkpoints that decide which rows of a table cleanup may delete, that of @slot first.
+-- listPublishers returns the checkpoints that decide which rows cleanup may delete, that of @slot first.
 --
 -- No row is kept for a relay without a slot, with two exceptions: it has yet to finish a snapshot, or it publishes to another
 -- Kafka cluster and no operator has dropped its slot. While a relay checks whether its slot was advanced, only what it had
 -- published before counts.
 select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then known.before::text end, '') as published_before, c.publication,
-       {{stored.LastTransaction(known.recent, @table)}} as last, knows, c.lsn > '0/0' as began, c.snapshot, c.in_doubt, no_slot,
+       known.recent, array(select t.oid from {{stored.Tables(c.tables)}} t where t.oid is not null) as oids,
+       c.slot = @slot or c.snapshot = 'begun' and c.tables = '{}' as of_all_tables, c.lsn > '0/0' as began, c.snapshot, c.in_doubt, no_slot,
        no_slot and c.snapshot <> 'begun'
          and (c.publication = '' or c.kafka_cluster is not distinct from (select kafka_cluster from walpost.checkpoint where slot = @slot)) as gone
   from walpost.checkpoint c,
-       lateral (select exists (select from {{stored.Tables(c.tables)}} t where t.oid::text = @oid) as knows,
-                       c.slot <> @slot and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot,
+       lateral (select c.slot <> @slot and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot,
                        case when (to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin then to_jsonb(c) ->> 'advanced' end::jsonb as advance) facts,
        lateral (select c.published_before as before, c.recent where advance is null
                 union all
                 select nullif(advance ->> 'PublishedBefore', '')::xid8, r.recent from jsonb_to_record(advance) r (recent text[]) where advance is not null) known
- where c.slot = @slot or knows or c.snapshot = 'begun' and c.tables = '{}'
  order by c.slot <> @slot, c.slot;
 
 -- name: listGapsOfTable

@@ -107,9 +107,10 @@ func TestDroppedSlotOfAnotherKafka(t *testing.T) {
 		"select pg_drop_replication_slot('gone')")
 	keeps := func(want bool) {
 		t.Helper()
-		var oid string
-		must.OK(t, r.conn.QueryRow(t.Context(), "select 'public.outbox_events'::regclass::oid::text").Scan(&oid))
-		list, _, err := checkpoint.Publishers(t.Context(), r.conn, "stays", oid, "public.outbox_events")
+		var oid uint32
+		must.OK(t, r.conn.QueryRow(t.Context(), "select 'public.outbox_events'::regclass::oid").Scan(&oid))
+		publishers, err := checkpoint.ReadPublishers(t.Context(), r.conn, "stays")
+		list := publishers.Of(oid, "public.outbox_events")
 		if err != nil || len(list) != 2 || list[1].Gone == want {
 			t.Fatalf("rows are kept: want %t; %+v, %v", want, list, err)
 		}

@@ -17,17 +17,23 @@ import (
 // which roles are trusted.
 
 // tablesAndOthers names the table with its partitions, parents and heirs, and the roles that are less trusted.
+// A partitioned table has no heirs, so its children, which may be thousands of siblings, are not read.
 const tablesAndOthers = `with recursive roots (root) as (select unnest(` + roots + `::text[])::regclass), tables (id) as (
   select root::oid from roots union select relid::oid from roots, pg_partition_tree(root) union select relid::oid from roots, pg_partition_ancestors(root)
-  union select inhrelid from tables join pg_inherits on inhparent = id join pg_class c on c.oid = inhrelid where not relispartition),
+  union select unnest(array(select inhrelid from pg_inherits where inhparent = id)) from tables
+         where (select relhassubclass and relkind <> 'p' from pg_class where oid = id)),
 others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datname = current_database()
             where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member'))`
 
 const roots = `array[$1]`
 
-// ownedByOthers gives no row for a role that is not powerful.
-const ownedByOthers = tablesAndOthers + `
-select exists (select from tables join pg_class c on c.oid = id join others o on o.oid = relowner) where true` + powerful
+// exposureSQL returns the fields of an exposure, and no row for a role that is not powerful. An enforced foreign key has
+// a trigger on the table that it references. The subqueries make the server look up each table by index.
+const exposureSQL = tablesAndOthers + `
+select (select coalesce(bool_or((select relowner from pg_class where oid = id) in (select oid from others)), false) from tables),
+       (select bool_or(exists (select from pg_trigger where tgrelid = id and tgtype & 8 <> 0 offset 0)
+                       or exists (select from pg_rewrite where ev_class = id offset 0)) from tables)
+ where true` + powerful
 
 // reachedTables adds the tables that a deletion reaches through foreign keys.
 const reachedTables = tablesAndOthers + `,
@@ -97,7 +103,7 @@ type Work struct {
 	Table      string // quoted, with its schema
 	Partitions bool   // it reads them, too
 	Deletes    bool
-	Checked    bool            // Check has just passed, so Do repeats it only under a lock
+	Checked    bool            // Check has passed for the whole table, so Do repeats it only if the table is exposed
 	Policies   bool            // row_security may be on
 	Fix        *problem.Remedy // names the role that can do it in place of a powerful one
 }
@@ -107,15 +113,17 @@ func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
 	return w.checkTables(ctx, conn, []string{w.Table})
 }
 
+// CheckDeletions fails if Check would for a deletion from one of the tables, which are quoted. It is far cheaper than
+// a Check of each, but its message does not say which table is at fault.
+func CheckDeletions(ctx context.Context, conn *pgx.Conn, tables []string) error {
+	return Work{Table: tables[0], Deletes: true}.checkTables(ctx, conn, tables)
+}
+
 // checkTables fails if Check would for one of the tables. Its message names only w.Table.
 func (w Work) checkTables(ctx context.Context, conn *pgx.Conn, tables []string) error {
 	// The check finds nothing for another role, and takes the server some 50 ms all the same.
-	var isPowerful bool
-	if err := conn.QueryRow(ctx, `select exists (select where true`+powerful+`)`).Scan(&isPowerful); err != nil {
-		return Describe(err)
-	}
-	if !isPowerful {
-		return nil
+	if isPowerful, err := IsPowerful(ctx, conn); err != nil || !isPowerful {
+		return err
 	}
 	return w.runCheck(ctx, conn, "array["+literalList(tables)+"]::text[]", powerful)
 }
@@ -141,19 +149,20 @@ func (w Work) runCheck(ctx context.Context, conn *pgx.Conn, array, forRoles stri
 }
 
 // Do runs the work in a transaction. For a powerful role it checks first, under a lock that keeps other roles from
-// changing what it has seen.
+// changing what it has seen. An earlier check is enough unless a less trusted role could have changed its result, which
+// takes the ownership of a table, or a trigger, rule or foreign key that a deletion reaches.
 func (w Work) Do(ctx context.Context, conn *pgx.Conn, do func(pgx.Tx) error) error {
-	isPowerful, owned, err := w.roles(ctx, conn)
+	before, err := w.readExposure(ctx, conn)
 	if err != nil {
 		return err
 	}
 	var mode string
 	switch {
-	case owned: // the weakest lock that "create statistics" waits for. Writers do not wait for it.
+	case before.owned: // the weakest lock that "create statistics" waits for. Writers do not wait for it.
 		mode = "share update exclusive"
-	case isPowerful && w.Deletes: // against roles that may make triggers or foreign keys
+	case before.powerful && w.Deletes: // against roles that may make triggers or foreign keys
 		mode = "row exclusive"
-	case isPowerful && !w.Checked:
+	case before.powerful && !w.Checked:
 		if err := w.Check(ctx, conn); err != nil {
 			return err
 		}
@@ -169,24 +178,41 @@ func (w Work) Do(ctx context.Context, conn *pgx.Conn, do func(pgx.Tx) error) err
 		if _, err := tx.Exec(ctx, "lock table "+only+w.Table+" in "+mode+" mode"); err != nil {
 			return err
 		}
-		if err := w.Check(ctx, conn); err != nil {
+		locked, err := w.readExposure(ctx, conn)
+		if err != nil {
 			return err
+		}
+		if !w.Checked || before.owned || locked.owned || locked.reacts {
+			if err := w.Check(ctx, conn); err != nil {
+				return err
+			}
 		}
 		return do(tx)
 	})
 }
 
-// IsChecked says whether Do checks the table before each transaction of this role. That takes some milliseconds.
-func (w Work) IsChecked(ctx context.Context, conn *pgx.Conn) (bool, error) {
-	isPowerful, _, err := w.roles(ctx, conn)
-	return isPowerful, err
+// exposure says how a less trusted role could attach code to a table after a Check.
+type exposure struct {
+	powerful bool // the session's role is; otherwise the other fields are false
+	owned    bool // a less trusted role owns the table, or one of its partitions, parents or heirs
+	reacts   bool // one of those has a rule, a trigger on deletions, or a foreign key that references it
 }
 
-// roles says whether this role is powerful, and then whether a less trusted role owns the table.
-func (w Work) roles(ctx context.Context, conn *pgx.Conn) (isPowerful, owned bool, err error) {
-	rows, _ := conn.Query(ctx, ownedByOthers, w.Table)
-	_, err = pgx.ForEachRow(rows, []any{&owned}, func() error { isPowerful = true; return nil })
-	return isPowerful, owned, err
+func (w Work) readExposure(ctx context.Context, conn *pgx.Conn) (e exposure, err error) {
+	rows, _ := conn.Query(ctx, exposureSQL, w.Table) // ForEachRow returns the error
+	_, err = pgx.ForEachRow(rows, []any{&e.owned, &e.reacts}, func() error {
+		e.powerful = true
+		return nil
+	})
+	return e, err
+}
+
+// IsPowerful reports whether the session's role has more privileges than a relay needs, so that its Work is checked.
+func IsPowerful(ctx context.Context, conn *pgx.Conn) (is bool, err error) {
+	if err := conn.QueryRow(ctx, `select exists (select where true`+powerful+`)`).Scan(&is); err != nil {
+		return false, Describe(err)
+	}
+	return is, nil
 }
 
 // IsNotPlain says that Check has refused, and that the server has not failed.

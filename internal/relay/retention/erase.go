@@ -62,13 +62,6 @@ type extent struct {
 	Published     []int64 // the ids of their transactions, as far as they are published; see xidAtAge
 }
 
-// search reads the current heap in a transaction of its own. sweepTable has just checked the owners of all partitions.
-func (w *walk) search(ctx context.Context, read func(pgx.Tx) error) error {
-	work := w.table.work(false)
-	work.Checked = true
-	return work.Do(ctx, w.Conn, read)
-}
-
 // findAggregate locates the aggregate's rows with one query for each heap, so that the deleting transactions are
 // short even without an index.
 func (w *walk) findAggregate(ctx context.Context) error {
@@ -80,7 +73,7 @@ select min(block), max(block) - min(block) + 1, array_agg(distinct xid) filter (
   from (select (t.ctid::text::point)[0]::bigint as block, %s as xid, not (%s) as published from %s) found
  group by block / %d`,
 			xidAtAge(pg.RowAge("xmin")), youngerThan([]string{w.rule.bound()}), w.table.rows(w.table.aggregate), spanBlocks)
-		err := w.search(ctx, func(tx pgx.Tx) (err error) {
+		err := w.table.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) (err error) {
 			rows, _ := tx.Query(ctx, sql)
 			w.extents[h], err = pgx.CollectRows(rows, pgx.RowToStructByPos[extent])
 			return err
@@ -110,7 +103,7 @@ func (w *walk) keepAggregateIfLast(ctx context.Context) error {
 		sql := "select exists (select from " + w.table.rows(w.blockCondition()) +
 			" and not (" + youngerThan([]string{w.rule.bound()}) + ") and " + xidAtAge(pg.RowAge("xmin")) + " > $1)"
 		var hasNewer bool
-		err := w.search(ctx, func(tx pgx.Tx) error {
+		err := w.table.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, sql, newest, firstTID(l.block), firstTID(l.block+spanBlocks)).Scan(&hasNewer)
 		})
 		if err != nil || hasNewer {

@@ -148,7 +148,7 @@ func TestI9AttachedPartitionStays(t *testing.T) {
 
 	mark, err := checkpoint.Publication(t.Context(), p.conn, p.slot)
 	must.OK(t, err)
-	checked, err := slot.CheckPublicationSince(t.Context(), p.conn, mark, []slot.Table{outboxTable})
+	checked, err := slot.CheckPublicationSince(t.Context(), p.conn, slot.ParseMark(mark), []slot.Table{outboxTable})
 	must.OK(t, err)
 	p.exec("update walpost.checkpoint set publication = $1", checked.Mark())
 	want("during the comparison", Unpublished, true)

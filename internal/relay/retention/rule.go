@@ -83,11 +83,15 @@ func (r *rule) waits(name, before string, idle *problem.Remedy) {
 	}
 }
 
-// look finds that out. The order matters: what a relay has published is read together with the
+// look finds that out. The order matters: what a relay has published is read before the
 // gaps, and the publication after that. If it was changed in between, it is not what the relay
 // has noted; and before a relay notes a new one, it has noted the gap.
 func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
-	list, gaps, err := checkpoint.Publishers(ctx, s.Conn, s.Slot, fmt.Sprint(t.Def.OID), t.Def.Table.String())
+	list, err := s.facts.publishersOf(ctx, t.Def)
+	if err != nil {
+		return r, err
+	}
+	gaps, err := checkpoint.GapsOfTable(ctx, s.Conn, t.Def.OID, t.Def.Table.String())
 	if err != nil {
 		return r, err
 	}
@@ -140,7 +144,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		}
 		left := false
 		if why == "" {
-			if left, err = s.publishes(ctx, p, t.Def, &r); err != nil {
+			if left, err = s.publishes(ctx, p, t, &r); err != nil {
 				if _, definite := errors.AsType[*slot.Error](err); !definite {
 					return r, err
 				}
@@ -249,13 +253,14 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why string, hint *problem.R
 // publishes says whether the publication is as that relay has seen it last. left says that the table is not one of
 // another relay's any more: what that relay has published tells of the rows from before, and no later ones come to it.
 // It adds the partitions that the relay has yet to compare to r.
-func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition, r *rule) (left bool, err error) {
+func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, t *Table, r *rule) (left bool, err error) {
+	def, mark := t.Def, s.facts.markOf(p)
 	var now *slot.Published
-	err = (&Table{Def: def}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
-		now, err = slot.CheckPublicationSince(ctx, s.Conn, p.Publication, []slot.Table{def.Table})
+	err = (&Table{Def: def, checked: t.checked}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
+		now, err = slot.CheckPublicationSince(ctx, s.Conn, mark, []slot.Table{def.Table})
 		return err
 	})
-	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && slot.MarkedWithout(p.Publication, def.OID) {
+	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && mark.Lacks(def.OID) {
 		return true, nil
 	}
 	if err != nil {
@@ -264,7 +269,7 @@ func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *s
 	for _, partition := range now.PendingPartitions() {
 		r.pendingPartitions = append(r.pendingPartitions, partition.OID)
 	}
-	return false, now.Unchanged(p.Publication)
+	return false, now.Unchanged(mark)
 }
 
 // otherReaders adds what readers of other tools have confirmed, for which it may wait a little.

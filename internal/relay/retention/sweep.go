@@ -28,7 +28,7 @@ var (
 	// smallStep is short, so that an insert on the same processor does not wait long. Its blocks seldom have more rows
 	// than it deletes: else the next transaction looks at them again.
 	smallStep = step{blocks: 16, rows: 500}
-	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
+	// checkedStep is for a role whose transactions may begin with a check of the table's owners. The check takes longer than
 	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
 	checkedStep = step{blocks: spanBlocks, rows: 5000}
 )
@@ -62,6 +62,7 @@ type Table struct {
 	LacksOnlyTime bool
 
 	leaf      *leaf
+	checked   bool   // this sweep has checked the owners of the table and all its partitions
 	aggregate string // in an erasure, the condition that row t belongs to the aggregate
 }
 
@@ -90,7 +91,7 @@ func (t *Table) rows(condition string) string {
 func (t *Table) work(deletes bool) pg.Work {
 	name, partitions := t.target()
 	return pg.Work{
-		Table: name, Partitions: partitions, Deletes: deletes,
+		Table: name, Partitions: partitions, Deletes: deletes, Checked: t.checked,
 		Fix: problem.Do("run cleanup as a role with only SELECT and DELETE on the table, or as a table owner that is not an administrator; "+
 			"%q grants the privileges", walpost.InitGrantRelay),
 	}
@@ -155,11 +156,12 @@ type Sweeper struct {
 	Ahead int
 	// Ask gives what the database does not know; may be nil. It is called before each deletion.
 	Ask func() Live
-	// Show tells how many blocks are done with; may be nil.
+	// Show tells how many of a table's blocks are done with; may be nil.
 	Show func(table string, done, of int64)
 	// Schedule is shared by successive sweeps; nil: the whole table is read.
 	Schedule *Schedule
 
+	facts *sweepFacts                                // of the current sweep
 	pause func(context.Context, time.Duration) error // nil: the clock's
 	now   func() time.Time
 }
@@ -274,6 +276,7 @@ func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result,
 	if err := s.Conn.QueryRow(ctx, "select now()").Scan(&now); err != nil {
 		return nil, errors.Join(failed, err)
 	}
+	s.facts = &sweepFacts{conn: s.Conn, slot: s.Slot, tables: tables}
 	schedule := cmp.Or(s.Schedule, &Schedule{})
 	at := schedule.begin(tables, now, s.Keep)
 	for i := range tables {

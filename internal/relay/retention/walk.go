@@ -44,6 +44,7 @@ func (w *walk) skipIfIdle(ctx context.Context) (skipped bool, err error) {
 	}
 	for l := range locations(w.state.heaps...) {
 		if l.changed && !l.isDue(w.at) {
+			w.table.checked = w.facts.areAllPlain(ctx)
 			if err := w.count(ctx, l); pg.IsLocked(err) {
 				r.Locked++
 			} else if err != nil {
@@ -70,10 +71,13 @@ func (w *walk) listHeaps(ctx context.Context) error {
 
 // sweepTable determines the table's rule, and applies it to what is due.
 func (w *walk) sweepTable(ctx context.Context) (err error) {
-	whole, r := (&Table{Def: w.table.Def}).work(true), w.result
-	if err := whole.Check(ctx, w.Conn); err != nil {
-		return err
+	r := w.result
+	if !w.facts.areAllPlain(ctx) {
+		if err := (&Table{Def: w.table.Def}).work(true).Check(ctx, w.Conn); err != nil {
+			return err
+		}
 	}
+	w.table.checked = true
 	if w.gaps, err = w.openGaps(ctx); err != nil {
 		return err
 	}
@@ -102,7 +106,7 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 	if w.ledger, err = openLedger(ctx, w.Conn, r.Table, rule.without); err != nil {
 		return err
 	}
-	checked, err := whole.IsChecked(ctx, w.Conn)
+	checked, err := pg.IsPowerful(ctx, w.Conn)
 	if err != nil {
 		return err
 	}
@@ -114,6 +118,7 @@ func (w *walk) sweepTable(ctx context.Context) (err error) {
 		if err := w.sweepHeap(ctx, h); err != nil {
 			return err
 		}
+		w.showProgress(location{leaf: &h.leaf, block: h.Blocks})
 	}
 	r.newestDeleted = w.ledger.newest()
 	return nil
@@ -219,10 +224,19 @@ func (w *walk) pace(ctx context.Context, transaction func() error) error {
 	return cmp.Or(w.pause(ctx, rest), err)
 }
 
+// showProgress reports that the table is done up to the end of a span.
 func (w *walk) showProgress(l location) {
-	if w.Show != nil {
-		w.Show(w.result.Table, min(l.block+spanBlocks, l.leaf.Blocks), l.leaf.Blocks)
+	if w.Show == nil {
+		return
 	}
+	var done, total int64
+	for _, h := range w.state.heaps {
+		if &h.leaf == l.leaf {
+			done = total + min(l.block+spanBlocks, h.Blocks)
+		}
+		total += h.Blocks
+	}
+	w.Show(w.result.Table, done, total)
 }
 
 // report adds the counts of all spans to the result, whether or not this sweep has visited them.
