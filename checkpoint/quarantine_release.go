@@ -31,10 +31,13 @@ var ErrHeld = errors.New("the events are blocked by older events, or an operator
 // ErrWentBack means that the database lacks what this process has written, as after a failover.
 var ErrWentBack = errors.New("the database has lost this relay's latest writes to walpost.checkpoint")
 
-// Due returns up to 1,000 groups that have an event due for a retry, those of operators first.
+// DueAtOnce is the largest number of groups that Due returns.
+const DueAtOnce = 1000
+
+// Due returns up to DueAtOnce groups that have an event due for a retry, those of operators first.
 func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
 	return fetch(ctx, s, "find quarantined events that are due for a retry", func(ctx context.Context, conn *pgx.Conn) ([]Group, error) {
-		return all[Group](ctx, conn, s.bind("listDueGroups", nil))
+		return all[Group](ctx, conn, s.bind("listDueGroups", args{"limit": DueAtOnce}))
 	})
 }
 

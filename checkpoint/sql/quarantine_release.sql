@@ -1,9 +1,12 @@
 -- A release marks events in checkpoint.releasing, publishes them, and records the result. No operator changes a marked event.
 
 -- name: listDueGroups
--- listDueGroups returns the keys and topics that have an event due for a retry, the longest due first.
-select topic, case when state <> 'topic' then key end as key, state = 'topic' as all from walpost.quarantine
- where slot = @slot and retry_at <= now() and state in ('refused', 'behind', 'topic') group by 1, 2, 3 order by min(retry_at) limit 1000;
+-- listDueGroups returns up to @limit keys and topics that have an event due for a retry, the longest due first. It reads only the start
+-- of the index, so that its cost does not grow with the number of due events.
+select topic, case when state <> 'topic' then key end as key, state = 'topic' as all
+  from (select topic, key, state, retry_at from walpost.quarantine
+         where slot = @slot and retry_at <= now() and state in ('refused', 'behind', 'topic') order by retry_at limit 5 * @limit::bigint) due
+ group by 1, 2, 3 order by min(retry_at) limit @limit::bigint;
 
 -- name: listBlockedKeys
 -- listBlockedKeys returns the keys of a topic whose events do not wait for the topic. A long key is replaced by its hash.
@@ -65,11 +68,13 @@ update walpost.quarantine set state = 'behind', retry_at = null
 
 -- name: postponeKeys
 -- postponeKeys delays the due events of keys that cannot be released, and reports whether those keys have any events.
+-- The "offset 0" makes the server look up each key by index, instead of reading the topic's events.
 with held as (
-  select id, retry_at from walpost.quarantine
-   where slot = @slot and topic = @topic and state in ('refused', 'behind')
-     and coalesce(sha256(key), '') in (select coalesce(sha256(k), '') from unnest(@keys::bytea[]) k)),
-postponed as (update walpost.quarantine q set retry_at = now() + interval '5 seconds' from held where q.id = held.id and held.retry_at <= now())
+  select e.id, e.retry_at from unnest(@keys::bytea[]) k (key), lateral (
+    select id, retry_at from walpost.quarantine
+     where slot = @slot and topic = @topic and state in ('refused', 'behind') and coalesce(sha256(key), '') = coalesce(sha256(k.key), '') offset 0) e),
+postponed as (
+  update walpost.quarantine set retry_at = now() + interval '5 seconds' where id = any (array(select id from held where retry_at <= now())))
 select exists (select from held);
 
 -- name: anyUnmarked

@@ -347,10 +347,18 @@ func (r *Selected) released(ctx context.Context) error {
 	})
 }
 
-// waitUntilNone calls look until nothing is left, or for --wait nothing has moved.
+// The bounds of the pause between two counts of the remaining events.
+const (
+	minCountPause = 200 * time.Millisecond
+	maxCountPause = 5 * time.Second
+)
+
+// waitUntilNone calls look until nothing is left, or for --wait nothing has moved. Each call reads the whole quarantine,
+// so a slow one is repeated less often.
 func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
 	least, moved := int64(-1), time.Now()
 	for {
+		began := time.Now()
 		left, err := look()
 		if err != nil || left == 0 {
 			return err
@@ -361,7 +369,7 @@ func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, e
 		if time.Since(moved) > r.flags.Wait {
 			return command.NotDone(fmt.Sprintf("%s still not retried after %s", words.Plural(left, "event"), r.flags.Wait), r.RelayStall(ctx), "if no relay is running, add --offline; ")
 		}
-		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+		if err := retry.Wait(ctx, min(max(20*time.Since(began), minCountPause), maxCountPause)); err != nil {
 			return err
 		}
 	}

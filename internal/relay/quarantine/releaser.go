@@ -48,6 +48,7 @@ type Releaser struct {
 // History is what the releasing goroutine remembers across rounds and terms. The zero value is ready to use.
 type History struct {
 	interrupted bool      // a release of the last round failed
+	hasBacklog  bool      // more groups were due than the last round could take
 	forgotAt    time.Time // when old published events were last deleted
 }
 
@@ -57,8 +58,21 @@ func (r *Releaser) Releases(tx uint32) bool { return r.publisher.inFlight.Load()
 // Acked records that so many events of the release in flight are settled.
 func (r *Releaser) Acked(events int) { r.publisher.inFlight.Load().settle(events) }
 
-// ReleaseDue runs one round of releases. Its only error is checkpoint.ErrTakenOver.
+// ReleaseDue runs a round of releases, and further ones for as long as they shrink a backlog. Its only error is
+// checkpoint.ErrTakenOver.
 func (r *Releaser) ReleaseDue(delivery, intake context.Context, history *History) error {
+	for {
+		before := r.census.current().total().events
+		err := r.releaseRound(delivery, intake, history)
+		hasShrunk := r.census.current().total().events < before
+		if err != nil || !history.hasBacklog || !hasShrunk || intake.Err() != nil || r.term.Ended() {
+			return err
+		}
+	}
+}
+
+// releaseRound releases the groups that are due.
+func (r *Releaser) releaseRound(delivery, intake context.Context, history *History) error {
 	if r.publisher.lostRelease {
 		if r.term.Proven() { // otherwise the session has already ended, and the relay waits for what it sent
 			r.term.StartOver()
@@ -90,7 +104,9 @@ func (r *Releaser) ReleaseDue(delivery, intake context.Context, history *History
 			r.log.Warn("cannot release events from quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
 		}
 	}
-	if len(due) > 0 {
+	hadWork := len(due) > 0 || history.hasBacklog
+	history.hasBacklog = len(due) >= checkpoint.DueAtOnce
+	if hadWork && !history.hasBacklog { // a census reads every event, so during a backlog it keeps its own pace
 		r.census.invalidate()
 	}
 	return nil
