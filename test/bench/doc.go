@@ -72,6 +72,10 @@
 // a million rows or more, and 10 million need 6 GB in TMPDIR. The parts restart, snapshot, poll and marks publish one
 // shared backlog, the first two with a kill after three quarters, and check the topic for missing and doubled events.
 //
+// -growth runs each job at a usual size and at ten times that, in a new database for each size. It counts the CPU time of
+// walpost and of its PostgreSQL backends, but not Kafka's, so other work on the machine changes its figures little. A job is
+// stopped after 60 s of that time. -only selects the sizes that vary, and -jobs the jobs; those that others build on always run.
+//
 // -application and -workers measure the library, without a relay or TLS.
 //
 // # Optimizations that do not help

@@ -2,127 +2,163 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"time"
+	"slices"
 
-	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/topic"
+	"github.com/jackc/pgx/v5"
 )
 
-// point is one place on one axis along which cost may grow; everything that it
-// does not name is as in the backlog.
-type point struct {
-	axis       string
-	rows       int
-	perTx      int
-	aggregates int
-	payload    int // bytes of the payload's note
-	types      int // aggregate types, each of which has its topic
-	partitions int // of each topic
-	schemas    int // tenants, each with an outbox table; zero: there is one table
+const (
+	// growthFactor is how many times larger the second size of an axis is.
+	growthFactor = 10
+	// maxCostFactor is how many times more CPU time a job may take there, unless it takes less than negligibleSeconds.
+	maxCostFactor     = 15
+	negligibleSeconds = 1
+)
+
+var (
+	colUsualCPU         = col("usual_cpu_s", "CPU s, usual size", 2)
+	colTenfoldCPU       = col("tenfold_cpu_s", "CPU s, ten times", 2)
+	colCostFactor       = col("cost_factor", "ratio", 1)
+	colTenfoldServerCPU = col("tenfold_server_cpu_s", "… in PostgreSQL", 2)
+)
+
+// axis is a size that varies, with the jobs that depend on it.
+type axis struct {
+	name  string // for -only
+	unit  string
+	usual int
+	jobs  func(*growthSite) []growthJob
 }
 
-// points of -growth. The rows are so many that the start does not count.
-func points() []point {
-	base := point{rows: 100_000, perTx: 100, aggregates: 10_000, payload: 40, types: 1, partitions: partitions}
-	var list []point
-	add := func(axis string, change func(*point, int), values ...int) {
-		for _, v := range values {
-			p := base
-			change(&p, v)
-			p.axis = fmt.Sprintf("%s %s", number(float64(v), 0), axis)
-			list = append(list, p)
-		}
+func (a axis) String() string { return number(float64(a.usual), 0) + " " + a.unit }
+
+func growthParts() (names []string) {
+	for _, a := range axes {
+		names = append(names, a.name)
 	}
-	add("rows", func(p *point, v int) { p.rows = v }, 50_000, 200_000, 800_000)
-	add("rows per transaction", func(p *point, v int) { p.perTx = v; p.rows = max(p.rows, v) }, 1, 10, 1000, 100_000, 1_000_000)
-	add("aggregates", func(p *point, v int) { p.aggregates = v; p.rows = max(p.rows, v) }, 1, 1000, 1_000_000)
-	add("bytes of payload", func(p *point, v int) { p.payload = v; p.rows = min(p.rows, 400_000_000/v) }, 100, 1000, 10_000, 100_000)
-	add("partitions", func(p *point, v int) { p.partitions = v }, 1, 48, 192)
-	add("topics", func(p *point, v int) { p.types = v }, 10, 100, 1000)
-	add("schemas", func(p *point, v int) { p.schemas = v }, 10, 100, 1000)
-	return list
+	return names
 }
 
-// benchGrowth lets walpost drain a backlog at each point.
-func benchGrowth(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
-	sheet := newSheet("unless stated: 100,000 rows of about 300 bytes, 100 per transaction, 10,000 aggregates, one topic of 12 partitions",
-		colWholeRate, colCPU, colAllocs, colMemory, colAnonymous)
-	for i, p := range points() {
-		v, err := r.grow(ctx, fmt.Sprintf("bench_growth_%d", i), p)
-		if err != nil {
-			return []*Sheet{sheet}, nil, fmt.Errorf("%s: %w", p.axis, err)
-		}
-		sheet.add(p.axis, number(float64(p.rows), 0)+" rows", v)
-	}
-	return []*Sheet{sheet}, nil, nil
+// growthJob is measured work. The jobs of an axis run in order, in one database.
+type growthJob struct {
+	name    string
+	goal    float64 // CPU seconds at the larger size; zero: there is none
+	needed  bool    // later jobs build on it, so it runs even if -jobs does not select it
+	prepare step    // not measured; may be nil
+	run     step
 }
 
-func (r *rig) grow(ctx context.Context, name string, p point) (g values, err error) {
-	var flags []string
-	if p.schemas > 0 {
-		if flags, err = r.createTenants(ctx, name, p.schemas); err != nil {
-			return g, err
+// jobCost is the measurement of a job at one size.
+type jobCost struct {
+	growthJob
+	cpuTime
+}
+
+// benchGrowth measures each selected axis, also after one has failed.
+func benchGrowth(ctx context.Context, r *rig) (sheets []*Sheet, floors []Floor, err error) {
+	if err := r.exec(ctx, "create role "+sizeRole+" login replication"); err != nil {
+		return nil, nil, err
+	}
+	sheet := newSheet("CPU time of walpost and its PostgreSQL backends", colUsualCPU, colTenfoldCPU, colTenfoldServerCPU, colCostFactor)
+	for _, a := range axes {
+		if !r.opt.wants(a.name) {
+			continue
+		}
+		usual, failed := r.measureAxis(ctx, a, a.usual)
+		var tenfold []jobCost
+		if failed == nil {
+			tenfold, failed = r.measureAxis(ctx, a, a.usual*growthFactor)
+		}
+		err = errors.Join(err, failed)
+		for i, large := range tenfold {
+			factor := large.total() / max(usual[i].total(), 1.0/userHZ)
+			sheet.add(a.String(), large.name, values{colUsualCPU: usual[i].total(), colTenfoldCPU: large.total(), colTenfoldServerCPU: large.server, colCostFactor: factor})
+			floors = append(floors, growthFloors(a.unit+", "+large.name, factor, large)...)
 		}
 	}
-	if err := r.createSlot(ctx, name); err != nil {
-		return g, err
+	if err == nil && len(sheet.Rows) == 0 {
+		err = errors.New("-jobs selects no job")
 	}
-	if _, err := r.fillWith(ctx, p); err != nil {
-		return g, err
+	return []*Sheet{sheet}, floors, err
+}
+
+// growthFloors judges a job by its cost at the larger size, and by the factor over that at the usual size.
+func growthFloors(name string, factor float64, large jobCost) (floors []Floor) {
+	if large.total() >= negligibleSeconds {
+		floors = append(floors, Floor{Name: name, Limit: maxCostFactor, Unit: " times", Value: once(factor)})
 	}
-	// Topics by the aggregate type, so that one relay has all of them.
-	for i := range p.types {
-		if err := topic.Create(ctx, r.cluster.Addr(), topic.Spec{Name: fmt.Sprintf("%s.Bench%d", name, i), Partitions: p.partitions}); err != nil {
-			return g, err
-		}
+	if large.goal > 0 {
+		floors = append(floors, Floor{Name: name, Goal: large.goal, GoalOnly: true, Unit: " s", Value: once(large.total())})
 	}
-	w, err := r.startWalpostAt(ctx, r.pg.DSN(database), r.cluster.Addr(), name, name+".<aggregate_type>", flags...)
+	return floors
+}
+
+// measureAxis runs the selected jobs of an axis at one size. After a failure, it returns the costs so far.
+func (r *rig) measureAxis(ctx context.Context, a axis, size int) (costs []jobCost, err error) {
+	name := fmt.Sprintf("growth_%s_%d", a.name, size)
+	site := &growthSite{largeOutbox: &largeOutbox{rig: r, name: name, db: name}, size: size}
+	jobs := a.jobs(site)
+	isSelected := func(j growthJob) bool { return r.opt.jobs == nil || r.opt.jobs.MatchString(j.name) }
+	if !slices.ContainsFunc(jobs, isSelected) {
+		return nil, nil
+	}
+	leave, err := r.enterDatabase(ctx, name)
 	if err != nil {
-		return g, err
+		return nil, err
 	}
-	defer w.close()
-	// The relay's own count: asking the broker for a thousand topics would take
-	// longer than the drain.
-	// Its status describes every table, so asking for it often would count as the relay's CPU.
-	interval := max(20*time.Millisecond, time.Duration(p.schemas)*250*time.Microsecond)
-	err = testkit.AwaitFor(ctx, patience, interval, "the end of the backlog", func() (bool, error) {
-		status, err := w.status(ctx)
+	defer func() {
+		site.closeRelay()
+		err = errors.Join(err, leave())
+	}()
+	meter := newCPUMeter(r.pg.PID())
+	for _, j := range jobs {
+		if !j.needed && !isSelected(j) {
+			continue
+		}
+		label := fmt.Sprintf("%s %s, %s", number(float64(size), 0), a.unit, j.name)
+		cost, err := site.measure(ctx, j, meter)
 		if err != nil {
-			return false, w.ended() // not listening yet
+			return costs, fmt.Errorf("%s: %w", label, err)
 		}
-		return status.Published.Events >= uint64(p.rows), w.ended()
-	})
-	if err != nil {
-		return g, err
-	}
-	d := Drain{Rows: p.rows, Start: w.start, Last: time.Now()}
-	if err := w.usage(&d); err != nil {
-		return g, err
-	}
-	if err := w.count(ctx, &d); err != nil {
-		return g, err
-	}
-	if err := w.stop(ctx); err != nil {
-		return g, err
-	}
-	// Many topics go with the broker: to delete a thousand takes it minutes.
-	if p.types <= 1 {
-		if err := topic.Delete(ctx, r.cluster.Addr(), name+".Bench0"); err != nil {
-			return g, err
+		r.say("%s: %.2f s in walpost, %.2f s in PostgreSQL", label, cost.walpost, cost.server)
+		if isSelected(j) {
+			costs = append(costs, jobCost{j, cost})
 		}
 	}
-	return d.values(), r.dropSlots(ctx, name)
+	return costs, nil
 }
 
-// createTenants creates the schemas tenant_0 and following, and a publication of their outbox tables. Those of an earlier
-// point stay. It returns the relay's flags.
-func (r *rig) createTenants(ctx context.Context, name string, schemas int) ([]string, error) {
-	statements := []string{"create publication " + name + " with (publish = 'insert')"}
-	for i := range schemas {
-		statements = append(statements,
-			fmt.Sprintf("create schema if not exists tenant_%d; create table if not exists tenant_%[1]d.outbox_events (like outbox_events including all)", i),
-			fmt.Sprintf("alter publication %s add table tenant_%d.outbox_events", name, i))
+// enterDatabase points the rig's connection at a new database. leave drops that database with its slot.
+func (r *rig) enterDatabase(ctx context.Context, name string) (leave func() error, err error) {
+	if err := r.exec(ctx, "create database "+name); err != nil {
+		return nil, err
 	}
-	return []string{"--publication", name, "--table", "tenant_*.outbox_events"}, r.exec(ctx, statements...)
+	conn, err := pgx.Connect(ctx, r.pg.SocketDSN(name))
+	if err != nil {
+		return nil, err
+	}
+	home := r.sql
+	r.sql = conn
+	return func() error {
+		closed := r.disconnect()
+		r.sql = home
+		endSessions := "select pg_terminate_backend(pid) from pg_stat_activity where datname = '" + name + "'"
+		return errors.Join(closed, r.exec(ctx, endSessions), r.dropSlots(ctx, name), r.exec(ctx, "drop database "+name+" with (force)"))
+	}, nil
+}
+
+// measure runs a job, and stops the relay if it has started one.
+func (s *growthSite) measure(ctx context.Context, j growthJob, meter *cpuMeter) (cpuTime, error) {
+	if j.prepare != nil {
+		if err := j.prepare(ctx); err != nil {
+			return cpuTime{}, err
+		}
+	}
+	cost, err := meter.measure(ctx, j.run)
+	if err != nil {
+		return cost, err
+	}
+	return cost, s.stopRelay(ctx)
 }

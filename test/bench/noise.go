@@ -48,13 +48,19 @@ func sampleMachine() machineSample {
 	if err == nil {
 		_, err = fmt.Sscanf(string(text), "cpu %f %f %f %f %f %f %f %f", &skip, &skip, &skip, &idle, &ioWait, &skip, &skip, &steal)
 	}
+	processes := readProcesses()
+	return machineSample{time.Now(), (idle + ioWait) / userHZ, steal / userHZ, processes[os.Getpid()].cpu, foreignCPU(processes, os.Getpid()), err}
+}
+
+// readProcesses returns all visible processes by their ids.
+func readProcesses() map[int]processStat {
 	processes := map[int]processStat{}
 	folders, _ := filepath.Glob("/proc/[0-9]*")
 	for _, folder := range folders {
 		pid, _ := strconv.Atoi(filepath.Base(folder))
 		processes[pid], _ = statOf(pid) // it may have exited
 	}
-	return machineSample{time.Now(), (idle + ioWait) / userHZ, steal / userHZ, processes[os.Getpid()].cpu, foreignCPU(processes, os.Getpid()), err}
+	return processes
 }
 
 // foreignCPU sums the CPU seconds of all processes and their exited children, except for self and its

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ type options struct {
 	args     []string
 	selected map[string]bool // by the scenario's name
 	only     []string
+	jobs     *regexp.Regexp // of -growth; nil: all
 
 	events, single, big, warmUp, published   int
 	runs, pairedRuns, debeziumRounds         int
@@ -106,9 +108,13 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.StringVar(&opt.profiles, "profile", "", "folder for a CPU profile of each run of the product into Kafka; profiling costs a few percent")
 	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit without pg_recvlogical")
 	flags.Func("against", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; small-heap: the tuned one does with a heap of 256 MB; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic", opt.setAgainst)
-	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", "), func(list string) error {
+	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", ")+"; with -growth: "+strings.Join(growthParts(), ", "), func(list string) error {
 		opt.only = strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		return nil
+	})
+	flags.Func("jobs", "a regular expression that selects jobs of -growth by name", func(pattern string) (err error) {
+		opt.jobs, err = regexp.Compile(pattern)
+		return err
 	})
 	sizeRule := fmt.Sprint("a positive multiple of ", loadTransactions)
 	isSize := func(n int) bool { return n > 0 && n%loadTransactions == 0 }
@@ -219,6 +225,8 @@ func (o *options) checkScenarios(given []string) error {
 		return errors.New("-files needs -other")
 	case !on["size"] && (slices.Contains(given, "rows") || slices.Contains(given, "backlogs")):
 		return errors.New("-rows and -backlogs need -size")
+	case !on["growth"] && o.jobs != nil:
+		return errors.New("-jobs needs -growth")
 	case on["size"] && o.runs > 1:
 		return onlyKnown(o.only, []string{phasePoll, partMarks}, "parts of -size that take -repeat and -other")
 	}

@@ -71,7 +71,7 @@ var scenarios = []scenario{
 	{name: phaseVerify, run: benchVerify, needs: needRelay},
 	{name: phasePoll, run: benchPoll, needs: needWarmRelay | needLoop | needBaseline},
 	{name: "away", run: benchAway, needs: needRelay},
-	{name: "growth", run: benchGrowth, needs: needWarmRelay, usage: "measure how cost grows with rows, transaction size, aggregates, payload, partitions, topics and tables"},
+	{name: "shapes", run: benchShapes, needs: needWarmRelay, usage: "measure how the stream's cost grows with rows, transaction size, aggregates, payload, partitions, topics and tables"},
 	{name: "application", run: benchApplication, usage: "measure package outbox in at least 25 rounds; includes -insert and -require-event"},
 	{name: "insert", run: benchInsert, usage: "measure the cost of an insert with each form of the table's checks"},
 	{name: "require-event", run: benchRequireEvent, usage: "measure the cost of require-event"},
@@ -103,6 +103,10 @@ var scenarios = []scenario{
 	{
 		name: "size", run: benchSize, needs: needRelay | needFsyncOff, alone: true, flags: "only rows backlogs other", parts: sizeParts,
 		usage: "measure how much of a large outbox each command reads, and what a large backlog costs",
+	},
+	{
+		name: "growth", run: benchGrowth, needs: needRelay | needFsyncOff, alone: true, flags: "only jobs", parts: growthParts(),
+		usage: "measure the CPU time of the commands, the relay's start and cleanup, and the consumer's SQL, at a usual size and at ten times that",
 	},
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,8 @@ func (r *rig) execute(statements ...string) step {
 	return func(ctx context.Context) error { return r.exec(ctx, statements...) }
 }
 
+func (o *largeOutbox) database() string { return cmp.Or(o.db, database) }
+
 // environment configures a command with the relay's role and settings.
 func (o *largeOutbox) environment() []string {
 	admin := "off"
@@ -47,7 +50,7 @@ func (o *largeOutbox) environment() []string {
 		admin = fmt.Sprintf("127.0.0.1:%d", o.relay.port.Number)
 	}
 	return []string{
-		"WALPOST_DSN=" + o.pg.DSNAs(database, sizeRole, ""), "WALPOST_BROKERS=" + strings.Join(o.cluster.Addr(), ","), "WALPOST_SLOT=" + o.name,
+		"WALPOST_DSN=" + o.pg.DSNAs(o.database(), sizeRole, ""), "WALPOST_BROKERS=" + strings.Join(o.cluster.Addr(), ","), "WALPOST_SLOT=" + o.name,
 		"WALPOST_PUBLICATION=" + publication, "WALPOST_TOPIC=" + o.name, "WALPOST_SNAPSHOT=none", "WALPOST_ADMIN_LISTEN=" + admin,
 	}
 }
@@ -73,13 +76,13 @@ func (o *largeOutbox) command(args ...string) step {
 
 // install runs init as the owner, and allows the relay to clean up.
 func (o *largeOutbox) install() step {
-	return inOrder(o.command("init", "--dsn", o.pg.DSN(database), "--grant-relay", sizeRole), o.execute("grant delete on outbox_events to "+sizeRole))
+	return inOrder(o.command("init", "--dsn", o.pg.DSN(o.database()), "--grant-relay", sizeRole), o.execute("grant delete on outbox_events to "+sizeRole))
 }
 
 // launchRelay starts a relay, and does not wait for it.
 func (o *largeOutbox) launchRelay(flags ...string) step {
 	return func(ctx context.Context) (err error) {
-		o.relay, err = o.startWalpostAt(ctx, o.pg.DSNAs(database, sizeRole, ""), o.cluster.Addr(), o.name, o.name,
+		o.relay, err = o.startWalpostAt(ctx, o.pg.DSNAs(o.database(), sizeRole, ""), o.cluster.Addr(), o.name, o.name,
 			slices.Concat([]string{"--snapshot", "none"}, o.flags, flags)...)
 		return err
 	}

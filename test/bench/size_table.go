@@ -18,6 +18,7 @@ const (
 type largeOutbox struct {
 	*rig
 	name      string   // of the slot and the topic
+	db        string   // empty: the rig's database
 	noteBytes int      // the size of a payload
 	flags     []string // for the relay and every command
 
