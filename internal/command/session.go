@@ -40,6 +40,8 @@ type Spec struct {
 	Server      Server
 	// Direct refuses a connection pooler, for a command that keeps session state. A polling relay accepts one.
 	Direct bool
+	// CachesStatements makes a Direct command prepare its statements, for one that repeats them for each table or partition.
+	CachesStatements bool
 	// NeedsStore turns checkpoint.ErrNoStore into a usage error that names "walpost init".
 	NeedsStore bool
 }
@@ -82,6 +84,9 @@ func (a *App) Run(ctx context.Context, cfg *config.Config, spec Spec, do func(*S
 func (s *Session) open(ctx context.Context, spec Spec) (err error) {
 	if s.ConnConfig, err = s.locate(ctx, spec.Server, spec.Direct); err != nil {
 		return err
+	}
+	if spec.CachesStatements {
+		s.ConnConfig = pg.CacheStatements(s.ConnConfig)
 	}
 	if s.SlotConn, err = s.connect(ctx, s.ConnConfig); err != nil {
 		return err

@@ -45,6 +45,16 @@ func Direct(cfg *pgx.ConnConfig) *pgx.ConnConfig {
 	return cfg
 }
 
+// CacheStatements returns settings whose sessions prepare their statements, unless the DSN forbids that. They suit a Direct session that
+// repeats a few statements, which take longer to plan than to run. A statement that no longer fits its table fails once.
+func CacheStatements(cfg *pgx.ConnConfig) *pgx.ConnConfig {
+	cfg = cfg.Copy()
+	if cfg.StatementCacheCapacity > 0 {
+		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
+	}
+	return cfg
+}
+
 // followed are those of pinned that a pooler sets for each client.
 var followed = []string{"client_encoding", "DateStyle", "TimeZone", "standard_conforming_strings"}
 

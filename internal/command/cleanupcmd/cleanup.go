@@ -35,7 +35,7 @@ type Options struct {
 	InTable    string
 }
 
-var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
+var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true, CachesStatements: true}
 
 // Run deletes the rows that are old enough, or shows the plan.
 func Run(ctx context.Context, a *command.App, f Options) error {

@@ -121,13 +121,7 @@ func (j *Job) cleanUp(ctx context.Context, db *job.Conn, role job.Role) {
 // ownSession opens a connection for session-level settings and locks. It refuses a pooler, which would leak them
 // to the application's sessions.
 func (j *Job) ownSession(ctx context.Context) (*pgx.Conn, error) {
-	cfg := pg.Direct(j.Hosts.Writable()).Copy()
-	if cfg.StatementCacheCapacity > 0 {
-		// A cleanup repeats a few statements, and to plan them takes longer than to run them. A statement that
-		// no longer fits its table fails once; then the connection is closed.
-		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
-	}
-	return pg.Connect(ctx, cfg, j.Application)
+	return pg.Connect(ctx, pg.CacheStatements(pg.Direct(j.Hosts.Writable())), j.Application)
 }
 
 // makePartitions creates future partitions. It works even where a sweep cannot.
