@@ -11,6 +11,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/walpost/walpost/internal/base/cli"
@@ -24,9 +25,16 @@ func main() {
 	os.Exit(run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
 }
 
+// runsUntilStopped reports whether a command can wait for events or redraw the screen indefinitely, so that its silence is no delay.
+func runsUntilStopped(path string) bool {
+	return slices.Contains([]string{"walpost run", "walpost peek", "walpost status"}, path)
+}
+
 // run is the whole program; it returns the exit code.
 func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	stdout, stderr = cli.Scrubbed(stdout), cli.Clean(stderr)
+	var busy cli.BusyLine
+	terminal := stderr
+	stdout, stderr = cli.Scrubbed(busy.Wrap(stdout)), cli.Clean(busy.Wrap(stderr))
 	if err := failpoint.Arm(environ); err != nil {
 		cli.PrintError(stderr, err, nil)
 		return cli.Usage
@@ -35,6 +43,9 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	a.owners.Passed = new(sync.Map)
+	if cmd, _, err := root.Find(args); err == nil && cli.IsTerminal(terminal) && !runsUntilStopped(cmd.CommandPath()) {
+		defer busy.Show(terminal, "running "+cmd.CommandPath())()
+	}
 	cmd, err := root.ExecuteContextC(pg.OnWait(ctx, a.tellWait))
 	cli.PrintError(stderr, err, a.RelayFlags)
 	if err != nil && cmd.Name() == "probe" {

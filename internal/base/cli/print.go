@@ -103,6 +103,9 @@ func IsTerminal(w any) bool {
 	if c, ok := w.(*cleaner); ok {
 		return IsTerminal(c.w)
 	}
+	if s, ok := w.(*sharedWriter); ok {
+		return IsTerminal(s.w)
+	}
 	f, ok := w.(*os.File)
 	if !ok {
 		return false
