@@ -22,6 +22,7 @@ func TestMillionRowTransaction(t *testing.T) {
 	name := o.topic("bulk")
 	testkit.CreateTopic(t, o.brokers, name, partitions)
 	r := o.startBinary(binary(t, true), nil)
+	heap := r.watchHeap()
 	r.awaitReady()
 	o.insertMany("bulk", 1, rows, aggregates)
 	testkit.AwaitWithin(t, 3*time.Minute, "the whole transaction", func() bool {
@@ -29,7 +30,7 @@ func TestMillionRowTransaction(t *testing.T) {
 		return ok && s.Published.Events == rows
 	})
 	o.awaitConfirmed()
-	r.peak(fmt.Sprintf("a transaction of %d rows", rows), 120)
+	heap.wantAtMost(64, fmt.Sprintf("a transaction of %d rows", rows))
 	r.stop()
 
 	want := make([]int64, partitions)
@@ -73,13 +74,14 @@ func TestHundredThousandAggregates(t *testing.T) {
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("many")
 	r := o.startBinary(binary(t, true), nil)
+	heap := r.watchHeap()
 	r.awaitReady()
 	for n := 1; n <= rows; n += 1000 {
 		o.insertMany("many", n, 1000, rows)
 	}
 	r.awaitPublished(rows)
 	o.awaitConfirmed()
-	r.peak(fmt.Sprintf("%d aggregates", rows), 120)
+	heap.wantAtMost(64, fmt.Sprintf("%d aggregates", rows))
 	r.stop()
 	o.noRepeats("many", rows)
 }

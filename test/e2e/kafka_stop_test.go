@@ -149,6 +149,7 @@ func TestKafkaDown(t *testing.T) {
 	const backlog = 200_000
 	must.OK(t, cluster.StartAgain(t.Context()))
 	r = o.startBinary(binary(t, true), nil, "--in-flight-bytes", "16MiB")
+	heap := r.watchHeap()
 	r.awaitPublished(50)
 	must.OK(t, cluster.Kill9(t.Context(), 0))
 	o.insertMany("bulk", 1, backlog, 1000)
@@ -161,10 +162,10 @@ func TestKafkaDown(t *testing.T) {
 		t.Errorf("events in flight went from %d to %d without a broker", full.InFlight.Events, s.InFlight.Events)
 	}
 	r.probesWhileHolding("kafka_unreachable")
-	r.peak(fmt.Sprintf("Kafka away, %d of %d events in flight", s.InFlight.Events, backlog), 80)
+	heap.wantAtMost(32, fmt.Sprintf("Kafka away, %d of %d events in flight", s.InFlight.Events, backlog))
 	must.OK(t, cluster.StartAgain(t.Context()))
 	o.awaitConfirmed()
-	r.peak("after the backlog", 80)
+	heap.wantAtMost(32, "after the backlog")
 	r.stop()
 	o.noRepeats("order", 200)
 	o.noRepeats("bulk", backlog)

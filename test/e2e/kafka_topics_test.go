@@ -251,6 +251,7 @@ func TestThousandTopics(t *testing.T) {
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
 	r := o.startBinary(binary(t, true), nil, "--topics-create", "--topics-partitions", "2")
+	heap := r.watchHeap()
 	r.awaitReady()
 	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		select gen_random_uuid(), 't' || n % $1::int, 'a', 'Created', jsonb_build_object('n', n), now() from generate_series(0, $2::int) n`, topics, topics*each-1)
@@ -258,7 +259,7 @@ func TestThousandTopics(t *testing.T) {
 		s, ok := r.status()
 		return ok && s.Published.Events == topics*each
 	})
-	r.peak(fmt.Sprintf("%d topics", topics), 80)
+	heap.wantAtMost(32, fmt.Sprintf("%d topics", topics))
 	o.awaitConfirmed()
 	r.stop()
 

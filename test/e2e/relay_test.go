@@ -257,30 +257,6 @@ func (r *relay) metric(series string) float64 {
 	return total
 }
 
-// memory is a line of the kernel's account of the process, in MB.
-func (r *relay) memory(line string) float64 {
-	r.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.PID()))
-	must.OK(r.t, err)
-	m := regexp.MustCompile(`(?m)^` + line + `:\s+(\d+) kB$`).FindSubmatch(text)
-	if m == nil {
-		r.t.Fatalf("no %s in %s", line, text)
-	}
-	kB, err := strconv.Atoi(string(m[1]))
-	must.OK(r.t, err)
-	return float64(kB) * 1024 / 1e6
-}
-
-// peak logs and checks the most memory that the process ever had.
-func (r *relay) peak(what string, limit float64) {
-	r.t.Helper()
-	peak := r.memory("VmHWM")
-	r.t.Logf("%s: peak RSS %.1f MB", what, peak)
-	if peak > limit {
-		r.t.Errorf("%s: peak RSS %.1f MB is above %.0f MB", what, peak, limit)
-	}
-}
-
 // holdOf finds the hold of a topic with that reason.
 func holdOf(s admin.Status, topicName, reason string) (admin.Hold, bool) {
 	for _, h := range s.Holds {

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"net/http"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -91,7 +92,8 @@ func New(opt Options) *Metrics {
 	}
 	register.MustRegister((*gauges)(m))
 	if opt.Beside == nil {
-		register.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		liveHeap := collectors.WithGoCollectorRuntimeMetrics(collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
+		register.MustRegister(collectors.NewGoCollector(liveHeap), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
 	m.received = m.counters["events_received_total"].WithLabelValues()
 	m.duplicates = m.counters["broker_duplicates_total"].WithLabelValues()
