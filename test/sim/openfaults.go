@@ -37,11 +37,14 @@ const (
 	releasedInFlight openFault = "released-in-flight"
 	// A backfill quarantines an event that the stream brings too, an operator replaces it, and a restore loses its release. It repeats.
 	replacedAndRestored openFault = "replaced-and-restored"
+	// A backfill publishes an event that waits in quarantine for its topic. A restore brings the entry back, and loses a newer event of
+	// its key. Kafka does not show which of the two is older, so the entry is released again, to be the last.
+	backfilledAndRestored openFault = "backfilled-and-restored"
 )
 
 var openFaults = []openFault{
 	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight,
-	expiredProducer, scanPastRecreated, releasedInFlight, replacedAndRestored,
+	expiredProducer, scanPastRecreated, releasedInFlight, replacedAndRestored, backfilledAndRestored,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }

@@ -44,9 +44,10 @@ func TestOpenFaults(t *testing.T) {
 			{At: 21*s + 900*ms, For: 500 * ms, Kind: "delay", N: produce, Delay: 3 * s},
 			{At: 22*s + 300*ms, Kind: "kill"},
 		}), func(p *plan) { p.Expiry = ms })},
-		scanPastRecreated:   {[]string{"duplicate"}, drawIncidents(652)},
-		releasedInFlight:    {[]string{"duplicate"}, drawIncidents(333686762)},
-		replacedAndRestored: {[]string{"duplicate"}, drawIncidents(333695331)},
+		scanPastRecreated:     {[]string{"duplicate"}, drawIncidents(652)},
+		releasedInFlight:      {[]string{"duplicate"}, drawIncidents(333686762)},
+		replacedAndRestored:   {[]string{"duplicate"}, drawIncidents(333695331)},
+		backfilledAndRestored: {[]string{"duplicate"}, drawIncidents(3514)},
 	}
 	for _, fault := range openFaults {
 		t.Run(string(fault), func(t *testing.T) {
