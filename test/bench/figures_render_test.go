@@ -12,7 +12,7 @@ import (
 	"text/template"
 )
 
-// renderFigures fills a template with a result file of -page. A figure that the file lacks is an error.
+// renderFigures fills a template with a result file. A figure that the file lacks is an error.
 func renderFigures(source, resultFile string) (string, error) {
 	report, err := readReport(resultFile)
 	if err != nil {
@@ -33,6 +33,10 @@ func renderFigures(source, resultFile string) (string, error) {
 		"rowOf": func(scenario, consumer string) (figureRow, error) {
 			return mergeRows(figureRows(report, scenario, func(row *SheetRow) bool { return row.Consumer == consumer }))
 		},
+		"rows": func(scenario string) []figureRow {
+			return figureRows(report, scenario, func(*SheetRow) bool { return true })
+		},
+		"missed":          func(kind string) string { return listMissed(report, kind == "goal") },
 		"debeziums":       func() []figureRow { return debeziums },
 		"lead":            func(own figureRow) (string, error) { return own.lead(debeziums) },
 		"debeziumVersion": func() string { return strings.TrimSuffix(report.Machine.Debezium, ".Final") },
@@ -47,6 +51,23 @@ func renderFigures(source, resultFile string) (string, error) {
 	var text strings.Builder
 	err = page.Execute(&text, report)
 	return text.String(), err
+}
+
+// listMissed names the limits, or else the goals, that a run has missed, with their values.
+func listMissed(report *Report, goals bool) string {
+	var list []string
+	for _, result := range report.Results {
+		for _, f := range result.Floors {
+			switch {
+			case f.GoalOnly != goals:
+			case f.Value == nil:
+				list = append(list, f.Name+" (not measured)")
+			case f.missed(), goals && !f.meets(f.Value.Median, f.Goal):
+				list = append(list, fmt.Sprintf("%s (%s%s in `%s`)", f.Name, significant(f.Value.Median, 3), f.Unit, result.Scenario))
+			}
+		}
+	}
+	return strings.Join(list, "; ")
 }
 
 // figureRow formats the values of a row, by the keys of their columns. An absent key fails the template.
@@ -100,6 +121,8 @@ func (r figureRow) Median(key string, digits int) string {
 }
 
 func (r figureRow) Whole(key string) string { return number(r.Values[key].Median, 0) }
+
+func (r figureRow) Fixed(key string, digits int) string { return number(r.Values[key].Median, digits) }
 
 // Seconds formats a column of milliseconds.
 func (r figureRow) Seconds(key string) string { return significant(r.Values[key].Median/1000, 2) }

@@ -20,21 +20,27 @@ var (
 // TestFigures checks that the README and the benchmarks page show the stored result.
 func TestFigures(t *testing.T) {
 	t.Parallel()
-	stored, err := filepath.Glob("results/*.json")
-	must.OK(t, err)
-	if len(stored) != 1 {
-		t.Fatalf("the stored results are %q, want exactly one", stored)
-	}
-	for page, source := range map[string]string{"../../README.md": "figures/readme.tmpl", "../../docs/benchmarks.md": "figures/benchmarks.tmpl"} {
+	for _, part := range []struct{ page, source, results string }{
+		{"../../README.md", "figures/readme.tmpl", "results"},
+		{"../../docs/benchmarks.md", "figures/benchmarks.tmpl", "results"},
+		{"../../docs/benchmarks.md", "figures/growth.tmpl", "results/growth"},
+	} {
 		if *preview != "" {
-			text, err := renderFigures(source, *preview)
-			must.OK(t, err)
-			t.Log(text)
+			if part.results == "results" {
+				text, err := renderFigures(part.source, *preview)
+				must.OK(t, err)
+				t.Log(text)
+			}
 			continue
 		}
-		want, err := renderFigures(source, stored[0])
+		stored, err := filepath.Glob(part.results + "/*.json")
 		must.OK(t, err)
-		checkFigures(t, page, source, want)
+		if len(stored) != 1 {
+			t.Fatalf("the stored results in %s are %q, want exactly one", part.results, stored)
+		}
+		want, err := renderFigures(part.source, stored[0])
+		must.OK(t, err)
+		checkFigures(t, part.page, part.source, want)
 	}
 }
 
