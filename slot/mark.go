@@ -1,6 +1,11 @@
 package slot
 
-import "slices"
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+)
 
 // ParsedMark is a decoded Mark. A Mark describes every table, so code that checks tables one by one parses it only once.
 type ParsedMark struct {
@@ -35,6 +40,15 @@ func (p *Published) Unchanged(mark ParsedMark) error {
 		}
 	}
 	return p.changedSince(mark)
+}
+
+// CheckUnchanged is CheckPublicationSince and Unchanged for tables that are not partitioned. It reads only the catalog.
+func CheckUnchanged(ctx context.Context, conn *pgx.Conn, mark ParsedMark, tables []Table) error {
+	now, err := coverage{publication: mark.name(), named: tables, stored: mark.before, noHistory: true}.check(ctx, conn)
+	if err != nil {
+		return err
+	}
+	return now.Unchanged(mark)
 }
 
 // changedSince implements ChangedSince. It leaves the mark as it is.

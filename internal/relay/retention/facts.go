@@ -26,7 +26,13 @@ type sweepFacts struct {
 
 	publishers checkpoint.Publishers
 	readAt     time.Time
-	marks      map[string]slot.ParsedMark // of the publishers, by slot
+	marks      map[string]*markFacts // of the publishers, by slot
+}
+
+// markFacts is a relay's mark, with the tables whose publication was still as in that mark after it was read.
+type markFacts struct {
+	mark      slot.ParsedMark
+	unchanged map[uint32]bool // by OID; any other table needs a check of its own
 }
 
 // areAllPlain reports whether one owner check of several tables has passed. Otherwise each needs its own, so that one
@@ -53,17 +59,29 @@ func (f *sweepFacts) publishersOf(ctx context.Context, def *slot.Definition) (li
 			return nil, err
 		}
 		f.readAt = time.Now()
-		f.marks = make(map[string]slot.ParsedMark)
+		f.marks = make(map[string]*markFacts)
 	}
 	return f.publishers.Of(def.OID, def.Table.String()), nil
 }
 
-// markOf returns the mark of a relay that publishersOf has just returned.
-func (f *sweepFacts) markOf(p *checkpoint.Publisher) slot.ParsedMark {
-	mark, parsed := f.marks[p.Slot]
-	if !parsed {
-		mark = slot.ParseMark(p.Publication)
-		f.marks[p.Slot] = mark
+// markOf returns the mark of a relay that publishersOf has just returned. It checks the publication for all tables
+// together, except for partitioned ones, whose check must follow the listing of their partitions.
+func (f *sweepFacts) markOf(ctx context.Context, p *checkpoint.Publisher) *markFacts {
+	if known := f.marks[p.Slot]; known != nil {
+		return known
 	}
-	return mark
+	m := &markFacts{mark: slot.ParseMark(p.Publication)}
+	f.marks[p.Slot] = m
+	var names []slot.Table
+	oids := make(map[uint32]bool)
+	for i := range f.tables {
+		if t := &f.tables[i]; t.Refused == nil && !t.Def.Partitioned && !m.mark.Lacks(t.Def.OID) {
+			names = append(names, t.Def.Table)
+			oids[t.Def.OID] = true
+		}
+	}
+	if len(names) > 1 && slot.CheckUnchanged(ctx, f.conn, m.mark, names) == nil {
+		m.unchanged = oids
+	}
+	return m
 }

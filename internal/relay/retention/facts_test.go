@@ -98,3 +98,30 @@ func TestOwnersAreCheckedOnce(t *testing.T) {
 		t.Errorf("%d rows deleted; the sweep read %d rows of pg_depend, and one check %d", results[0].Deleted.Rows, sweep, oneCheck)
 	}
 }
+
+// TestChangedTableAmongOthers: the common check of the publication spares no table its own unless all are unchanged.
+func TestChangedTableAmongOthers(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	publication, name := pg.QuoteIdent(p.slot), slot.Table{Schema: "public", Name: "other"}
+	p.exec("create table other (like outbox_events); alter publication " + publication + " add table other")
+	p.old("order", 5)
+	p.published()
+	other := p.tables()[0]
+	var err error
+	other.Def, err = slot.FindTable(t.Context(), p.conn, name)
+	must.OK(t, err)
+	now, err := slot.CheckPublication(t.Context(), p.conn, p.slot, []slot.Table{outboxTable, name})
+	must.OK(t, err)
+	p.exec("update walpost.checkpoint set publication = $1, tables = tables || ('other'::regclass::oid || ' public.other')", now.Mark())
+	for _, changed := range []bool{false, true} {
+		if changed {
+			p.exec("alter publication " + publication + " drop table outbox_events; alter publication " + publication + " add table outbox_events")
+		}
+		results, err := p.sweeper(true).Sweep(t.Context(), []Table{other, p.tables()[0]})
+		must.OK(t, err)
+		if results[0].Blocked != "" || (results[1].Blocked != "") != changed || (results[1].Deleted.Rows == 0) != changed {
+			t.Errorf("changed: %t; %+v, %+v", changed, results[0], results[1])
+		}
+	}
+}

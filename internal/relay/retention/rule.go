@@ -254,7 +254,11 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why string, hint *problem.R
 // another relay's any more: what that relay has published tells of the rows from before, and no later ones come to it.
 // It adds the partitions that the relay has yet to compare to r.
 func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, t *Table, r *rule) (left bool, err error) {
-	def, mark := t.Def, s.facts.markOf(p)
+	known := s.facts.markOf(ctx, p)
+	if known.unchanged[t.Def.OID] {
+		return false, nil
+	}
+	def, mark := t.Def, known.mark
 	var now *slot.Published
 	err = (&Table{Def: def, checked: t.checked}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
 		now, err = slot.CheckPublicationSince(ctx, s.Conn, mark, []slot.Table{def.Table})
