@@ -62,8 +62,8 @@ services:
 
   walpost:
     <<: *walpost
-    # It waits for Kafka by itself.
-    command: [run, --topics-create]
+    # It waits for Kafka by itself. Local topics are disposable, so events keep flowing after you delete one.
+    command: [run, --topics-create, --kafka-on-lost-records, continue]
     ports: ["127.0.0.1:8642:8642"]
     # The image checks liveness. Compose restarts no unhealthy container, so readiness is safe here,
     # and "docker compose ps" shows whether events flow.

@@ -114,6 +114,13 @@ func MarkedWithout(mark string, oid uint32) bool {
 	return before != nil && !slices.ContainsFunc(before.Tables, func(t PublishedTable) bool { return t.OID == oid })
 }
 
+// HadPredecessor reports whether another table of the same name was in the publication at the time of a Mark.
+func (p *Publication) HadPredecessor(mark string, def *Definition) bool {
+	before := marked(mark)
+	return before != nil && before.OID == p.OID &&
+		slices.ContainsFunc(before.Tables, func(t PublishedTable) bool { return t.Table == def.Table && t.OID != def.OID })
+}
+
 // MarkedName is the name of the publication that a Mark is of.
 func MarkedName(mark string) string {
 	if before := marked(mark); before != nil {

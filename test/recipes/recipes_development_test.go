@@ -20,7 +20,7 @@ import (
 func TestLocalSetUp(t *testing.T) {
 	t.Parallel()
 	page := manual.Read(t, "recipes.md", "A local set-up for your service")
-	command := strings.Fields(page.Block("docker compose"))
+	command := strings.Fields(page.Block("up --build"))
 	content, err := os.ReadFile("../../" + command[slices.Index(command, "-f")+1])
 	must.OK(t, err)
 	var compose struct {
@@ -56,6 +56,34 @@ func TestLocalSetUp(t *testing.T) {
 			t.Errorf("%s lacks %s", variable, entry)
 		}
 	}
+}
+
+// TestLocalReset drops the schema under a running relay, and runs what the page's containers would.
+func TestLocalReset(t *testing.T) {
+	tier.Long(t, tier.Recipes)
+	t.Parallel()
+	page := manual.Read(t, "recipes.md", "A local set-up for your service")
+	const compose = "docker compose -f deploy/compose.yaml "
+	s := newEmptyShop(t, options{})
+	s.env["WALPOST_TOPICS_CREATE"] = "true"
+	publish := func(want int) {
+		s.psql(adminRole, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+			values (gen_random_uuid(), 'order', '42', 'OrderPlaced', '{}', now())`)
+		testkit.Await(t, "the event", func() bool { return len(testkit.ReadAll(t, s.kafka.Addr(), s.topic)) == want })
+	}
+	testkit.CreateTopic(t, s.kafka.Addr(), s.topic, 1)
+	s.sh(adminRole, "walpost init --create-table")
+	s.startRelayWith(adminRole, "walpost run")
+	publish(1)
+
+	s.psql(adminRole, `drop schema public cascade; create schema public`)
+	s.psql(adminRole, `create table outbox_events (event_id uuid primary key, aggregate_type text, aggregate_id text,
+		event_type text, payload jsonb, occurred_at timestamptz)`)
+	s.sh(adminRole, manual.Fill(t, page.Block("run --rm init"), compose+"run --rm init", "walpost init --create-table"))
+	publish(2)
+	testkit.Await(t, "the gap", func() bool { return s.try(adminRole, "walpost status").Code == 3 })
+	s.sh(adminRole, manual.Fill(t, page.Block("--give-up"), compose+"exec walpost /", ""))
+	s.awaitReady()
 }
 
 // TestRelayInCI runs jobs in a new database, and in copies of templates with and without a run of the relay.

@@ -47,7 +47,7 @@ func Observe(ctx context.Context, conn *Conn, d Desired) (*State, error) {
 	if d.polls() {
 		reads = append(reads, o.readTables, o.readPolling, o.readNeighbours)
 	} else {
-		reads = append(reads, o.readSlot, o.readNeighbours, o.readTables, o.readPublication)
+		reads = append(reads, o.readSlot, o.readNeighbours, o.readTables, o.readPublication, o.findRecreated)
 	}
 	for _, read := range reads {
 		if err := read(ctx); err != nil {

@@ -21,6 +21,8 @@ type publicationState struct {
 	found  *slot.Publication // nil if it does not exist
 	others []slot.Table      // some of its tables that are not outboxes
 	unfit  error             // it leaves out rows or columns of the outbox
+	// recreated are the tables that it lacks because they were dropped and created again.
+	recreated []slot.Table
 }
 
 // allowsAnyContent reports whether the publication may have more than the events, and may filter them.
@@ -52,12 +54,28 @@ func (o *observer) readPublication(ctx context.Context) (err error) {
 	return err
 }
 
+// findRecreated finds the tables that init adds to the slot's own publication. It leaves alone a publication that has other
+// tables, such as the renamed predecessor, or in which a table needs a replica identity.
+func (o *observer) findRecreated(ctx context.Context) (err error) {
+	s := &o.publication
+	if s.unfit == nil || s.found == nil || s.found.Update || s.found.Delete || len(s.others) > 0 || o.WiderPublication || o.slot.stored == nil {
+		return nil
+	}
+	recreated := slices.DeleteFunc(slices.Clone(o.Tables), func(t slot.Table) bool {
+		def := o.tables[t].def
+		return def == nil || !s.found.HadPredecessor(o.slot.stored.Publication, def)
+	})
+	s.recreated, err = s.found.Lacking(ctx, o.primary, recreated)
+	return err
+}
+
 func (p *planner) planPublication() (err error) {
 	step := newStep(creating, "publication", p.Publication)
 	exists := p.publication.found != nil
 	missing := slices.DeleteFunc(slices.Clone(p.Tables), func(t slot.Table) bool { return p.tables[t].def != nil })
+	added := slices.Concat(missing, p.publication.recreated)
 	switch {
-	case p.KeepPublication, exists && p.Change == nil && len(missing) == 0:
+	case p.KeepPublication, exists && p.Change == nil && len(added) == 0:
 		err = p.publication.refusal(p.Desired, p.slot.hasPublished())
 	case !exists && p.slot.stays() && !p.slot.stored.Known():
 		text := fmt.Sprintf("slot %q was not created by walpost, and publication %q does not exist: "+
@@ -65,12 +83,12 @@ func (p *planner) planPublication() (err error) {
 		err = newError(slot.ErrPublication, text, "name the slot's publication with --publication, "+
 			"or choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop")
 	case p.Change != nil:
-		step.Note = p.Change.Note
-		step.sql = []string{p.Change.Statement}
-		step.run = func(a *applier, ctx context.Context) error { return a.changePublication(ctx, p.slot.hasPublished()) }
+		p.planChange(&step, *p.Change)
+	case exists && len(missing) == 0:
+		p.planChange(&step, PublicationChange{Statement: tables.AddStatement(p.Publication, added), Note: "added " + tables.Quoted(added)})
 	case exists:
 		err = p.checkExtensible(missing[0])
-		step.sql = []string{"alter publication " + pg.QuoteIdent(p.Publication) + " add table " + tables.Quoted(missing)}
+		step.sql = []string{"alter publication " + pg.QuoteIdent(p.Publication) + " add table " + tables.Quoted(added)}
 	default:
 		step.sql = p.unless(p.findPublicationSQL(), p.CreatePublicationSQL())
 	}
@@ -81,6 +99,15 @@ func (p *planner) planPublication() (err error) {
 	}
 	p.add(step)
 	return err
+}
+
+// planChange makes a step change the publication.
+func (p *planner) planChange(step *Step, change PublicationChange) {
+	step.Note = change.Note
+	step.sql = []string{change.Statement}
+	step.run = func(a *applier, ctx context.Context) error {
+		return a.changePublication(ctx, change.Statement, p.slot.hasPublished())
+	}
 }
 
 func (d Desired) findPublicationSQL() string {
@@ -135,11 +162,11 @@ func (s publicationState) refusal(d Desired, used bool) error {
 	return e
 }
 
-// changePublication runs Desired.Change, and fails before the commit if the relay would refuse the result.
-func (a *applier) changePublication(ctx context.Context, used bool) error {
+// changePublication runs the step's statement, and fails before the commit if the relay would refuse the result.
+func (a *applier) changePublication(ctx context.Context, statement string, used bool) error {
 	err := a.runSQL(ctx)
 	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrDenied {
-		e.Fix = problem.Plain("nothing was changed; as the owner of the tables, with CREATE on the database, run: " + a.Change.Statement)
+		e.Fix = problem.Plain("nothing was changed; as the owner of the tables, with CREATE on the database, run: " + statement)
 	}
 	if err != nil {
 		return err
