@@ -4,7 +4,10 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -100,6 +103,24 @@ func (r *Relay) drainWithoutStream(ctx context.Context) error {
 		_ = t.awaitSettled(ctx) // undelivered reports a timeout
 	}
 	return t.undelivered()
+}
+
+// slowStop is how long a stop may take before the relay logs what it waits for.
+const slowStop = time.Second
+
+// explainSlowStop logs once why the relay is still running after intake has ended.
+func (r *Relay) explainSlowStop(intake, delivery context.Context) {
+	<-intake.Done()
+	if retry.Wait(delivery, slowStop) != nil || !r.current().pending() {
+		return
+	}
+	s := r.Snapshot()
+	fields := []zap.Field{zap.Int64("events", int64(s.PendingEvents)), zap.Duration("drain_timeout", r.opt.DrainTimeout)}
+	if len(s.Sink.Holds) > 0 {
+		fields = append(fields, zap.Error(s.Sink.Holds[0].Err))
+	}
+	r.log.Warn("waiting for events in flight before stopping", append(fields,
+		zap.String("hint", "a second signal stops at once, and the next start publishes these events"))...)
 }
 
 // withDrainTimeout returns a context that ends with delivery, or DrainTimeout after intake.

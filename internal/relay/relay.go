@@ -93,6 +93,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 	group.Go(func() error { r.compareKafka(intake); return nil })
 	group.Go(func() error { r.checkAdvancedSlots(intake); return nil })
 	group.Go(func() error { r.compareAttached(intake); return nil })
+	group.Go(func() error { r.explainSlowStop(intake, delivery); return nil })
 
 	err := r.supervise(intake, delivery)
 	stop(errStopped)

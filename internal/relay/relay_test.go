@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -224,6 +227,29 @@ func TestDrainFinishesTheTransactionUnderWay(t *testing.T) {
 			t.Errorf("submitted %q", got)
 		}
 	})
+}
+
+func TestSlowStopIsExplained(t *testing.T) {
+	t.Parallel()
+	for _, stuck := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := setup(t)
+			core, logs := observer.New(zap.WarnLevel)
+			b.relay.log = zap.New(core)
+			b.start()
+			b.commit(row{"1", "a", "one"})
+			b.awaitRecords(1)
+			b.stop(nil)
+			if !stuck {
+				b.kafka.ack(0)
+			}
+			err := b.result()
+			explained := logs.FilterField(zap.Duration("drain_timeout", b.relay.opt.DrainTimeout)).FilterField(zap.Int64("events", 1)).Len() == 1
+			if explained != stuck || errors.Is(err, ErrDrainIncomplete) != stuck {
+				t.Errorf("stuck is %t: got %v, and the log has %v", stuck, err, logs.All())
+			}
+		})
+	}
 }
 
 func TestSecondSignalEndsADrainThatIsStuck(t *testing.T) {
