@@ -112,7 +112,7 @@ func TestSwapForPartitionedTable(t *testing.T) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			s := newShop(t, options{postgres: pgserver.Options{Major: major}})
 			swapOutbox(s, page, page.Block("begin;"))
-			s.sh(ownerRole, manual.Fill(t, page.Block("--retention-partitions-ahead"), " relay", " walpost_relay"))
+			s.sh(ownerRole, page.Block("--retention-partitions-ahead"))
 			s.psql(ownerRole, `
 			insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
 			values (gen_random_uuid(), 'order', 'future', 'Noted', '{}', now(), now() + interval '2 months')`)
