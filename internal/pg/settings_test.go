@@ -142,3 +142,30 @@ func TestSharedSessionKeepsItsSettings(t *testing.T) {
 		t.Error("the application's session has other settings than before")
 	}
 }
+
+// TestDeclaredOwnSession connects through a pooler in session mode that drops the startup parameter options.
+func TestDeclaredOwnSession(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	dsn := testkit.PgBouncer(t, testkit.Postgres(t, testkit.Majors(t)[0]).NewDB(t),
+		"pool_mode = session", "default_pool_size = 1", "ignore_startup_parameters = options")
+	connect := func(parameters string) error {
+		cfg, err := ParseDSN(dsn + parameters)
+		must.OK(t, err)
+		cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+			return pgproto3.NewFrontend(r, &droppingProxy{Writer: w})
+		}
+		conn, err := Connect(ctx, cfg, "test")
+		if err != nil {
+			return err
+		}
+		return conn.Close(ctx)
+	}
+	const declaration = "walpost.own_session=on"
+	must.OK(t, connect("&"+declaration))
+	for _, parameters := range []string{"", "&walpost.own_session=off"} { // the pooler has reset the same server session
+		if err := connect(parameters); !NeedsOwnSession(err) || !strings.Contains(Describe(err).Hint(), declaration) {
+			t.Errorf("with %q: got %v, want a refusal that names %s", parameters, err, declaration)
+		}
+	}
+}
