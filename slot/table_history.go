@@ -13,14 +13,10 @@ import (
 // historySQL relies on these catalog entries:
 //
 //   - Those of a table's system columns are written when it is created, and never again.
-//   - Its TOAST table is created with it, by a change of a column, and by SET LOGGED.
 //   - The one that ties it to its schema is written when it is created or moved, but not by a new name or owner.
 var historySQL = `
 select t.oid, coalesce(made.xmin = entry.xmin, false), made.cmin::text::bigint, coalesce(entry.cmin::text::bigint, 0),
-       coalesce(has_table_privilege(t.oid, 'select') and not row_security_active(t.oid), false),
-       not exists (select from pg_class c join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
-                    where c.oid = t.oid and toast.xmin <> made.xmin
-                      and not exists (select from pg_attribute a where a.attrelid = t.oid and a.attnum > 0 and a.xmin = toast.xmin))
+       coalesce(has_table_privilege(t.oid, 'select') and not row_security_active(t.oid), false)
   from unnest($1::oid[], $2::oid[]) t (oid, entry)
   join pg_attribute made on made.attrelid = t.oid and made.attnum = -1
   left join pg_publication_rel entry on entry.oid = t.entry
@@ -54,10 +50,10 @@ select (select count(*) from %s where ctid = '(0,1)' and xmax = '0' and not (cmi
 
 // tableHistory is a row of historySQL.
 type tableHistory struct {
-	OID                    uint32
-	PublishedWhenCreated   bool  // one transaction created the table and added it to the publication
-	CreatedAt, AddedAt     int64 // the numbers of those two commands
-	Readable, AlwaysLogged bool
+	OID                  uint32
+	PublishedWhenCreated bool  // one transaction created the table and added it to the publication
+	CreatedAt, AddedAt   int64 // the numbers of those two commands
+	Readable             bool
 }
 
 // readHistory sets Always and Unwritten. They matter only for a table that is new since before, which may be nil, so the
@@ -111,7 +107,7 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	for _, h := range histories {
 		switch t, was := tables[h.OID], known[h.OID]; {
 		case t.Membership == 0:
-			t.Always = h.AlwaysLogged && len(t.Suspect) == 0 && (p.AllTables || createdInSchema[t.OID])
+			t.Always = len(t.Suspect) == 0 && (p.AllTables || createdInSchema[t.OID])
 		case t.Unwritten:
 			t.Always = h.PublishedWhenCreated
 		case was != nil && was.Membership == t.Membership && was.Version == t.Version:
