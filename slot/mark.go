@@ -65,3 +65,10 @@ func (p *Published) changedSince(mark ParsedMark) error {
 	}
 	return before.Changed(p)
 }
+
+// HadPredecessor reports whether another table of the same name was in the publication at the time of a Mark.
+func (p *Publication) HadPredecessor(mark string, def *Definition) bool {
+	before := marked(mark)
+	return before != nil && before.OID == p.OID &&
+		slices.ContainsFunc(before.Tables, func(t PublishedTable) bool { return t.Table == def.Table && t.OID != def.OID })
+}
