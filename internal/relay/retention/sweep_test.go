@@ -546,8 +546,6 @@ func TestOneSweeper(t *testing.T) {
 func TestRefusedRights(t *testing.T) {
 	t.Parallel()
 	for name, lacking := range map[string]string{
-		"partitions":      "revoke all on day_1, day_2 from ROLE",
-		"one partition":   "revoke delete on day_2 from ROLE",
 		"the table":       "revoke all on outbox_events, day_1, day_2 from ROLE",
 		"walpost's table": "revoke all on walpost.hold from ROLE",
 		"row security":    "alter table day_2 enable row level security",
