@@ -71,6 +71,9 @@ func benchGrowth(ctx context.Context, r *rig) (sheets []*Sheet, floors []Floor, 
 		if failed == nil {
 			tenfold, failed = r.measureAxis(ctx, a, a.usual*growthFactor)
 		}
+		if failed != nil {
+			r.say("%v", failed)
+		}
 		err = errors.Join(err, failed)
 		for i, large := range tenfold {
 			factor := large.total() / max(usual[i].total(), 1.0/userHZ)

@@ -141,7 +141,11 @@ func (s *growthSite) grantDelete(ctx context.Context) error {
 
 // initializeConnector runs init with a connector's file that lists the partitions.
 func (s *growthSite) initializeConnector(ctx context.Context) error {
-	config, err := s.connector(s.name, s.name+".t0", map[string]string{"database.dbname": s.db, "table.include.list": `public\.day_.*`, "publication.autocreate.mode": "filtered"})
+	const text = kafkaConnect + "storage.StringConverter"
+	config, err := s.connector(s.name, s.name+".t0", map[string]string{
+		"database.dbname": s.db, "table.include.list": `public\.day_.*`, "publication.autocreate.mode": "filtered",
+		"key.converter": text, "value.converter": text,
+	})
 	if err != nil {
 		return err
 	}
