@@ -18,10 +18,14 @@ import (
 
 // tablesAndOthers names the table with its partitions, parents and heirs, and the roles that are less trusted.
 // A partitioned table has no heirs, so its children, which may be thousands of siblings, are not read.
-const tablesAndOthers = `with recursive roots (root) as (select unnest(` + roots + `::text[])::regclass), tables (id) as (
-  select root::oid from roots union select relid::oid from roots, pg_partition_tree(root) union select relid::oid from roots, pg_partition_ancestors(root)
-  union select unnest(array(select inhrelid from pg_inherits where inhparent = id)) from tables
-         where (select relhassubclass and relkind <> 'p' from pg_class where oid = id)),
+// The arrays keep the planner's estimates small. It would otherwise expect billions of rows, and allocate hash tables for them.
+const tablesAndOthers = `with recursive roots (root) as (select unnest(` + roots + `::text[])::regclass), tables (id) as (select unnest(array(
+  with recursive family (id) as (
+    select root::oid from roots
+    union select unnest(array(select relid::oid from pg_partition_tree(root) union all select relid::oid from pg_partition_ancestors(root))) from roots
+    union select unnest(array(select inhrelid from pg_inherits where inhparent = id)) from family
+           where (select relhassubclass and relkind <> 'p' from pg_class where oid = id))
+  select id from family))),
 others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datname = current_database()
             where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member'))`
 
