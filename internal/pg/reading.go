@@ -19,7 +19,7 @@ type OwnerCheck struct {
 	// TrustsNamed exempts the tables that the configuration names in full. "walpost run" sets it, because their owner
 	// could otherwise stop delivery.
 	TrustsNamed bool
-	// Passed has the time at which CheckMany found each table plain. Without it, CheckMany does nothing.
+	// Passed has a *passedCheck for each table that CheckMany found plain. Without it, CheckMany does nothing.
 	Passed *sync.Map
 
 	selects func(schema, name string) bool
@@ -60,7 +60,7 @@ const distrustsSQL = `select exists (select where current_setting('` + trustSett
 // table, which is quoted. It takes no lock: commands read for hours, and vacuum would wait for them.
 func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
 	switch {
-	case wasPlain(conn, table):
+	case wasPlain(ctx, conn, table):
 	case isSelected(conn, table):
 		refused, err := CheckSelected(ctx, conn, []string{table}, false)
 		if refused[table] != nil {
@@ -73,14 +73,32 @@ func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
 	return nil
 }
 
-// wasPlain reports whether CheckMany has found the table plain within plainFor.
-func wasPlain(conn *pgx.Conn, table string) bool {
+// passedCheck is one call of CheckMany.
+type passedCheck struct {
+	at     time.Time
+	tables []string // that it found plain
+}
+
+// wasPlain reports whether CheckMany has found the table plain within plainFor. It renews an older result for all tables
+// together, but not in a transaction, which another table's failure would abort.
+func wasPlain(ctx context.Context, conn *pgx.Conn, table string) bool {
 	checked := ownerCheckOf(conn).Passed
 	if checked == nil {
 		return false
 	}
-	at, ok := checked.Load(table)
-	return ok && time.Since(at.(time.Time)) < plainFor
+	value, ok := checked.Load(table)
+	if !ok {
+		return false
+	}
+	passed := value.(*passedCheck)
+	if isFresh := time.Since(passed.at) < plainFor; isFresh || conn.PgConn().TxStatus() != 'I' {
+		return isFresh
+	}
+	for _, expired := range passed.tables {
+		checked.CompareAndDelete(expired, passed)
+	}
+	CheckMany(ctx, conn, passed.tables)
+	return wasPlain(ctx, conn, table)
 }
 
 // CheckMany spares MayRead its check of each table, which takes the server some 50 ms, if one check finds all of them plain.
@@ -95,10 +113,14 @@ func CheckMany(ctx context.Context, conn *pgx.Conn, tables []string) {
 	if err != nil || len(named) > 0 && mayRead(ctx, conn, named) != nil {
 		return
 	}
+	passed := &passedCheck{at: time.Now()}
 	for _, table := range tables {
-		if refused[table] == nil && !wasPlain(conn, table) {
-			checked.Store(table, time.Now())
+		if refused[table] == nil && !wasPlain(ctx, conn, table) {
+			passed.tables = append(passed.tables, table)
 		}
+	}
+	for _, table := range passed.tables {
+		checked.Store(table, passed)
 	}
 }
 

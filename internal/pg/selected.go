@@ -38,7 +38,7 @@ const selectedHint = "remove that object from the table; or, if you trust that r
 // CheckSelected returns an error for each selected table that could run code of a less trusted role when it is read or,
 // if deletes is set, when its rows are deleted. The names are quoted. It takes no lock.
 func CheckSelected(ctx context.Context, conn *pgx.Conn, tables []string, deletes bool) (map[string]*Error, error) {
-	tables = slices.DeleteFunc(slices.Clone(tables), func(t string) bool { return !isSelected(conn, t) || !deletes && wasPlain(conn, t) })
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t string) bool { return !isSelected(conn, t) || !deletes && wasPlain(ctx, conn, t) })
 	if len(tables) == 0 {
 		return nil, nil
 	}
