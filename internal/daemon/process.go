@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"os/signal"
-	"sync/atomic"
 	"syscall"
 
 	"go.uber.org/zap"
@@ -35,8 +34,6 @@ type Process struct {
 	ended    error                // why the last instance has ended
 	recovery recovercmd.Automatic // from that end
 	clones   relay.CloneJudge     // of consecutive refused starts
-
-	firstStart atomic.Bool // see tables.Traits.FirstStart
 }
 
 // Run relays until a signal arrives, or until an error that the configuration does not let it handle.

@@ -93,9 +93,7 @@ func (p *Process) startOutbox(ctx context.Context) (*tables.Outbox, error) {
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
-	opt := p.App.StartOptions(p.Config, conn, p.Log)
-	opt.FirstStart = &p.firstStart
-	return debezium.Start(ctx, opt)
+	return debezium.Start(ctx, p.App.StartOptions(p.Config, conn, p.Log))
 }
 
 // serveInstance runs an instance behind the endpoint, and the command beside it. The port opens no earlier, so that a

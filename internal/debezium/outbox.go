@@ -46,7 +46,6 @@ func NewOutbox(opt Options) *tables.Outbox {
 		TopicGroups:       spec.Kafka.TopicGroups,
 		SnapshotMode:      spec.SnapshotMode,
 		SnapshotSelects:   spec.SnapshotSelects,
-		FirstStart:        opt.FirstStart,
 		Failover:          spec.SlotFailover,
 		ConfirmNone:       spec.FlushManual,
 		DropsSlot:         spec.SlotDropOnStop,
@@ -71,7 +70,6 @@ func Start(ctx context.Context, opt Options) (*tables.Outbox, error) {
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	names, err := start.Run(ctx, conn, start.Options{
 		Spec: opt.Spec, Slot: opt.Slot, Tables: opt.Tables, Select: outbox.Selector(true, opt.Log), Look: opt.Look, Log: opt.Log,
-		FirstStart: opt.FirstStart,
 	})
 	if err != nil {
 		return nil, err

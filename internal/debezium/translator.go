@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,8 +44,6 @@ type Options struct {
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
 	// and [a-z]; any when it is empty.
 	Allow []string
-	// FirstStart is that of tables.Traits. Only a relay needs it.
-	FirstStart *atomic.Bool
 	// PublishedOlder is that of tables.Predecessor. Only a relay needs it.
 	PublishedOlder func(context.Context) (published, known bool, why string)
 	Log            *zap.Logger

@@ -61,7 +61,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 }
 
 // allTablesComment marks a publication that walpost created where Debezium would have created one of all tables. It
-// is a stored format.
+// is a stored format. A slot.FirstStart may follow it.
 const allTablesComment = "walpost adds the tables that its connectors select"
 
 // publicationFacts are what the catalog shows of a connector's publication.
@@ -70,7 +70,7 @@ type publicationFacts struct {
 	narrowed bool              // it has allTablesComment
 }
 
-const narrowedSQL = `select obj_description(oid, 'pg_publication') is not distinct from $2 from pg_publication where pubname = $1`
+const narrowedSQL = `select split_part(obj_description(oid, 'pg_publication'), e'\n', 1) is not distinct from $2 from pg_publication where pubname = $1`
 
 func (f *publicationFacts) addQueries(b *pg.Batch, name string) {
 	slot.AddPublicationQuery(b, name, &f.found)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -29,9 +28,7 @@ type Options struct {
 	Select slot.Selector
 	// Look makes nothing that is missing.
 	Look bool
-	// FirstStart, unless it is nil, is set when Run creates the publication.
-	FirstStart *atomic.Bool
-	Log        *zap.Logger
+	Log  *zap.Logger
 }
 
 // checkAndSelect checks the server and returns the tables of opt, or else those that the connector selects, in one round trip.
@@ -141,7 +138,13 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 				Or("if walpost has published from the slot, %q recreates the publication", walpost.Init),
 		}
 	}
-	if _, err := conn.Exec(ctx, step.Statement); err != nil {
+	err = pgx.BeginFunc(ctx, conn, func(pgx.Tx) error {
+		if _, err := conn.Exec(ctx, step.Statement); err != nil || p != nil {
+			return err
+		}
+		return slot.FirstStart{Publication: opt.Spec.PublicationName, Slot: opt.Slot}.Begin(ctx, conn)
+	})
+	if err != nil {
 		d := pg.Describe(err)
 		if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
 			// Another instance did it at this moment: look again.
@@ -157,8 +160,5 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 		}
 	}
 	opt.Log.Info(step.Text, zap.String("statement", step.Statement))
-	if p == nil && opt.FirstStart != nil {
-		opt.FirstStart.Store(true)
-	}
 	return nil
 }

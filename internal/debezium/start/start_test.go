@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -156,14 +155,18 @@ func TestPublicationOfAnOwner(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, conn, "grant create on database "+conn.Config().Database+" to "+role+"; set role "+role)
 	s := spec(func(s *connectorconfig.Spec) { s.PublicationAutocreate = "all_tables" })
-	for _, creates := range []bool{true, false} {
-		var first atomic.Bool
-		_, err := Run(t.Context(), conn, Options{Spec: s, Select: selectorOf(s), Slot: role, FirstStart: &first, Log: zap.NewNop()})
+	for _, name := range []string{role, role, role + "_other"} { // only the slot whose start has created the publication is noted
+		_, err := Run(t.Context(), conn, Options{Spec: s, Select: selectorOf(s), Slot: name, Log: zap.NewNop()})
 		must.OK(t, err)
-		if first.Load() != creates {
-			t.Errorf("a first start: %t, want %t", first.Load(), creates)
+		pending, err := slot.FirstStart{Publication: "p", Slot: name}.IsPending(t.Context(), conn)
+		if err != nil || pending != (name == role) {
+			t.Errorf("the first start of %s is pending: %t, %v", name, pending, err)
 		}
 	}
+	if narrowed, err := IsNarrowed(t.Context(), conn, s); err != nil || !narrowed {
+		t.Errorf("narrowed during the first start: %t, %v", narrowed, err)
+	}
+	must.OK(t, slot.FirstStart{Publication: "p", Slot: role}.End(t.Context(), conn))
 	narrowed, err := IsNarrowed(t.Context(), conn, s)
 	must.OK(t, err)
 	if got := inCatalog(t, dsn); got != "out +insert +update" || !narrowed {

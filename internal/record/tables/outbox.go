@@ -92,9 +92,6 @@ type Traits struct {
 	SnapshotSelects map[string]string
 	// Awaited reports that the tables were created after this process had started, so that they have no older rows.
 	Awaited bool
-	// FirstStart is true from when this process has created a connector's publication until the slot exists. Without
-	// walpost's tables, nothing else shows that no slot was lost. It is nil unless a relay runs a connector.
-	FirstStart *atomic.Bool
 
 	Failover    bool // standbys may synchronize a new slot
 	ConfirmNone bool // the slot never moves

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
@@ -124,6 +122,11 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
 	owed := left.owesSnapshot(mode)
 	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone || owed && left.Began > 0)
+	if r.Outbox.Connector && !there && !hadSlot && mode != ModeInitialOnly && left.snapshot == checkpoint.SnapshotUnknown {
+		if err := r.checkFirstStart(ctx, conn, left); err != nil {
+			return 0, err
+		}
+	}
 	switch {
 	case mode == ModeInitialOnly && before:
 		r.Log.Info("the snapshot was taken before (snapshot.mode=initial_only)", zap.Stringer("lsn", left.LSN))
@@ -133,8 +136,6 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	case !there && hadSlot:
 		// I6: what was committed since is missed, and must not be skipped.
 		return 0, missed(name, left.Checkpoint)
-	case !there && left.snapshot == checkpoint.SnapshotUnknown && r.Outbox.FirstStart != nil && !r.Outbox.FirstStart.Load():
-		return 0, r.refuseSlot(ctx, conn, left)
 	case owed:
 		// What an interrupted snapshot has sent is found in Kafka.
 		return planSnapshot, nil
@@ -168,57 +169,6 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	}
 	// A relay of ours that was killed before it had a position may have decided on no snapshot.
 	return r.ask(ctx, conn, mode, left)
-}
-
-// refuseSlot is the error for a connector's missing slot that may have been lost (I6): the publication is older than
-// this process, and walpost's tables cannot be read.
-func (r *Reader) refuseSlot(ctx context.Context, conn *pgx.Conn, left left) error {
-	name := r.Config.Postgres.Slot
-	if err := r.awaitCreator(ctx, conn); err != nil {
-		return err
-	}
-	command := walpost.Init
-	if left.forbidden {
-		command = walpost.InitGrantRelay
-	}
-	return &slot.Error{
-		Kind: slot.ErrNotFound,
-		Err:  checkpoint.ErrNoStore,
-		Text: fmt.Sprintf("slot %q does not exist, but publication %q does: without its tables, walpost cannot distinguish a first start from a lost slot",
-			name, r.Config.Postgres.Publication),
-		Fix: problem.Do("%q creates walpost's tables and the slot", command).
-			Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
-	}
-}
-
-// creatorPatience is how long another replica may take from creating the publication to its snapshot or slot.
-const creatorPatience = 5 * time.Second
-
-// awaitCreator returns the error of inUse if another instance creates the slot, or takes the snapshot that precedes it.
-// Replicas start together, and only one of them has created the publication.
-func (r *Reader) awaitCreator(ctx context.Context, conn *pgx.Conn) error {
-	name := r.Config.Postgres.Slot
-	for began := time.Now(); time.Since(began) < creatorPatience; {
-		holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+name) // Inspect reports a failure
-		info, err := slot.Inspect(ctx, conn, name)
-		if err != nil {
-			return err
-		}
-		if holder != "" || info.Exists {
-			return r.inUse()
-		}
-		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// endFirstStart notes that the slot exists, so that this process does not create it again after a loss.
-func (r *Reader) endFirstStart() {
-	if r.Outbox.FirstStart != nil {
-		r.Outbox.FirstStart.Store(false)
-	}
 }
 
 // ask finds out whether the tool that created the slot has published the rows from before it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
@@ -132,46 +131,6 @@ func TestChoose(t *testing.T) {
 			t.Errorf("%s, slot %v, %v: got %v, want %v", test.mode, test.slot, fmt.Sprint(test.left.snapshot, test.left.Checkpoint), got, test.want)
 		}
 	}
-}
-
-// TestI6SlotWithoutTables checks that a connector without walpost's tables gets a slot only at its first start.
-func TestI6SlotWithoutTables(t *testing.T) {
-	t.Parallel()
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	noTables := left{snapshot: checkpoint.SnapshotUnknown}
-	newReader := func() *Reader {
-		r := &Reader{Config: &config.Config{}, Log: zap.NewNop(), Outbox: &tables.Outbox{}}
-		r.Config.Postgres.Slot = testkit.Unique("first")
-		r.Outbox.FirstStart = new(atomic.Bool)
-		return r
-	}
-	for _, mode := range []string{modeNoData, modeInitial, modeAlways, "when_needed", modeAsked, modeNone} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			conn, r := testkit.Connect(t, dsn), newReader()
-			r.Outbox.FirstStart.Store(true)
-			if what, err := r.choose(t.Context(), conn, mode, &slot.Info{}, noTables); err != nil || what == planNothing {
-				t.Errorf("at the first start: %v, %v", what, err)
-			}
-			r.endFirstStart()
-			if what, err := r.choose(t.Context(), conn, mode, &slot.Info{}, noTables); !errors.Is(err, slot.ErrNotFound) {
-				t.Errorf("later: %v, %v", what, err)
-			}
-		})
-	}
-	t.Run("another replica is about to create it", func(t *testing.T) {
-		t.Parallel()
-		conn, creator, r := testkit.Connect(t, dsn), testkit.Connect(t, dsn), newReader()
-		created := make(chan error)
-		go func() {
-			_, err := creator.Exec(t.Context(), "select pg_create_physical_replication_slot($1, temporary => true) from pg_sleep(1)", r.Config.Postgres.Slot)
-			created <- err
-		}()
-		if what, err := r.choose(t.Context(), conn, modeNoData, &slot.Info{}, noTables); !errors.Is(err, slot.ErrInUse) {
-			t.Errorf("%v, %v", what, err)
-		}
-		must.OK(t, <-created)
-	})
 }
 
 // TestI6AnotherSlotWaits: a connector whose slot was taken over under another name gets no new slot without a word.

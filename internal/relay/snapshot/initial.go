@@ -67,8 +67,8 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.Exists {
-		r.endFirstStart()
+	if err := r.finishFirstStart(ctx, conn, info); err != nil {
+		return nil, err
 	}
 	what, left, err := r.decide(ctx, conn, info)
 	if err != nil {
@@ -93,10 +93,10 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 			return slot.Create(ctx, conn, slot.CreateOptions{Name: cfg.Postgres.Slot, Failover: failover, Patient: true})
 		})
 		if err == nil {
-			r.endFirstStart()
 			r.Log.Warn("creating the slot, which did not exist; events committed earlier are not published",
 				zap.String("slot", cfg.Postgres.Slot), zap.Stringer("lsn", at),
 				zap.Stringer("hint", problem.If("you meant to take over a slot with another name", "stop walpost, drop the new slot, and run %q", walpost.Takeover)))
+			err = r.endFirstStart(ctx)
 		}
 		return nil, err
 	}
@@ -261,7 +261,11 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 			return err
 		}
 	}
-	i.r.endFirstStart()
+	if i.r.Outbox.SnapshotMode != ModeInitialOnly {
+		if err := i.r.endFirstStart(ctx); err != nil {
+			return err
+		}
+	}
 	noted, err := i.r.note(ctx, checkpoint.SnapshotDelivered)
 	switch {
 	case err != nil:

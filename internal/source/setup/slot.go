@@ -153,6 +153,9 @@ func (a *applier) beginSlot(ctx context.Context, s slotState, hasGap bool) error
 		return err
 	}
 	a.report.StartLSN = start.String()
+	if err := (slot.FirstStart{Publication: a.Publication, Slot: a.Slot}).End(ctx, a.primary); err != nil {
+		return err
+	}
 	if s.replace {
 		a.step.Note = "replaces a slot that was never read, such as one created by Patroni"
 	}

@@ -1,0 +1,66 @@
+package snapshot
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
+)
+
+// firstStartReader returns the reader of a connector that has created its publication, and has no slot yet.
+func firstStartReader(t *testing.T) (*Reader, *pgx.Conn) {
+	t.Helper()
+	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+	testkit.ExecOn(t, conn, "create publication p")
+	r := &Reader{Config: &config.Config{}, Log: zap.NewNop(), Outbox: &tables.Outbox{}}
+	r.Config.Postgres.Slot = testkit.Unique("first")
+	r.Config.Postgres.Publication = "p"
+	r.Outbox.Connector = true
+	r.Hosts = pg.NewHosts(conn.Config(), r.Config.Postgres.Slot, "walpost/test")
+	must.OK(t, r.firstStart().Begin(t.Context(), conn))
+	return r, conn
+}
+
+// TestI6SlotWithoutTables checks that a connector without walpost's tables gets a slot only at its first start.
+func TestI6SlotWithoutTables(t *testing.T) {
+	t.Parallel()
+	r, conn := firstStartReader(t)
+	check := func(when string, want error) {
+		t.Helper()
+		for _, mode := range []string{modeNoData, modeInitial, modeAlways, "when_needed", modeAsked, modeNone} {
+			what, err := r.choose(t.Context(), conn, mode, &slot.Info{}, left{snapshot: checkpoint.SnapshotUnknown})
+			if !errors.Is(err, want) || err == nil && what == planNothing {
+				t.Errorf("%s, mode %s: %v, %v", when, mode, what, err)
+			}
+		}
+	}
+	check("at the first start", nil)
+	if err := r.finishFirstStart(t.Context(), conn, &slot.Info{Exists: true, Active: true}); !errors.Is(err, slot.ErrInUse) {
+		t.Errorf("while another replica creates the slot: %v", err)
+	}
+	check("after that replica has failed", nil)
+	must.OK(t, r.finishFirstStart(t.Context(), conn, &slot.Info{Exists: true}))
+	check("after the slot has existed", slot.ErrNotFound)
+	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+r.Config.Postgres.Slot+"', temporary => true)")
+	check("when another replica has just created the slot", slot.ErrInUse)
+}
+
+// TestI6NoteThatCannotBeRemoved checks that a role which does not own the publication needs an operator.
+func TestI6NoteThatCannotBeRemoved(t *testing.T) {
+	t.Parallel()
+	r, conn := firstStartReader(t)
+	role := testkit.Unique("reader")
+	testkit.ExecOn(t, conn, "create role "+role+"; set role "+role)
+	if err := r.firstStart().End(t.Context(), conn); !errors.Is(err, slot.ErrPublication) {
+		t.Errorf("got %v", err)
+	}
+}
