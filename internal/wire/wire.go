@@ -304,6 +304,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 		return nil, err
 	}
 	w.kafka, w.startup.Kafka = s, s
+	w.snapshots.UsedTopics = s.UsedTopics
 	if w.routing != nil {
 		w.routing.Kafka = s
 	}

@@ -9,6 +9,7 @@ var (
 	InitGrantRelay     = declare("init", "--grant-relay ROLE")
 	InitGrantWriter    = declare("init", "--grant-writer ROLE")
 	InitNewSlot        = declare("init", "--slot NEW")
+	InitNoTables       = declare("init", "--checkpoint=false")
 	InitOriginal       = declare("init", "--original")
 	InitPayload        = declare("init", "--payload TYPE")
 	InitPoll           = declare("init", "--source poll")

@@ -19,6 +19,7 @@ type Since struct {
 	Time    time.Time // the oldest record timestamp of interest
 	Records int64     // the minimum per partition, for timestamps that do not say when a record was written
 	All     bool      // from the partitions' start, regardless of Time and Records
+	Expired bool      // with All: UsedTopics also returns the topics whose records have all been deleted
 }
 
 // SkippedError reports partitions that were unavailable while the cluster worked.

@@ -168,7 +168,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 		return planNothing, nil // it was decided when this relay took the slot
 	}
 	// A relay of ours that was killed before it had a position may have decided on no snapshot.
-	return r.ask(ctx, conn, mode, left)
+	return r.askUnlessUnpublished(ctx, conn, mode, info, left)
 }
 
 // ask finds out whether the tool that created the slot has published the rows from before it.

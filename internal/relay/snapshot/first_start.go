@@ -2,13 +2,16 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -30,17 +33,22 @@ func (r *Reader) checkFirstStart(ctx context.Context, conn *pgx.Conn, left left)
 	} else if info.Exists {
 		return r.inUse()
 	}
-	command := walpost.Init
+	var mayCreate bool
+	if err := conn.QueryRow(ctx, "select has_database_privilege(current_database(), 'create')").Scan(&mayCreate); err != nil {
+		return pg.Describe(err)
+	}
+	fix := problem.Do("%q creates walpost's tables and the slot", walpost.Init)
 	if left.forbidden {
-		command = walpost.InitGrantRelay
+		fix = problem.Do("as the owner of walpost's tables, run %q, which also creates the slot", walpost.InitGrantRelay.With(conn.Config().User))
+	} else if !mayCreate {
+		fix = problem.Do("%q creates only the slot, because this role lacks CREATE on the database", walpost.InitNoTables)
 	}
 	return &slot.Error{
 		Kind: slot.ErrNotFound,
 		Err:  checkpoint.ErrNoStore,
 		Text: fmt.Sprintf("slot %q does not exist, but publication %q does: without its tables, walpost cannot distinguish a first start from a lost slot",
 			name, r.Config.Postgres.Publication),
-		Fix: problem.Do("%q creates walpost's tables and the slot", command).
-			Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
+		Fix: fix.Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
 	}
 }
 
@@ -70,4 +78,39 @@ func (r *Reader) finishFirstStart(ctx context.Context, conn *pgx.Conn, info *slo
 		return r.inUse()
 	}
 	return r.endFirstStart(ctx)
+}
+
+// askUnlessUnpublished is ask, except for an unread slot without walpost's tables, such as init leaves to a role that may
+// not create them. Its snapshot is owed if no topic of the tables' rows has ever had a record.
+func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left) (plan, error) {
+	what, question := r.ask(ctx, conn, mode, left)
+	hasNoTables := left.snapshot == checkpoint.SnapshotUnknown && !left.forbidden
+	if !errors.Is(question, slot.ErrUnfit) || !hasNoTables || info.Active || r.UsedTopics == nil || r.Outbox.Predecessor == nil {
+		return what, question
+	}
+	unpublished, err := r.areRowsUnpublished(ctx, conn)
+	if unpublished {
+		return planSnapshot, nil
+	}
+	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+r.Config.Postgres.Slot); holder != "" { // the records are another instance's
+		return 0, r.inUse()
+	}
+	if err != nil {
+		r.Log.Warn("cannot determine whether the topics of the outbox's rows have records", zap.Error(err))
+	}
+	return 0, question
+}
+
+// areRowsUnpublished reports whether the topics of the tables' rows are known, and none has ever had a record.
+func (r *Reader) areRowsUnpublished(ctx context.Context, conn *pgx.Conn) (bool, error) {
+	tables, _, err := r.initialTables(ctx, conn)
+	if err != nil {
+		return false, err
+	}
+	topics, err := r.Outbox.Predecessor.TopicsOfRows(ctx, tables)
+	if err != nil || topics == nil {
+		return false, err
+	}
+	used, err := r.UsedTopics(ctx, dedup.Since{All: true, Expired: true, Topics: func(name string) bool { return topics[name] }})
+	return err == nil && len(used) == 0, err
 }

@@ -31,6 +31,9 @@ type Reader struct {
 	Failed func(at *pgx.ConnConfig, err error)
 	Log    *zap.Logger
 
+	// UsedTopics is that of the Kafka sink; nil: the sink is another one.
+	UsedTopics func(context.Context, dedup.Since) (map[string]bool, error)
+
 	// Named are the topics of the rows that the initial snapshot reads, or nil if they are unknown. Initial sets it.
 	Named map[string]bool
 
