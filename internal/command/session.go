@@ -70,6 +70,9 @@ func (a *App) Run(ctx context.Context, cfg *config.Config, spec Spec, do func(*S
 	defer s.close(ctx)
 	err := s.open(ctx, spec)
 	if err == nil {
+		err = a.choosePublicationOn(ctx, s.SlotConn, cfg)
+	}
+	if err == nil {
 		s.Outbox = a.NewOutbox(cfg, s.SlotConn.Config())
 		err = s.nameServer(do(s))
 	}

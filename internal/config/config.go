@@ -122,6 +122,8 @@ type Postgres struct {
 	Shares          int // with MarkColumn: into how many parts the aggregates are divided
 	// ByLists says that a connector's lists select the tables without naming them all. The command sets it.
 	ByLists bool
+	// PublicationChosen says that the catalog has decided Publication, for a connector that names none. The command sets it.
+	PublicationChosen bool
 	// Owners is the check that precedes each read of an outbox table. The command sets it.
 	Owners pg.OwnerCheck
 	// InFile are the file's entries, if a flag or a variable has replaced them in Tables.

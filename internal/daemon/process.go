@@ -31,6 +31,7 @@ type Process struct {
 
 	options  wire.Options // what all instances share
 	endpoint *Endpoint
+	page     *page.Page
 	ended    error                // why the last instance has ended
 	recovery recovercmd.Automatic // from that end
 	clones   relay.CloneJudge     // of consecutive refused starts
@@ -51,7 +52,8 @@ func (p *Process) Run(ctx context.Context) error {
 		Config: p.Config, Log: p.Log, Metrics: wire.NewMetrics(p.Config, p.Version, p.Revision),
 		Stdout: cli.Verbatim(a.Stdout), ReadFile: a.ReadFile, RelayFlags: a.RelayFlags, InCommand: p.Command != nil,
 	}
-	p.endpoint = NewEndpoint(p.options, page.New(a.Gatherer(p.Config), p.Version, a.RelayFlags), fail)
+	p.page = page.New(a.Gatherer(p.Config), p.Version, a.RelayFlags)
+	p.endpoint = NewEndpoint(p.options, p.page, fail)
 	announcer := job.Runner{
 		Jobs:     []job.Job{a.Gatherer(p.Config).WaitJob(p.endpoint.wait, a.RelayFlags)},
 		Role:     func() job.Role { return job.Detached },

@@ -93,7 +93,25 @@ func (p *Process) startOutbox(ctx context.Context) (*tables.Outbox, error) {
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
+	if err := p.choosePublication(ctx); err != nil {
+		return nil, err
+	}
 	return debezium.Start(ctx, p.App.StartOptions(p.Config, conn, p.Log))
+}
+
+// choosePublication settles a connector's publication once, in a copy of the configuration, which other goroutines read.
+func (p *Process) choosePublication(ctx context.Context) error {
+	if !p.App.IsPublicationUndecided(p.Config) {
+		return nil
+	}
+	chosen := new(*p.Config)
+	if err := p.App.ChoosePublication(ctx, chosen); err != nil {
+		return err
+	}
+	p.Config = chosen
+	p.options.Config = chosen
+	p.page.SetGatherer(p.App.Gatherer(chosen))
+	return nil
 }
 
 // serveInstance runs an instance behind the endpoint, and the command beside it. The port opens no earlier, so that a

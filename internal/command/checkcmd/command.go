@@ -53,6 +53,7 @@ func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade bool) error {
 	if err != nil {
 		return err
 	}
+	_ = a.ChoosePublication(cmd.Context(), cfg) // an unreachable server is a finding
 	opt := check.Options{Config: cfg, ReadFile: a.ReadFile, BeforeUpgrade: beforeUpgrade}
 	if a.Connector != nil {
 		opt.Connector = new(a.StartOptions(cfg, nil, zap.NewNop()))

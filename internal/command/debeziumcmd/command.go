@@ -1,6 +1,8 @@
 package debeziumcmd
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
+	"github.com/walpost/walpost/internal/debezium/start"
 )
 
 // New returns the command "walpost debezium".
@@ -68,6 +71,13 @@ func convert(a *command.App, cmd *cobra.Command, file string) error {
 	}
 	if err := connectorconfig.Convert(cli.Verbatim(a.Stdout), spec, from); err != nil {
 		return err
+	}
+	unnamed := func(o connectorconfig.Overlay) bool {
+		return o.Name == "postgres.publication" && o.Origin == connectorconfig.DefaultOrigin
+	}
+	if spec.PublicationAutocreate == "all_tables" && slices.ContainsFunc(spec.Overlay(), unnamed) {
+		a.Note(fmt.Sprintf("unless Debezium or a DBA has created publication %s, set postgres.publication to %s",
+			spec.PublicationName, start.OwnPublication(spec.SlotName)))
 	}
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {

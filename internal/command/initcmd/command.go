@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
@@ -142,6 +143,10 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 		opt.ConnectorUser = a.Connector.Database.User
 	}
 	if f.print {
+		if a.IsPublicationUndecided(cfg) { // the script decides
+			opt.Publication = start.OwnPublication(opt.Slot)
+			opt.OtherPublication = cfg.Postgres.Publication
+		}
 		sql, warnings, err := setup.Script(opt)
 		if err != nil {
 			return command.WithExitCode(err)
@@ -149,6 +154,10 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 		warnAll(a, warnings)
 		return printScript(a, sql, f.consumer)
 	}
+	if err := a.ChoosePublication(cmd.Context(), cfg); err != nil {
+		return command.WithExitCode(err)
+	}
+	opt.Publication = cfg.Postgres.Publication
 	result, err := Run(cmd.Context(), a, cfg, opt, f.reason)
 	if err != nil {
 		return err

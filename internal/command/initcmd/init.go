@@ -142,10 +142,10 @@ func hasCreatedPublication(result *setup.Report) bool {
 	return slices.ContainsFunc(result.Items, func(s setup.Item) bool { return s.Name == "publication" && s.State == setup.Created })
 }
 
-// noteInsertsOnly says that a new publication of all tables does not suit other connectors, which look for it under
-// the same default name.
+// noteInsertsOnly says that a new publication of all tables does not suit other connectors, which may use
+// the same name.
 func noteInsertsOnly(ctx context.Context, s *command.Session, result *setup.Report) {
-	if !hasCreatedPublication(result) {
+	if !hasCreatedPublication(result) || s.Outbox.Publication == start.OwnPublication(s.Config.Postgres.Slot) {
 		return
 	}
 	p, err := slot.FindPublication(ctx, s.Conn, s.Outbox.Publication)

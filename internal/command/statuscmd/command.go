@@ -72,6 +72,7 @@ func statusOfOne(a *command.App, cmd *cobra.Command) (*diagnosis.Report, error) 
 
 // statusOf prints the status of one slot or cursor. The error has the exit code.
 func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnosis.Report, error) {
+	_ = a.ChoosePublication(ctx, cfg) // an unreachable server is a finding
 	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
 		return nil, command.WithExitCode(err)

@@ -89,6 +89,9 @@ func runTakeover(a *command.App, cmd *cobra.Command, file string, f takeoverFlag
 	if err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
+	if err := a.ChoosePublication(cmd.Context(), cfg); err != nil {
+		return command.WithExitCode(err)
+	}
 	if f.plan {
 		return printPlan(a, cmd, cfg, conn, f)
 	}

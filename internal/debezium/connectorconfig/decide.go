@@ -272,7 +272,7 @@ func required(does, hint string, put func(r *reading, v string)) decide {
 func (r *reading) over(name, value string, s *setting) *Overlay {
 	o := Overlay{Name: name, Text: value, Origin: s.origin, Key: s.written, Secret: s.secret}
 	if !s.set {
-		o.Origin = "Debezium's default"
+		o.Origin = DefaultOrigin
 	}
 	i := slices.IndexFunc(r.spec.overlay, func(o Overlay) bool { return o.Name == name })
 	if i < 0 {

@@ -48,6 +48,10 @@ func replicationRules() []rule {
 			if v != strings.ToLower(v) {
 				return noted("publication name, with its case preserved", "Debezium looks up this name, but creates the publication in lower case")
 			}
+			if !s.set && r.is("publication.autocreate.mode", "all_tables", "all_tables") {
+				return noted("if neither this publication nor the slot exists, walpost creates and then uses walpost_<slot>",
+					"Debezium always uses this name, so set publication.name before you hand that slot to Debezium")
+			}
 			return same("the publication")
 		}},
 		{key: "publication.autocreate.mode", def: "all_tables", decide: decideAutocreate},

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// DefaultOrigin is the origin of an Overlay whose key is not set.
+const DefaultOrigin = "Debezium's default"
+
 // Overlay is a value for one of walpost's own options.
 type Overlay struct {
 	Name   string // of the option, such as kafka.brokers

@@ -40,7 +40,7 @@ var errSlow = &pg.Error{Text: "PostgreSQL did not respond within " + patience.St
 
 // Page implements admin.Page. It outlives an instance, so the history survives a restart within the process.
 type Page struct {
-	gatherer status.Gatherer
+	gatherer atomic.Pointer[status.Gatherer]
 	version  string
 	flags    problem.Flags
 	history  history
@@ -50,11 +50,14 @@ type Page struct {
 
 // New takes the gatherer of the relay's configuration. flags may be nil.
 func New(g *status.Gatherer, version string, flags problem.Flags) *Page {
-	p := &Page{gatherer: *g, version: version, flags: flags}
-	p.gatherer.Operations = true
+	p := &Page{version: version, flags: flags}
+	p.SetGatherer(g)
 	p.facts.Ask, p.facts.Timeout = p.gather, patience
 	return p
 }
+
+// SetGatherer replaces the gatherer after the relay's configuration was completed.
+func (p *Page) SetGatherer(g *status.Gatherer) { p.gatherer.Store(g) }
 
 // Record implements admin.Page.
 func (p *Page) Record(s admin.Status) { p.history.record(&s) }
@@ -87,7 +90,8 @@ func digest(source string) string {
 }
 
 func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
-	g := p.gatherer
+	g := *p.gatherer.Load()
+	g.Operations = true
 	g.Config, g.Instance = g.Config.ForShare(s.Slot.Name), func(context.Context) *admin.Status { return s }
 	return &g
 }

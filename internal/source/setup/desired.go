@@ -70,7 +70,10 @@ type Desired struct {
 	Deletes         bool     // the relay deletes published rows
 
 	// The remaining fields are optional.
-	Wait       time.Duration // how long a new slot waits for open transactions
+	Wait time.Duration // how long a new slot waits for open transactions
+	// OtherPublication, if it exists, takes the place of Publication in a script.
+	OtherPublication string
+
 	RelayFlags problem.Flags // completes the commands in notes
 	CheckTable func(*slot.Definition) error
 	CheckIDs   func(context.Context, *pgx.Conn, *slot.Definition) error

@@ -84,7 +84,11 @@ func (p *planner) planPublication() (err error) {
 }
 
 func (d Desired) findPublicationSQL() string {
-	return "select from pg_publication where pubname = " + pg.QuoteLiteral(d.Publication)
+	query := "select from pg_publication where pubname = " + pg.QuoteLiteral(d.Publication)
+	if d.OtherPublication != "" {
+		query += " or pubname = " + pg.QuoteLiteral(d.OtherPublication)
+	}
+	return query
 }
 
 // CreatePublicationSQL publishes only inserts into the outbox: more would make updates and deletes fail on tables
