@@ -6,6 +6,7 @@ var (
 	InitCheckByTrigger = declare("init", "--checks trigger")
 	InitCopy           = declare("init", "--copy")
 	InitCreateTable    = declare("init", "--create-table")
+	InitDebezium       = declare("init", "--debezium FILE")
 	InitGrantRelay     = declare("init", "--grant-relay ROLE")
 	InitGrantWriter    = declare("init", "--grant-writer ROLE")
 	InitNewSlot        = declare("init", "--slot NEW")

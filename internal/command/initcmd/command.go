@@ -140,6 +140,7 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 	})
 	opt.CheckByTrigger = f.checks == "trigger"
 	if a.Connector != nil {
+		opt.Connector = true
 		opt.ConnectorUser = a.Connector.Database.User
 	}
 	if f.print {

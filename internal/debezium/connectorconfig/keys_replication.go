@@ -137,6 +137,10 @@ func retries(parse decide) decide {
 	}
 }
 
+// existingPublicationHint is for a first start with a DBA's publication, which the relay cannot distinguish from a lost slot.
+var existingPublicationHint = problem.If("the publication exists but the slot does not", "first run %q", walpost.InitDebezium).
+	Then("add --checkpoint=false if the role lacks CREATE on the database").String()
+
 func decideAutocreate(r *reading, s *setting) verdict {
 	modes := []string{"disabled", "all_tables", "filtered", "no_tables"}
 	v := oneOf(modes, "", func(r *reading, v string) { r.spec.PublicationAutocreate = v })(r, s)
@@ -145,15 +149,15 @@ func decideAutocreate(r *reading, s *setting) verdict {
 	}
 	switch r.spec.PublicationAutocreate {
 	case "disabled":
-		return same("a missing publication is an error")
+		return advised("a missing publication is an error", "", existingPublicationHint)
 	case "filtered":
-		return noted("a missing publication is created for the outbox tables, and a missing table is added",
-			"Debezium also removes tables that are no longer selected")
+		return advised("a missing publication is created for the outbox tables, and a missing table is added",
+			"Debezium also removes tables that are no longer selected", existingPublicationHint)
 	case "no_tables":
-		return noted("a missing publication is an error", "Debezium creates an empty publication and publishes nothing")
+		return advised("a missing publication is an error", "Debezium creates an empty publication and publishes nothing", existingPublicationHint)
 	default:
-		return noted("a missing publication is created for inserts into all tables, or for the selected tables if the role or the records require that",
-			"Debezium creates it for all tables and operations, which needs a superuser")
+		return advised("a missing publication is created for inserts into all tables, or for the selected tables if the role or the records require that",
+			"Debezium creates it for all tables and operations, which needs a superuser", existingPublicationHint)
 	}
 }
 

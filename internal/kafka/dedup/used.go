@@ -40,7 +40,7 @@ func (r *Reader) UsedTopics(ctx context.Context, s Since) (map[string]bool, erro
 		return nil, err
 	}
 	for p, end := range last {
-		if end.Err != nil || end.At != first[p].At {
+		if end.Err != nil || end.At != first[p].At || s.Expired && end.At > 0 {
 			used[p.Topic] = true
 		}
 	}

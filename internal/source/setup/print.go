@@ -105,7 +105,7 @@ func (d Desired) scriptSlot() (comment string, sql []string) {
 	switch {
 	case d.OlderRows == SnapshotOnly:
 		return "snapshot.mode=initial_only needs no permanent slot, only a free one during the snapshot.", nil
-	case d.OlderRows == SnapshotFirst && !d.Checkpoint:
+	case d.OlderRows == SnapshotFirst && !d.Checkpoint && !d.Connector:
 		return "The relay creates the slot after the snapshot of the existing rows\n" +
 			"(--snapshot initial). It temporarily needs one more free slot.", nil
 	case d.Source == Messages:

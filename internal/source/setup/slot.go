@@ -190,6 +190,9 @@ func (a *applier) oweSnapshot(ctx context.Context, systemID string) (whyLater st
 		}
 	}
 	err = checkpoint.NoteOwed(ctx, a.primary, a.Slot, systemID)
+	if errors.Is(err, checkpoint.ErrNoStore) && a.Connector { // its relay would take a missing slot for a lost one
+		return "", nil
+	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return "without walpost's tables, the relay creates it after the snapshot; an event whose row is deleted before then can be lost", nil
 	}
