@@ -21,9 +21,9 @@ import (
 // TestDeclaredCommandsParse passes each declared command through the flag parser, also with all of a relay's flags.
 func TestDeclaredCommandsParse(t *testing.T) {
 	t.Parallel()
-	relay := &given{source: source.Of(&config.Config{}), flags: []givenFlag{{"table", "a.b"}}}
+	relay := &given{source: source.Of(&config.Config{}), selectors: []givenFlag{{"table", " --table a.b"}}}
 	for _, name := range relaySelectors {
-		relay.flags = append(relay.flags, givenFlag{name, "2"})
+		relay.selectors = append(relay.selectors, givenFlag{name, " --" + name + " 2"})
 	}
 	placeholder := regexp.MustCompile(`\b[A-Z]+\b`)
 	root := newRootCommand(&app{})

@@ -37,6 +37,11 @@ func TestPrintedCommands(t *testing.T) {
 		{[]string{"--slot=orders", "--publication=p"}, walpost.Recover.For("--source poll --slot old"), "walpost recover --source poll --slot old"},
 		{[]string{"--source=poll"}, walpost.SlotDrop.For("--slot old"), "walpost slot drop --source slot --slot old"},
 		{[]string{"--source=poll"}, walpost.SlotDrop.For("--slot walpost"), "walpost slot drop --source slot --slot walpost"},
+		{[]string{"--dsn=postgres://u:hunter2@h/d", "--topic=a.<table>"}, walpost.Recover, "walpost recover --dsn DSN --topic 'a.<table>'"},
+		{[]string{"--brokers=k:1", "--topics-create=false", "--log-level=debug"}, walpost.Run, "walpost run --brokers k:1 --topics-create=false"},
+		{[]string{"--brokers=k:1", "--topics-create=false"}, walpost.Init, "walpost init --brokers k:1"},
+		{[]string{"--brokers=k:1", "--topic=a"}, walpost.SlotDrop.For("--slot old"), "walpost slot drop --brokers k:1 --slot old"},
+		{[]string{"--brokers=k:1", "--slot=orders"}, walpost.DrillClean, "walpost drill clean --brokers k:1"},
 		{[]string{"--slot=orders"}, walpost.DrillClean, "walpost drill clean"},
 		{[]string{"--slot=orders"}, walpost.GiveUp.With("it's --slot x"), `walpost recover --slot orders --give-up 'it'\''s --slot x'`},
 		{[]string{"--slot=orders"}, walpost.Status, "walpost status --source poll --slot orders"},
@@ -76,6 +81,25 @@ func TestInitKeepsThePatternInItsNextCommand(t *testing.T) {
 		(event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb)`)
 	got := execute(t, []string{"WALPOST_DSN=" + dsn}, "init", "--table", "shop_*.box")
 	if _, next, _ := strings.Cut(got.stdout, "next: "); got.code != 0 || !strings.Contains(next, "--table 'shop_*.box'") {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// TestInitRepeatsItsFlags checks the script that init offers to a role without REPLICATION, and the command after init.
+func TestInitRepeatsItsFlags(t *testing.T) {
+	t.Parallel()
+	server, role := testkit.Postgres(t, 0), testkit.Unique("owner")
+	dsn := server.NewDB(t)
+	db := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, db, "create role "+role+" login password 'hunter2'; alter database "+db.Config().Database+" owner to "+role)
+	flags := []string{"init", "--create-table", "--failover=false", "--grant-writer", role, "--brokers", "k:1", "--slot", role, "--dsn"}
+	got := execute(t, nil, append(flags, server.DSNAs(db.Config().Database, role, "hunter2"))...)
+	want := `"walpost init --slot ` + role + " --brokers k:1 --create-table --failover=false --grant-writer " + role + ` --print"`
+	if !strings.Contains(got.stderr, want) {
+		t.Errorf("got %+v, want %s", got, want)
+	}
+	got = execute(t, nil, append(flags, dsn)...)
+	if _, next, _ := strings.Cut(got.stdout, "next: "); next != "walpost run --slot "+role+" --brokers k:1 --dsn DSN\n" {
 		t.Errorf("got %+v", got)
 	}
 }

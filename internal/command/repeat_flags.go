@@ -2,6 +2,7 @@ package command
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -24,30 +25,28 @@ func (a *App) SelectionFlags(cmd *cobra.Command, cfg *config.Config, slot string
 	return selection
 }
 
-// RepeatFlags returns the flags of cmd's command line that are in accepted and hold no secret, quoted for a shell.
+// RepeatFlags returns the flags of cmd's command line that are in accepted, as RepeatFlag writes them.
 func RepeatFlags(cmd *cobra.Command, accepted *pflag.FlagSet, except ...string) (text string) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if accepted.Lookup(f.Name) == nil || slices.Contains(unrepeatedFlags, f.Name) || slices.Contains(except, f.Name) || config.FlagHasSecret(f) {
-			return
-		}
-		for _, value := range config.FlagValues(f) {
-			text += " --" + f.Name
-			if f.NoOptDefVal == "" {
-				text += " " + shell.Quote(value)
-			} else if value != f.NoOptDefVal {
-				text += "=" + shell.Quote(value)
-			}
+		if accepted.Lookup(f.Name) != nil && !slices.Contains(unrepeatedFlags, f.Name) && !slices.Contains(except, f.Name) {
+			text += RepeatFlag(f)
 		}
 	})
 	return text
 }
 
-// SecretFlags returns the flags that RepeatFlags omits because they may hold a secret.
-func SecretFlags(cmd *cobra.Command) (names []string) {
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if !slices.Contains(unrepeatedFlags, f.Name) && config.FlagHasSecret(f) {
-			names = append(names, "--"+f.Name)
+// RepeatFlag returns a given flag with a leading space, quoted for a shell. A placeholder replaces a value that may be a secret.
+func RepeatFlag(f *pflag.Flag) (text string) {
+	if config.FlagHasSecret(f) {
+		return " --" + f.Name + " " + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+	}
+	for _, value := range config.FlagValues(f) {
+		text += " --" + f.Name
+		if f.NoOptDefVal == "" {
+			text += " " + shell.Quote(value)
+		} else if value != f.NoOptDefVal {
+			text += "=" + shell.Quote(value)
 		}
-	})
-	return names
+	}
+	return text
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
@@ -74,7 +75,28 @@ func plain(text string, args []string) string {
 			text = strings.ReplaceAll(text, added, "")
 		}
 	}
-	return text
+	return withoutSettings(text, args)
+}
+
+// withoutSettings takes the process's other settings out of the commands in a text, where they follow the subcommand.
+func withoutSettings(text string, args []string) string {
+	var settings []string
+	for _, o := range config.Options() {
+		given := func(arg string) bool { return arg == "--"+o.Flag || strings.HasPrefix(arg, "--"+o.Flag+"=") }
+		if !slices.ContainsFunc(args, given) || slices.Contains([]string{"source", "slot", "shares", "snapshot", "sink"}, o.Flag) {
+			continue // a hint may name these with a value of its own
+		}
+		value := ` (?:'[^']*'|[\w./:-]*[\w])`
+		if o.Kind() == config.Bool {
+			value = `(?:=\w+)?`
+		}
+		settings = append(settings, " --"+o.Flag+value)
+	}
+	if len(settings) == 0 {
+		return text
+	}
+	slices.Reverse(settings) // --quarantine-max-events before --quarantine
+	return regexp.MustCompile(`(walpost(?: [a-z][a-z-]*)+)(?:`+strings.Join(settings, "|")+`)+`).ReplaceAllString(text, "$1")
 }
 
 // must is run for what has to succeed.

@@ -50,7 +50,8 @@ func (c Command) Flag(name string) (value string, found bool) {
 	if i >= 0 && i+1 < len(c.args) {
 		value = c.args[i+1]
 	}
-	return value, i >= 0
+	joined := func(arg string) bool { return strings.HasPrefix(arg, "--"+name+"=") } // as in --checkpoint=false
+	return value, i >= 0 || slices.ContainsFunc(c.args, joined)
 }
 
 // With returns the command with values in its first placeholders. It quotes them for a shell.

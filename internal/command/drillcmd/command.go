@@ -164,7 +164,7 @@ func drillRun(a *command.App, cmd *cobra.Command, name string, events int, keep 
 	if a.JSON() {
 		err = cli.WriteJSON(a.Stdout, report)
 	} else {
-		err = writeDrill(a.Stdout, report)
+		err = writeDrill(a, report)
 	}
 	if err != nil {
 		return err
@@ -175,8 +175,8 @@ func drillRun(a *command.App, cmd *cobra.Command, name string, events int, keep 
 	return nil
 }
 
-func writeDrill(out io.Writer, r *drill.Report) error {
-	t := cli.NewTable(out)
+func writeDrill(a *command.App, r *drill.Report) error {
+	t := cli.NewTable(a.Stdout)
 	t.Row("CHECK", "EXPECTED", "SEEN", "VERDICT")
 	for _, c := range r.Checks {
 		verdict := "passed"
@@ -190,7 +190,7 @@ func writeDrill(out io.Writer, r *drill.Report) error {
 	}
 	if r.Kept {
 		t.Row()
-		t.Row(fmt.Sprintf("kept: %s, topic %s; remove with walpost drill clean", r.Name, r.Topic))
+		t.Row(a.Textf("kept: %s, topic %s; remove with %s", r.Name, r.Topic, walpost.DrillClean))
 	}
 	return t.Flush()
 }
@@ -223,7 +223,7 @@ func drillList(a *command.App, cmd *cobra.Command) error {
 		t.Row(i.Name, i.Shows)
 	}
 	for _, name := range result.Leftovers {
-		t.Row("leftover "+name, "remove with walpost drill clean")
+		t.Row("leftover "+name, a.Textf("remove with %s", walpost.DrillClean))
 	}
 	return t.Flush()
 }

@@ -113,7 +113,7 @@ func lookOptions(a *command.App, cmd *cobra.Command, cfg *config.Config, conn *p
 	opt := takeover.Options{
 		Config: conn, Application: Application, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
 		ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg), Terminate: f.terminate, Settle: f.settle,
-		Snapshot: f.snapshot, SecretFlags: command.SecretFlags(cmd),
+		Snapshot: f.snapshot,
 		Commands: func(slot string) takeover.Commands { return planCommands(a, cmd, cfg, f, slot) },
 	}
 	if _, report, _, err := a.ReadConnector(cmd, cfg.Debezium.Config); err == nil {

@@ -24,7 +24,7 @@ func planCommands(a *command.App, cmd *cobra.Command, cfg *config.Config, f take
 	globalFlags := cmd.Root().PersistentFlags()
 	file := shell.Quote(config.Mask(cfg.Debezium.Config, false))
 	return takeover.Commands{
-		Init:     "walpost init --debezium " + file + command.RepeatFlags(cmd, globalFlags) + selection,
+		Init:     "walpost init --debezium " + file + command.RepeatFlags(cmd, globalFlags, "dsn") + selection,
 		Takeover: "walpost debezium takeover " + file + command.RepeatFlags(cmd, cmd.Flags()) + once + selection,
 		Status:   "walpost status --debezium " + file + command.RepeatFlags(cmd, globalFlags) + selection,
 		Run:      "walpost run --debezium " + file + command.RepeatFlags(cmd, settingFlags(cmd)) + selection,

@@ -47,8 +47,6 @@ type Options struct {
 	Settle    time.Duration // how long walpost waits once the slot is free
 	// Commands returns the commands that the steps print for a slot.
 	Commands func(slot string) Commands
-	// SecretFlags are the operator's flags that those commands omit.
-	SecretFlags []string
 }
 
 // ours is how the application_name of every walpost begins.
@@ -102,9 +100,6 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 	p.lookAtTransforms(opt.Spec)
 	if opt.Spec.FlushManual {
 		p.find(LevelNote, "lsn.flush.mode=manual: like Debezium, walpost confirms no LSN, so the slot retains WAL", problem.Do("set lsn.flush.mode=connector"))
-	}
-	if len(opt.SecretFlags) > 0 {
-		p.find(LevelNote, "the commands omit the flags that may contain a secret", problem.Do("add %s again", strings.Join(opt.SecretFlags, ", ")))
 	}
 	slices.SortStableFunc(p.Findings, func(a, b Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	switch {
