@@ -149,7 +149,7 @@ func TestReplication(t *testing.T) {
 		{"publication.name", "Mixed", Honoured, SeverityNote, "lower case", nil},
 		{"publication.autocreate.mode", absent, Honoured, SeverityNote, "inserts into all tables", nil},
 		{"publication.autocreate.mode", "filtered", Honoured, SeverityNote, "", nil},
-		{"publication.autocreate.mode", "disabled", Honoured, SeveritySame, "", nil},
+		{"publication.autocreate.mode", "disabled", Honoured, SeverityNote, "--checkpoint=false", nil},
 		{"publication.autocreate.mode", "some", Refused, SeverityRefused, "all_tables", nil},
 		{"publish.via.partition.root", "true", Honoured, SeveritySame, "", nil},
 		{"status.update.interval.ms", "5000", Honoured, SeveritySame, "", nil},
