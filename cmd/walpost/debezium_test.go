@@ -64,6 +64,9 @@ func TestExplainNamesTheVersion(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
+	const firstStartNote = "note     publication.autocreate.mode = disabled (connector.json:9)\n         A missing publication is an error.\n" +
+		"         If the publication exists but the slot does not, first run \"walpost init --debezium FILE\";\n" +
+		"         add --checkpoint=false if the role lacks CREATE on the database.\n\n"
 	tests := map[string]struct {
 		more  []string
 		args  []string
@@ -73,10 +76,10 @@ func TestExplain(t *testing.T) {
 	}{
 		"as it is": {code: 0, want: "Runs as it is.\n"},
 		"unset variable": {unset: true, code: 0, want: "Does not run here yet: 1 setting to resolve.\n\nnote     database.password = ******** (connector.json:7)\n         Read when walpost runs. " +
-			"${env:DB_PASSWORD}: environment variable DB_PASSWORD is not set.\n         Set DB_PASSWORD where walpost runs.\n\nnote     records.trace_column (not set)\n" +
+			"${env:DB_PASSWORD}: environment variable DB_PASSWORD is not set.\n         Set DB_PASSWORD where walpost runs.\n\n" + firstStartNote + "note     records.trace_column (not set)\n" +
 			"         A column tracingspancontext produces no tracing headers. Debezium adds traceparent and\n         tracestate if OpenTelemetry is on its class path.\n" +
 			"         If the outbox has that column, set records.trace_column to tracingspancontext.\n" +
-			"\n18 further settings mean the same (--all lists them).\n"},
+			"\n17 further settings mean the same (--all lists them).\n"},
 		"differences": {
 			more: []string{`"errors.max.retries": 5`},
 			code: 3, want: "Runs, with 1 difference.\n\ndiffers  errors.max.retries = ******** (connector.json:14)\n",
@@ -91,7 +94,7 @@ func TestExplain(t *testing.T) {
 		},
 		"unset variable in an ignored key": {
 			more: []string{`"owner": "${TEAM}"`},
-			code: 0, want: "Does not run here yet: 1 setting to resolve.\n\nnote     owner",
+			code: 0, want: "Does not run here yet: 1 setting to resolve.\n\n" + firstStartNote + "note     owner",
 		},
 		"invalid for run": {
 			more: []string{`"producer.override.bootstrap.servers": "kafka:port"`},

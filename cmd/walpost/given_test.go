@@ -94,7 +94,7 @@ func TestInitRepeatsItsFlags(t *testing.T) {
 	testkit.ExecOn(t, db, "create role "+role+" login password 'hunter2'; alter database "+db.Config().Database+" owner to "+role)
 	flags := []string{"init", "--create-table", "--failover=false", "--grant-writer", role, "--brokers", "k:1", "--slot", role, "--dsn"}
 	got := execute(t, nil, append(flags, server.DSNAs(db.Config().Database, role, "hunter2"))...)
-	want := `"walpost init --slot ` + role + " --brokers k:1 --create-table --failover=false --grant-writer " + role + ` --print"`
+	want := `"walpost init --slot ` + role + " --create-table --failover=false --grant-writer " + role + ` --brokers k:1 --print"`
 	if !strings.Contains(got.stderr, want) {
 		t.Errorf("got %+v, want %s", got, want)
 	}

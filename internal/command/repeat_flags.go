@@ -40,7 +40,13 @@ func RepeatFlag(f *pflag.Flag) (text string) {
 	if config.FlagHasSecret(f) {
 		return " --" + f.Name + " " + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 	}
-	for _, value := range config.FlagValues(f) {
+	alone := pflag.NewFlagSet("", pflag.ContinueOnError)
+	alone.AddFlag(f)
+	values, err := alone.GetStringArray(f.Name)
+	if err != nil { // the flag has another type
+		values = config.FlagValues(f)
+	}
+	for _, value := range values {
 		text += " --" + f.Name
 		if f.NoOptDefVal == "" {
 			text += " " + shell.Quote(value)

@@ -58,9 +58,6 @@ func FlagValues(f *pflag.Flag) []string {
 	if v, ok := f.Value.(*flagValue); ok {
 		return v.texts
 	}
-	if v, ok := f.Value.(pflag.SliceValue); ok {
-		return v.GetSlice()
-	}
 	return []string{f.Value.String()}
 }
 
