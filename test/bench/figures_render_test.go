@@ -33,6 +33,7 @@ func renderFigures(source, resultFile string) (string, error) {
 		"rowOf": func(scenario, consumer string) (figureRow, error) {
 			return mergeRows(figureRows(report, scenario, func(row *SheetRow) bool { return row.Consumer == consumer }))
 		},
+		"hasFlag": func(name string) bool { return slices.Contains(strings.Fields(report.Results[0].Flags), name) },
 		"rows": func(scenario string) []figureRow {
 			return figureRows(report, scenario, func(*SheetRow) bool { return true })
 		},
