@@ -1,9 +1,6 @@
 package main
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // The goals at the larger size, in CPU seconds.
 const (
@@ -80,8 +77,8 @@ func (s *growthSite) quarantineJobs() []growthJob {
 	s.layOutRows(s.size, 1)
 	s.aggregates = s.size
 	s.newType = "allowed"
-	room := fmt.Sprint("--quarantine-max-events=", 2*s.size) // the relay would stall near the limit
-	refuse := s.publishAll(room, "--topics-allow", s.name+"."+s.newType)
+	// Without the first flag, the relay would stall at the tenth transaction that is refused.
+	refuse := s.publishAll("--quarantine-in-a-row=0", "--topics-allow", s.name+"."+s.newType)
 	install := inOrder(s.createPlain(1), s.createTopics(s.newType), s.initialize, s.grantDelete, s.writeBacklog)
 	return []growthJob{
 		{name: "first start, with the backlog", needed: true, prepare: install, run: inOrder(refuse, s.awaitQuarantined(s.size))},
@@ -90,6 +87,6 @@ func (s *growthSite) quarantineJobs() []growthJob {
 		{name: "check", goal: commandGoal, run: s.withFindings("check")},
 		{name: "quarantine list", run: s.command("quarantine", "list")},
 		{name: "cleanup --plan, as an administrator", goal: commandGoal, run: s.asAdministrator("cleanup", "--plan", keepFlag)},
-		{name: "quarantine retry --all", goal: retryGoal, prepare: s.publishAll(room), run: inOrder(s.command("quarantine", "retry", "--all"), s.awaitQuarantined(0))},
+		{name: "quarantine retry --all", goal: retryGoal, prepare: s.publishAll(), run: inOrder(s.command("quarantine", "retry", "--all"), s.awaitQuarantined(0))},
 	}
 }
