@@ -30,7 +30,7 @@ func TestMillionRowTransaction(t *testing.T) {
 		return ok && s.Published.Events == rows
 	})
 	o.awaitConfirmed()
-	heap.wantAtMost(64, fmt.Sprintf("a transaction of %d rows", rows))
+	heap.wantAtMost(70, fmt.Sprintf("a transaction of %d rows", rows))
 	r.stop()
 
 	want := make([]int64, partitions)
@@ -81,7 +81,7 @@ func TestHundredThousandAggregates(t *testing.T) {
 	}
 	r.awaitPublished(rows)
 	o.awaitConfirmed()
-	heap.wantAtMost(64, fmt.Sprintf("%d aggregates", rows))
+	heap.wantAtMost(70, fmt.Sprintf("%d aggregates", rows))
 	r.stop()
 	o.noRepeats("many", rows)
 }

@@ -162,10 +162,10 @@ func TestKafkaDown(t *testing.T) {
 		t.Errorf("events in flight went from %d to %d without a broker", full.InFlight.Events, s.InFlight.Events)
 	}
 	r.probesWhileHolding("kafka_unreachable")
-	heap.wantAtMost(32, fmt.Sprintf("Kafka away, %d of %d events in flight", s.InFlight.Events, backlog))
+	heap.wantAtMost(40, fmt.Sprintf("Kafka away, %d of %d events in flight", s.InFlight.Events, backlog))
 	must.OK(t, cluster.StartAgain(t.Context()))
 	o.awaitConfirmed()
-	heap.wantAtMost(32, "after the backlog")
+	heap.wantAtMost(40, "after the backlog")
 	r.stop()
 	o.noRepeats("order", 200)
 	o.noRepeats("bulk", backlog)

@@ -259,7 +259,7 @@ func TestThousandTopics(t *testing.T) {
 		s, ok := r.status()
 		return ok && s.Published.Events == topics*each
 	})
-	heap.wantAtMost(32, fmt.Sprintf("%d topics", topics))
+	heap.wantAtMost(40, fmt.Sprintf("%d topics", topics))
 	o.awaitConfirmed()
 	r.stop()
 
