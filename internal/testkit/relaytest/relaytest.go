@@ -17,6 +17,9 @@ import (
 // Relay is a process of walpost that belongs to a test, usually "walpost run".
 type Relay struct {
 	*runner.Relay
+	// Quiet keeps a failed test from showing the log, for a test that shows the relevant part itself.
+	Quiet bool
+
 	t   *testing.T
 	log testkit.Output
 }
@@ -43,7 +46,7 @@ func Start(t *testing.T, spec proc.Spec) *Relay {
 				t.Errorf("%s in the relay's log: %s", defect, line)
 			}
 		}
-		if t.Failed() {
+		if t.Failed() && !r.Quiet {
 			t.Logf("log of %s %q:\n%s", spec.Path, spec.Args, r.Log())
 		}
 	})

@@ -35,6 +35,7 @@ const (
 	Builds     Shard = "builds"     // the image, a release, mutants, the nested modules and the test kit's own servers
 	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
 	Recipes    Shard = "recipes"    // the procedures of the manual, taken from their pages
+	Routine    Shard = "routine"    // a DBA's routine work, which must stop nothing and ask nothing
 	Soak       Shard = "soak"       // millions of events with cleanup, and a lost slot among them
 )
 
