@@ -30,11 +30,11 @@ set role shop_owner;
 create table orders (id integer primary key, writer integer not null, version integer not null default 0, kept integer not null default 0);
 insert into orders (id, writer) select n, case when n <= 4 then 1 + n %% 2 else 0 end from generate_series(1, 24) n;
 grant select, update on orders to shop_app;
-create function emit(at timestamptz, by_writer integer default 0) returns void language plpgsql as $$
+create function emit(written_at timestamptz, by_writer integer default 0) returns void language plpgsql as $$
 begin
   with changed as (
-    update orders set version = version + 1, kept = kept + (at > now() - ` + keptAge + `)::integer where writer = by_writer
-    returning id, version, jsonb_build_object('order', id, 'version', version) as payload, at)
+    update orders set version = version + 1, kept = kept + (written_at > now() - ` + keptAge + `)::integer where writer = by_writer
+    returning id, version, jsonb_build_object('order', id, 'version', version) as payload, written_at as at)
   %s;
 end $$`
 
@@ -62,6 +62,7 @@ func startLoad(t *testing.T, in *installation, mayFail bool) *load {
 			for {
 				if err := l.write(t.Context(), pool, writer); err != nil && !mayFail && t.Context().Err() == nil {
 					t.Errorf("the application cannot write: %v", err)
+					return
 				}
 				select {
 				case <-done:

@@ -43,7 +43,7 @@ func TestRoutine(t *testing.T) {
 	}
 }
 
-// listCombinations returns the combinations that have an operation.
+// listCombinations returns each set-up in both modes, on every version that an operation needs.
 func listCombinations() []combination {
 	majors := slices.Clone(usualMajors)
 	for _, op := range operations {
@@ -66,20 +66,17 @@ func (c combination) includes(op operation) bool {
 	return onMajor && (!op.needsPartitions || c.setup.partitioned) && (!op.needsRelay || c.mode == live)
 }
 
-// runOperations runs each selected operation as a subtest. It builds the installation only when one needs it.
-func (c combination) runOperations(scope *testing.T, kafka *brokerUser) {
+// runOperations runs each operation as a subtest. After a failure it builds a new installation.
+func (c combination) runOperations(t *testing.T, kafka *brokerUser) {
 	var in *installation
 	for _, op := range operations {
 		if !c.includes(op) {
 			continue
 		}
-		passed := scope.Run(op.name, func(t *testing.T) {
-			if in == nil {
-				in = install(scope, c, kafka)
-			}
-			c.runOperation(t, in, op)
-		})
-		if !passed {
+		if in == nil {
+			in = install(t, c, kafka)
+		}
+		if !t.Run(op.name, func(t *testing.T) { c.runOperation(t, in, op) }) {
 			in.shutDown()
 			in = nil
 		}
