@@ -39,7 +39,8 @@ jobs:
       - run: .ci/run long "$SHARD"
         env:
           SHARD: ${{ matrix.shard }}
-          WALPOST_TEST_WITHOUT: kubernetes # the runner has no cluster
+          # The runner has no cluster, and Ubuntu lacks Debian 12's packages of these extensions.
+          WALPOST_TEST_WITHOUT: kubernetes,pg_partman,pg_repack
 
   seeds:
     runs-on: ubuntu-24.04

@@ -11,7 +11,7 @@ import (
 	"text/template"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/relaytest"
 	"github.com/walpost/walpost/internal/testkit/runner"
+	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 const (
@@ -38,6 +39,7 @@ type installation struct {
 	server   *pgserver.Server // the primary
 	standby  *pgserver.Server // may be nil
 	endpoint *proxy.Proxy     // the address that follows the primary
+	queries  *pgxpool.Pool    // the superuser's; reset it after a restart
 
 	binary        string
 	repackProgram string
@@ -59,12 +61,15 @@ func install(t *testing.T, c combination, kafka *brokerUser) *installation {
 	in.endpoint, err = proxy.New(in.server.Addr())
 	must.OK(t, err)
 	t.Cleanup(in.endpoint.Close)
-	testkit.CreateTopic(t, kafka.Addr(), in.topic(), topicPartitions)
+	must.OK(t, topic.Create(t.Context(), kafka.Addr(), topic.Spec{Name: in.topic(), Partitions: topicPartitions}))
 	testkit.Exec(t, in.server.DSN("postgres"),
 		`create role shop_owner login password '`+password+`'`,
 		`create role shop_app login password '`+password+`'`,
 		`create role walpost_relay login replication connection limit 20 password '`+password+`'`,
 		`create database shop owner shop_owner`)
+	in.queries, err = pgxpool.New(t.Context(), in.dsnOf(pgserver.Superuser))
+	must.OK(t, err)
+	t.Cleanup(in.queries.Close)
 	in.writeRelayDSN(t, password)
 	in.env = append(proc.Env(), "WALPOST_KAFKA_BROKERS="+strings.Join(kafka.Addr(), ","), "WALPOST_POLL_INTERVAL=1s")
 	if c.setup.retention {
@@ -174,10 +179,7 @@ func (in *installation) expand(t *testing.T, text string) string {
 // queryValue returns the result of a query that may have placeholders.
 func queryValue[T any](t *testing.T, in *installation, query string) T {
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), in.server.SocketDSN(database))
-	must.OK(t, err)
-	defer func() { must.OK(t, conn.Close(t.Context())) }()
 	var value T
-	must.OK(t, conn.QueryRow(t.Context(), in.expand(t, query)).Scan(&value))
+	must.OK(t, in.queries.QueryRow(t.Context(), in.expand(t, query)).Scan(&value))
 	return value
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
+	"github.com/walpost/walpost/slot"
 )
 
 // patience is how long walpost may take for anything. A failed operation costs this much time.
@@ -22,6 +24,7 @@ const patience = 90 * time.Second
 func (in *installation) judge(t *testing.T, load *load, repeats string) {
 	awaitCleanup := in.watchCleanup(t)
 	in.awaitTwoChecks(t)
+	in.awaitComparisons(t)
 	awaitCleanup()
 
 	load.stop()
@@ -65,6 +68,22 @@ func (in *installation) awaitTwoChecks(t *testing.T) {
 		}
 		if checks < 2 {
 			return fmt.Errorf("it has finished %d", checks)
+		}
+		return nil
+	})
+}
+
+// awaitComparisons waits until the checkpoint knows every partition, and none is yet to be compared with Kafka.
+// "walpost status" exits with 0 during a comparison, so an earlier verdict would miss the gap that follows it.
+func (in *installation) awaitComparisons(t *testing.T) {
+	if !in.setup.partitioned {
+		return
+	}
+	partitions := queryValue[[]uint32](t, in, `select array_agg(inhrelid order by inhrelid) from pg_inherits where inhparent = 'outbox_events'::regclass`)
+	await(t, "the comparison of attached partitions", func(context.Context) error {
+		attached := queryValue[slot.Published](t, in, `select publication::json from walpost.checkpoint`).Tables[0].Attached
+		if known := slices.Sorted(maps.Keys(attached.Links)); !slices.Equal(known, partitions) || len(attached.Unchecked) > 0 {
+			return fmt.Errorf("of the partitions %v, the checkpoint has %v, and %v are pending", partitions, known, attached.Unchecked)
 		}
 		return nil
 	})

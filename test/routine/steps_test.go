@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -69,7 +70,10 @@ func loadRepack(t *testing.T, in *installation) {
 func repack(t *testing.T, in *installation) {
 	const fileSQL = `select pg_relation_filenode('{{heap}}')`
 	before := queryValue[uint32](t, in, fileSQL)
-	out, err := proc.Run(t.Context(), proc.Self(), proc.Env(), in.repackProgram, "--dbname", in.dsnOf(pgserver.Superuser), "--parent-table", "outbox_events")
+	host, port, err := net.SplitHostPort(in.endpoint.Addr())
+	must.OK(t, err)
+	env := append(proc.Env(), "PGHOST="+host, "PGPORT="+port, "PGUSER="+pgserver.Superuser, "PGPASSWORD="+password) // it takes no DSN
+	out, err := proc.Run(t.Context(), proc.Self(), env, in.repackProgram, "--dbname", database, "--parent-table", "outbox_events")
 	must.OK(t, err)
 	if queryValue[uint32](t, in, fileSQL) == before {
 		t.Fatalf("pg_repack has not rewritten the table:\n%s", out)
@@ -85,6 +89,7 @@ func rotatePassword(t *testing.T, in *installation) {
 
 func restartPostgres(t *testing.T, in *installation) {
 	must.OK(t, in.server.Restart(testkit.Context(t), pgserver.Fast))
+	in.queries.Reset()
 }
 
 // addStandby starts a standby, and waits until it has a usable copy of the slot.
@@ -107,6 +112,7 @@ func switchOver(t *testing.T, in *installation) {
 	promoted := in.standby
 	must.OK(t, promoted.Promote(t.Context()))
 	in.endpoint.Route(func(int) string { return promoted.Addr() })
+	in.queries.Reset()
 	in.server = promoted
 	in.standby = nil
 }
