@@ -100,6 +100,7 @@ var operations = []operation{
 		do:     sql(`select 1 / partman.drop_partition_time('public.outbox_events', '24 days', p_keep_table => false)`),
 	},
 	{
+		// pg_partman attaches the partition and then inserts the rows. The stream has those inserts, and not the deletes.
 		name: "partman_move_default_rows", needsPartitions: true,
 		before:  steps(loadPartman, sql(`select emit({{day -3}})`)),
 		do:      sql(`select partman.partition_data_time('public.outbox_events', p_order => 'DESC')`),
