@@ -62,8 +62,22 @@ func loadPartman(t *testing.T, in *installation) {
 		values ('public.outbox_events', 'created_at', 'native', '1 day', 'YYYY_MM_DD')`)(t, in)
 }
 
+// repackIdentitySQL gives pg_repack's copy of a table a replica identity. Without one, a publication of all tables makes
+// PostgreSQL refuse the deletes that pg_repack replays there, whoever reads that publication.
+const repackIdentitySQL = `
+create function identify_copy() returns event_trigger language plpgsql as $$
+declare
+  created text;
+begin
+  for created in select object_identity from pg_event_trigger_ddl_commands() where schema_name = 'repack' loop
+    execute 'alter table ' || created || ' replica identity full';
+  end loop;
+end $$;
+create event trigger identify_copy on ddl_command_end when tag in ('CREATE TABLE AS') execute function identify_copy()`
+
 func loadRepack(t *testing.T, in *installation) {
 	in.repackProgram = testkit.LoadRepack(t, in.dsnOf(pgserver.Superuser))
+	sql(repackIdentitySQL)(t, in)
 }
 
 // repack runs pg_repack on the outbox and its partitions. The program skips some tables with only a warning.
