@@ -155,6 +155,7 @@ func (in *installation) receive(ctx context.Context) error {
 
 // answerQuestion waits until "walpost status" reports a gap, and answers that no event is missing.
 func (in *installation) answerQuestion(t *testing.T, reason string) {
+	in.awaitComparisons(t) // PostgreSQL 14 first has a gap that the relay backfills by itself
 	await(t, "a recorded gap, because "+reason, func(ctx context.Context) error {
 		status, err := in.relay.Status(ctx)
 		if err == nil && (len(status.Gaps) == 0 || status.Gaps[0].ID == 0) {
