@@ -81,6 +81,7 @@ database.port=%s
 database.user=walpost_relay
 database.dbname=shop
 slot.name=%s
+slot.failover=true
 table.include.list=public.outbox_events
 snapshot.mode=no_data
 key.converter=org.apache.kafka.connect.storage.StringConverter
