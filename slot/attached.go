@@ -56,22 +56,28 @@ func (i *Info) OmitsAttached() bool { return i != nil && i.ServerVersion/10000 =
 // notDetachingSQL is a condition on the link i. Polling runs on PostgreSQL 13, which lacks the column.
 const notDetachingSQL = `to_jsonb(i) ->> 'inhdetachpending' is distinct from 'true'`
 
+// inPlaceSQL is a condition on the link i: its table was created as a partition.
+//
+// ATTACH PARTITION rewrites the entry of every column, whereas PARTITION OF writes them before the link. The entry of a
+// system column is written only by CREATE TABLE. A change that was rolled back leaves an xmax, and has overwritten cmin.
+const inPlaceSQL = `i.xmax = '0' and exists (
+  select from pg_attribute made join pg_attribute a using (attrelid)
+   where attrelid = i.inhrelid and made.attnum = -1 and made.xmin = i.xmin
+     and a.attnum > 0 and not a.attisdropped and a.xmin = i.xmin and a.xmax = '0' and a.cmin::text::bigint < i.cmin::text::bigint)`
+
 // attachedSQL lists the partitions of the tables $1. It locks no table.
 //
-// The latest link between a partition and the outbox table is its attachment. ATTACH PARTITION rewrites the entry of every
-// column, whereas PARTITION OF writes them before the link. The entry of a system column is written only by CREATE TABLE.
+// A subpartition is in its place only if all its ancestors are, because transaction ids do not show whether it was created
+// before or after the attachment of one of them.
 var attachedSQL = `
-with recursive tree (root, relid, link, xid, command, own) as (
-  select inhparent, inhrelid, xmin::text::bigint, xmin, cmin::text::bigint, true from pg_inherits i where inhparent = any ($1::oid[]) and ` + notDetachingSQL + `
+with recursive tree (root, relid, link, xid, in_place) as (
+  select inhparent, inhrelid, xmin::text::bigint, xmin, ` + inPlaceSQL + `
+    from pg_inherits i where inhparent = any ($1::oid[]) and ` + notDetachingSQL + `
   union all
-  select t.root, i.inhrelid, t.link + i.xmin::text::bigint, case when later then i.xmin else t.xid end,
-         case when later then i.cmin::text::bigint else t.command end, later
-    from tree t join pg_inherits i on i.inhparent = t.relid and ` + notDetachingSQL + `,
-         lateral (select ` + pg.RowAge("i.xmin") + ` < ` + pg.RowAge("t.xid") + ` or i.xmin = t.xid and i.cmin::text::bigint > t.command) link (later))
-select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, made.xmin = t.xid,
-       t.own and made.xmin = t.xid and exists (
-         select from pg_attribute a
-          where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped and a.xmin = t.xid and a.cmin::text::bigint < t.command),
+  select t.root, i.inhrelid, t.link + i.xmin::text::bigint,
+         case when ` + pg.RowAge("i.xmin") + ` < ` + pg.RowAge("t.xid") + ` then i.xmin else t.xid end, t.in_place and ` + inPlaceSQL + `
+    from tree t join pg_inherits i on i.inhparent = t.relid and ` + notDetachingSQL + `)
+select t.root, c.oid, n.nspname, c.relname, t.link, t.xid::text, made.xmin = t.xid, t.in_place,
        ` + pg.RowAge("t.xid") + ` <= since.age, ` + pg.RowAge("root.xmin") + ` <= since.age,
        coalesce(has_table_privilege(t.root, 'select') and not row_security_active(t.root), false)
   from tree t join pg_class c on c.oid = t.relid and c.relkind = 'r' and c.relispartition join pg_namespace n on n.oid = c.relnamespace
@@ -85,9 +91,9 @@ type attachment struct {
 	Root, OID uint32
 	Table
 	Link    int64
-	XID     string // the transaction that attached the partition
+	XID     string // the youngest transaction that attached the partition or an ancestor
 	Created bool   // the same transaction created the partition
-	InPlace bool   // it was created as a partition, according to command numbers; see coverage.trustsCommands
+	InPlace bool   // it and its ancestors were created as partitions, by command numbers; see coverage.trustsCommands
 	// Recent and RecentRoot report that the partition was attached, and the outbox table created, since the look of the
 	// previous Mark. Both hold if there is no such look.
 	Recent, RecentRoot bool

@@ -86,7 +86,16 @@ func TestI9AttachedPartitions(t *testing.T) {
 			"filled at once":      {sql: []string{createPart + ";" + fillPart + ";" + attachPart}, pending: true, omittedOn14: true},
 			"filled in savepoint": {sql: []string{"begin;" + createPart + "; savepoint s;" + fillPart + "; release s;" + attachPart + "; commit"}, pending: true, omittedOn14: true},
 			"truncated":           {sql: []string{createPart, fillPart, `truncate part`, attachPart}, omittedOn14: true},
-			"subpartitioned":      {sql: []string{subpartitioned + ";" + fillPart + ";" + attachPart}, pending: true, omittedOn14: true},
+			"subpartitioned in savepoint": {
+				sql: []string{"begin; select pg_current_xact_id(); savepoint s;" + subpartitioned + ";" + fillPart + "; release s;" + attachPart + "; commit"}, pending: true, omittedOn14: true,
+			},
+			"subpartition of": {
+				sql: []string{partOfBox + " partition by hash (id)", "create table leaf partition of part for values with (modulus 1, remainder 0);" + fillPart}, inPlace: true,
+			},
+			"migration rolled back": {
+				sql: []string{createPart + ";" + fillPart + ";" + attachPart, "begin; alter table box alter pad set not null; rollback"}, pending: true, omittedOn14: true,
+			},
+			"subpartitioned": {sql: []string{subpartitioned + ";" + fillPart + ";" + attachPart}, pending: true, omittedOn14: true},
 		} {
 			t.Run(fmt.Sprintf("%d %s", major, name), func(t *testing.T) {
 				t.Parallel()
