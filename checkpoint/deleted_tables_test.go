@@ -65,3 +65,28 @@ func TestI9CountOfADroppedTable(t *testing.T) {
 		})
 	}
 }
+
+// TestI9DeletionsOutsideTheDefaultPartition distinguishes rows that were moved out of the default partition from those
+// that the application deletes.
+func TestI9DeletionsOutsideTheDefaultPartition(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	s := newStore(t, dsn, "orders")
+	claim(t, s, "first")
+	testkit.Exec(t, dsn, "create table box (n int) partition by list (n)", "create table rest partition of box default",
+		"create table two partition of box for values in (2)", "insert into box values (1), (2)",
+		"update walpost.checkpoint set tables = tables || ('box'::regclass::oid || ' public.box'), written_by = pg_current_xact_id()")
+	for i, partition := range []string{"rest", "two"} {
+		testkit.Exec(t, dsn, "delete from "+partition)
+		var d checkpoint.Deletions
+		testkit.Await(t, "the count of "+partition, func() bool {
+			var err error
+			d, err = s.Deleted(t.Context(), nil)
+			must.OK(t, err)
+			return d.Rows == int64(i+1)
+		})
+		if d.OutsideDefault != (partition == "two") {
+			t.Errorf("after a deletion from %s: OutsideDefault is %t", partition, d.OutsideDefault)
+		}
+	}
+}

@@ -34,6 +34,9 @@ type Deletions struct {
 	TableDropped bool
 	// ByOthers reports that walpost has counted a deletion that was not its own, in this period or an earlier one.
 	ByOthers bool
+	// OutsideDefault reports that others have deleted rows in this period, and not just from default partitions, out of
+	// which operators move rows.
+	OutsideDefault bool
 	// In is the period of the statistics. Counts of two periods cannot be compared. It is empty if the server does not
 	// count, or refuses a part of its statistics.
 	In string

@@ -24,6 +24,8 @@ select total.rows, cleaned, lately, period as in,
        total.rows > least(cleaned, since_reset) or exists (
          select from walpost.checkpoint where slot = @slot and ({{stored.ForeignDeletion()}} = any (recent)
              or {{stored.StatsPeriodContinues(period, counted_in)}} and total.rows - cleaned > deleted)) as by_others,
+       (select coalesce(sum(deleted), 0) from (select distinct relid, deleted from counts) once
+         where not exists (select from pg_partitioned_table where partdefid = relid)) > least(cleaned, since_reset) as outside_default,
        (select coalesce(jsonb_object_agg(root::text, jsonb_build_object('Rows', deleted - coalesce(own, 0), 'Cleaned', coalesce(own, 0))), '{}')
           from (select root, sum(deleted) as deleted from counts group by root having sum(deleted) > 0) by_root
           left join (select source_table, sum(counted) as own from ledger group by source_table) by_name

@@ -135,7 +135,7 @@ type count struct {
 // counterOf compares the count with the one that each of the plan's gaps began with.
 func (now count) counterOf(p Plan) Counter {
 	cleaned := p.WasPublished() && now.Cleaned > 0
-	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed && !p.followsAttachment()}
+	c := Counter{Enabled: now.In != "", Valid: true, BusyPID: now.busyPID, Delayed: now.Delayed && (now.OutsideDefault || !p.followsAttachment())}
 	for _, gap := range p.Gaps {
 		deleted, valid := gap.DeletedSince(now.Deletions)
 		counted := cleaned || now.ByOthers || now.Rows > 0 || gap.Deleted != nil && *gap.Deleted > 0
@@ -153,7 +153,8 @@ func (now count) counterOf(p Plan) Counter {
 }
 
 // followsAttachment reports whether the plan is PostgreSQL 14's automatic backfill of attached partitions. Its proof accepts
-// that version's counter, or else routine work on partitions would always end in a question.
+// that version's counter, or else routine work on partitions would always end in a question. It does not where the
+// application deletes rows, because an idle session can withhold its latest deletions for as long as it lasts.
 func (p Plan) followsAttachment() bool { return checkpoint.PartitionsOf(p.Gaps) != nil && !p.manual() }
 
 // deletedFromTables counts the deletions in a gap that is limited to some tables. A gap stores only the sum over all

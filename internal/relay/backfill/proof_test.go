@@ -47,18 +47,20 @@ func TestI9CounterOfAPartition(t *testing.T) {
 	for name, c := range map[string]struct {
 		deletedFrom     uint32
 		manual, delayed bool
+		outsideDefault  bool
 		proven          bool
 	}{
-		"another partition":   {deletedFrom: 13, manual: true, proven: true},
-		"this partition":      {deletedFrom: 12, manual: true},
-		"14, automatic":       {deletedFrom: 13, delayed: true, proven: true},
-		"14, this partition":  {deletedFrom: 12, delayed: true},
-		"14, for an operator": {deletedFrom: 13, delayed: true, manual: true},
+		"another partition":           {deletedFrom: 13, manual: true, proven: true},
+		"this partition":              {deletedFrom: 12, manual: true},
+		"14, automatic":               {deletedFrom: 13, delayed: true, proven: true},
+		"14, this partition":          {deletedFrom: 12, delayed: true},
+		"14, the application deletes": {deletedFrom: 13, delayed: true, outsideDefault: true},
+		"14, for an operator":         {deletedFrom: 13, delayed: true, manual: true},
 	} {
 		gap := checkpoint.Gap{
 			Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true, Manual: c.manual, CountedIn: "period", Entries: []string{"11 public.a", "12 public.a_1"},
 		}
-		now := checkpoint.Deletions{In: "period", Rows: 5, Delayed: c.delayed, ByTable: map[uint32]checkpoint.Deletions{11: {Rows: 5}, c.deletedFrom: {Rows: 5}}}
+		now := checkpoint.Deletions{In: "period", Rows: 5, Delayed: c.delayed, OutsideDefault: c.outsideDefault, ByTable: map[uint32]checkpoint.Deletions{11: {Rows: 5}, c.deletedFrom: {Rows: 5}}}
 		v := Evidence{Counter: count{Deletions: now}.counterOf(Plan{Gaps: []checkpoint.Gap{gap}})}.Judge()
 		if (v.Doubt == nil) != c.proven {
 			t.Errorf("%s: got %+v", name, v)
