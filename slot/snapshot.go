@@ -73,7 +73,7 @@ type Snapshot struct {
 	standby   bool
 
 	tables map[uint32]*tableState // by OID
-	limits []string               // see LimitToPartitions
+	limits []string               // see LimitRows
 }
 
 // OpenSnapshot waits until every transaction that was open before has ended,

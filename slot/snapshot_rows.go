@@ -23,16 +23,24 @@ func (s *Snapshot) stateOf(def *Definition) *tableState {
 	return s.tables[def.OID]
 }
 
-// LimitToPartitions makes the snapshot show only the rows of these partitions. With none, it does nothing.
-func (s *Snapshot) LimitToPartitions(ctx context.Context, oids []uint32) error {
-	if len(oids) == 0 {
-		return nil
+// laterRowsSQL returns a condition for each of the partitions $1: a row is not one that the attaching transaction wrote there.
+const laterRowsSQL = `
+select array(select format('not (tableoid = %L::oid and xmin = %L::xid)', p.oid, i.xmin)
+               from unnest($1::oid[]) p (oid), pg_partition_ancestors(p.oid::regclass) a join pg_inherits i on i.inhrelid = a.relid)`
+
+// LimitRows makes the snapshot show only the rows of the partitions in only, unless that is empty. It hides the rows that
+// came with the attachment of the partitions in attached, because they may be history.
+func (s *Snapshot) LimitRows(ctx context.Context, only, attached []uint32) (err error) {
+	switch {
+	case len(only) > 0:
+		s.limits = make([]string, 1)
+		s.limits[0], err = InPartitions(ctx, s.conn, only...)
+	case len(attached) > 0:
+		err = s.conn.QueryRow(ctx, laterRowsSQL, attached).Scan(&s.limits)
 	}
-	condition, err := InPartitions(ctx, s.conn, oids...)
 	if err != nil {
 		return describe("look up the partitions of the outbox", err)
 	}
-	s.limits = []string{condition}
 	return nil
 }
 

@@ -121,7 +121,7 @@ func (j *Job) planScan(idsTell bool) {
 	if j.ofAnyAge() {
 		return // planSearch finds the topics of these tables
 	}
-	idsTell = idsTell || j.Partitions != nil // a new partition has no older row, and planSearch covers those that it has
+	idsTell = idsTell || checkpoint.PartitionsOf(j.Gaps) != nil // a new partition has no older row, and planSearch covers those that it has
 	offsets := j.offsets()
 	j.Scan.AnyProducer = j.WasPublished()
 	if !j.WasPublished() { // else the offsets count records that are gone

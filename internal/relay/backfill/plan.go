@@ -26,8 +26,11 @@ type Selection struct {
 	OIDs   map[uint32]bool // the same tables, which may have been renamed
 	// Partitions, unless nil, are the OIDs of the only partitions that are read of these tables.
 	Partitions []uint32
-	Topics     map[string]bool
-	Unread     map[string]*problem.Error // tables that are left out, with the reason
+	// Attached are the OIDs of the partitions whose new rows PostgreSQL 14 may have omitted. All partitions are read then,
+	// or those rows would overtake the events of their aggregates that the stream has yet to deliver.
+	Attached []uint32
+	Topics   map[string]bool
+	Unread   map[string]*problem.Error // tables that are left out, with the reason
 	// Postponed are tables that are left to another backfill of the same gaps.
 	Postponed []string
 }
@@ -37,7 +40,12 @@ func Limited(g checkpoint.Gap) bool { return g.Only || g.OfAnyAge() }
 
 // selectTables selects the tables of some gaps.
 func selectTables(gaps ...checkpoint.Gap) Selection {
-	s := Selection{Tables: make(map[string]bool), OIDs: make(map[uint32]bool), Partitions: checkpoint.PartitionsOf(gaps)}
+	s := Selection{Tables: make(map[string]bool), OIDs: make(map[uint32]bool)}
+	if slices.ContainsFunc(gaps, isManual) {
+		s.Partitions = checkpoint.PartitionsOf(gaps)
+	} else {
+		s.Attached = checkpoint.PartitionsOf(gaps)
+	}
 	for _, g := range gaps {
 		if !Limited(g) {
 			return Selection{}
@@ -129,9 +137,9 @@ func (p Plan) asked() bool {
 func (p Plan) ofAnyAge() bool { return p.Tables != nil && p.Since == "" }
 
 // manual reports whether the plan is for attached rows, whose numbers and times do not show which were published.
-func (p Plan) manual() bool {
-	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return g.Manual })
-}
+func (p Plan) manual() bool { return slices.ContainsFunc(p.Gaps, isManual) }
+
+func isManual(g checkpoint.Gap) bool { return g.Manual }
 
 func (p Plan) historyLost() bool { return p.any(func(k stored.GapKind) bool { return k.HistoryLost }) }
 func (p Plan) fromDump() bool    { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }

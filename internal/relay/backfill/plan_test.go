@@ -24,7 +24,7 @@ func TestNext(t *testing.T) {
 	attached := added
 	attached.OfPartition = true
 	attached.Entries = []string{"2 public.b", "3 public.b_1"}
-	onlyPartition := Selection{Tables: onlyB.Tables, OIDs: map[uint32]bool{2: true, 3: true}, Partitions: []uint32{3}}
+	onlyPartition := Selection{Tables: onlyB.Tables, OIDs: map[uint32]bool{2: true, 3: true}, Attached: []uint32{3}}
 	for name, tt := range map[string]struct {
 		due                  gaps
 		want                 Plan

@@ -62,7 +62,7 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 	if err != nil {
 		return nil, err
 	}
-	if err = m.LimitToPartitions(ctx, plan.Partitions); err == nil {
+	if err = m.LimitRows(ctx, plan.Partitions, plan.Attached); err == nil {
 		err = m.AwaitStandbys(ctx)
 	}
 	if err != nil {

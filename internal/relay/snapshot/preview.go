@@ -26,7 +26,7 @@ func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, outbox *ta
 	if err != nil {
 		return nil, err
 	}
-	if err := m.LimitToPartitions(ctx, plan.Partitions); err != nil {
+	if err := m.LimitRows(ctx, plan.Partitions, plan.Attached); err != nil {
 		m.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
