@@ -211,7 +211,7 @@ func New(opt Options) (*Kafka, error) {
 	k.readACLs = readACLProbe{mu: &k.mu, client: k.client, log: k.log, topics: k.topics, unreadable: make(map[string]bool)}
 	k.registrar = registrar{
 		mu: &k.mu, client: k.client, contact: &k.contact, topics: k.topics, progress: &k.progress, readACLs: &k.readACLs,
-		onRegistered: k.onRegistered, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
+		onRegistered: k.onRegistered, onRefused: k.onRefused, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
 	}
 	k.session = session{
 		mu: &k.mu, coordinator: coordinator{k.client}, contact: &k.contact, log: k.log, timing: &k.timing,

@@ -53,6 +53,8 @@ type Recovery struct {
 	// Register must make a partition's offset durable before the first record is
 	// sent to it. A nil Register leaves the successor without that knowledge.
 	Register func(context.Context, map[Partition]int64) error
+	// Admit is called before Register gets the first partitions of a topic. It may be nil.
+	Admit Admit
 	// RegisterProducers must make the list durable, in the place of the one before,
 	// before the first record is sent under the last of it.
 	RegisterProducers func(context.Context, []Producer) error

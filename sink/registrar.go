@@ -23,10 +23,12 @@ type registrar struct {
 	readACLs *readACLProbe
 	// onRegistered gets the stored offsets, and the partitions whose ends are unknown.
 	onRegistered func(offsets map[Partition]int64, unknown map[Partition]error)
+	onRefused    func(topic string, why error)
 
 	early chan chan struct{} // requests of begin, each closed after the attempt
 	turn  chan struct{}      // held during registerNew, so that an end is queried only once, before the first record
 	holds func() bool        // Recovery.Holds, or nil while the tables are read
+	admit Admit              // Recovery.Admit
 }
 
 // begin takes over the checkpoint's partitions, and has run register the new ones while Recover fences the
@@ -36,6 +38,7 @@ func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
 	r.mu.Lock()
 	r.progress.register = recovery.Register
 	r.holds = recovery.Holds
+	r.admit = recovery.Admit
 	if recovery.Rows {
 		r.holds = nil
 	}
@@ -99,6 +102,9 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 	var fresh []Partition
 	if register != nil {
 		for _, t := range r.topics {
+			if r.progress.isRefused(t) {
+				continue
+			}
 			for _, l := range t.lanes {
 				p := Partition{Topic: t.name, Number: l.partition}
 				switch _, known := r.progress.registered[p]; {
@@ -132,6 +138,7 @@ func (r *registrar) registerNew(ctx context.Context) (left bool) {
 // registerChunk returns how many partitions it has stored, and whether the next chunk is worth trying.
 func (r *registrar) registerChunk(ctx context.Context, register func(context.Context, map[Partition]int64) error, fresh []Partition) (done int, ok bool) {
 	offsets, unknown, err := endOffsets(ctx, r.client, fresh)
+	r.dropRefused(ctx, offsets)
 	if err == nil && len(offsets) == 0 {
 		r.onRegistered(nil, unknown)
 		return 0, true

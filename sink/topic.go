@@ -277,7 +277,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
 		return true
 	}
-	if t.hold != nil && !t.heldForLoss() {
+	if t.hold != nil && !t.heldForLoss() && !k.progress.isRefused(t) {
 		k.log.Info("topic unblocked", zap.String("topic", t.name))
 		k.holds.endTopic(t)
 	}

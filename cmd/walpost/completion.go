@@ -19,7 +19,7 @@ import (
 var quarantineReasons = []string{
 	sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicMissing, sink.Unavailable, sink.TopicDenied,
 	"INVALID_TOPIC_EXCEPTION", sink.UnsupportedCompression, sink.InvalidTimestamp, sink.InvalidRecord, sink.NoSuchPartition,
-	health.NotMappable, health.SchemaRefused, stored.TableUnfit, sink.RowTooLarge, checkpoint.RowMissing, sink.RecordsLost, checkpoint.NewerInKafka,
+	health.NotMappable, health.SchemaRefused, stored.TableUnfit, sink.RowTooLarge, checkpoint.RowMissing, sink.RecordsLost, sink.PartitionerUndecided, checkpoint.NewerInKafka,
 }
 
 // registerCompletions makes the shell offer the values of flags, and file names only where a file is meant.

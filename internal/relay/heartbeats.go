@@ -36,6 +36,9 @@ func (h *heartbeats) sendIfDue(delivery context.Context, after pglogrepl.LSN) er
 	if made, err := config.Record(now, &rec); err != nil || !made {
 		return err
 	}
+	if h.opt.Placement != nil {
+		h.opt.Placement.Ignore(rec.Topic)
+	}
 	rec.Tag = sink.Tag{Commit: uint64(after)}
 	defer h.wait.Store(h.wait.Swap(forSink))
 	return h.sink.Submit(delivery, &rec)

@@ -122,6 +122,8 @@ type Options struct {
 	Findings func() []health.Finding
 	// Placement checks the existing records of the partitions that the relay registers. May be nil.
 	Placement *placement.Watcher
+	// Admit can block a topic before the slot's first write to it. It may be nil, and is not used without a checkpoint.
+	Admit sink.Admit
 	// Initial gives, before the first session, the rows that are to be published
 	// before the stream; nil when there are none, or the sink is not Kafka. May be nil itself.
 	Initial func(context.Context) (Initial, error)

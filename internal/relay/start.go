@@ -89,6 +89,7 @@ func (t *term) start(ctx context.Context, from origin) error {
 	t.prepareComparison(plan, from, stored, cluster)
 	if !t.checkpointer.disabled() {
 		plan.Register, plan.RegisterProducers = t.register, t.checkpointer.registerProducers
+		plan.Admit = t.opt.Admit
 	}
 	if err := t.skipChunks(ctx, plan, facts, cluster); err != nil {
 		return err

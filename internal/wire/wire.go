@@ -183,6 +183,9 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	if cfg.Sink == config.SinkKafka {
 		w.placement = placement.NewWatcher(codec.Partitioner(cfg.Kafka.Partitioner), log)
 		options.Placement = w.placement
+		if !outbox.Connector && !cfg.IsSet("kafka.partitioner") {
+			options.Admit = w.placement.Admit
+		}
 	}
 	r, err := relay.New(options)
 	if err != nil {

@@ -73,6 +73,14 @@ func (s *Sample) Other() (other codec.Partitioner) {
 	return other
 }
 
+// Prevailing returns Other if that explains more keys than the configured partitioner, or else "".
+func (s *Sample) Prevailing() codec.Partitioner {
+	if other := s.Other(); s.placed[other] > s.placed[s.Configured] {
+		return other
+	}
+	return ""
+}
+
 // Mismatch describes the keys that move, with a hint. It returns nil if none do.
 func (s *Sample) Mismatch() error {
 	if s.Moving() == 0 {
@@ -83,7 +91,7 @@ func (s *Sample) Mismatch() error {
 	case other == "":
 		return problem.New("the partitioner of the newest records was not identified"+effect,
 			"let consumers catch up before walpost publishes; if partitions were added, or producers choose the partition themselves, this is expected")
-	case s.placed[other] < s.placed[s.Configured]:
+	case s.Prevailing() == "":
 		return problem.New(fmt.Sprintf("some of the newest records were placed by %s", other)+effect, "use the same partitioner in all producers of the topic")
 	default:
 		return problem.New(fmt.Sprintf("the newest records were placed by %s", other)+effect, fmt.Sprintf("set kafka.partitioner to %s", other))

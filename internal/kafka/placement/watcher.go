@@ -55,6 +55,13 @@ func (w *Watcher) Add(ends map[client.Partition]int64) {
 	}
 }
 
+// Ignore keeps a topic from being sampled, because the relay chooses the partitions of its records itself.
+func (w *Watcher) Ignore(topic string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.queued[topic] = true
+}
+
 // Run samples the added topics until ctx ends.
 func (w *Watcher) Run(ctx context.Context, c *client.Client) {
 	defer c.CloseIdle() // a request may have opened a connection after the sink closed its own

@@ -158,6 +158,8 @@ func NextTry(reason string, at time.Time, wholeTopic bool) *problem.Remedy {
 		return problem.Do("after %q", walpost.Recover)
 	case wholeTopic && reason == sink.TopicMissing:
 		return problem.Do("when the topic exists")
+	case reason == sink.PartitionerUndecided:
+		return problem.Do("when kafka.partitioner is set")
 	case wholeTopic:
 		return problem.Do("within 5 minutes")
 	}
@@ -166,19 +168,20 @@ func NextTry(reason string, at time.Time, wholeTopic bool) *problem.Remedy {
 
 // meanings are the reasons in words.
 var meanings = map[string]string{
-	sink.TopicMissing:       "the topic does not exist",
-	sink.RecordsLost:        "Kafka has lost older records of the topic, which must be backfilled first",
-	sink.MessageTooLarge:    "they are larger than the topic allows",
-	sink.RecordListTooLarge: "they are larger than a segment of the topic",
-	sink.RequestTooLarge:    "they are larger than the broker's request limit or kafka.max_request_bytes",
-	sink.InvalidTimestamp:   "their timestamps are outside the range that the topic allows",
-	sink.TopicDenied:        "walpost's principal has no ACL to write to the topic",
-	sink.NoSuchPartition:    "their partition does not exist",
-	checkpoint.RowMissing:   "their payloads were left in the outbox table, and can no longer be found there",
-	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
-	stored.TableUnfit:       "their table did not have the mapped columns",
-	health.SchemaRefused:    "the schema registry has not accepted their schema",
-	health.NotMappable:      "their rows cannot be mapped to events",
+	sink.TopicMissing:         "the topic does not exist",
+	sink.PartitionerUndecided: "another partitioner has filled the topic, and kafka.partitioner is not set",
+	sink.RecordsLost:          "Kafka has lost older records of the topic, which must be backfilled first",
+	sink.MessageTooLarge:      "they are larger than the topic allows",
+	sink.RecordListTooLarge:   "they are larger than a segment of the topic",
+	sink.RequestTooLarge:      "they are larger than the broker's request limit or kafka.max_request_bytes",
+	sink.InvalidTimestamp:     "their timestamps are outside the range that the topic allows",
+	sink.TopicDenied:          "walpost's principal has no ACL to write to the topic",
+	sink.NoSuchPartition:      "their partition does not exist",
+	checkpoint.RowMissing:     "their payloads were left in the outbox table, and can no longer be found there",
+	checkpoint.NewerInKafka:   checkpoint.ErrNewerInKafka.Error(),
+	stored.TableUnfit:         "their table did not have the mapped columns",
+	health.SchemaRefused:      "the schema registry has not accepted their schema",
+	health.NotMappable:        "their rows cannot be mapped to events",
 }
 
 // Meaning is a reason in words.
@@ -222,6 +225,8 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 		return problem.Do("create topic %s: its events are then published automatically", topic).
 			Warn("if columns.timestamp is set, the topic needs a retention.ms of at least %d, because the oldest event is from %s",
 				sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
+	case sink.PartitionerUndecided:
+		return detail.Refusal.Remedy().Then("these events are then published automatically")
 	case sink.RecordsLost:
 		return problem.Describe("%q backfills the lost events, and a running relay then publishes these automatically", walpost.Recover).
 			Or(`For alternatives, see "When Kafka has lost records" in docs/operator-commands.md`)
@@ -297,6 +302,8 @@ func quarantineCause(reason, topic string) string {
 		return "too large for the relay"
 	case sink.RecordsLost:
 		return "topic " + topic + " has lost records"
+	case sink.PartitionerUndecided:
+		return "topic " + topic + " was filled by another partitioner"
 	case sink.TopicDenied:
 		return "no ACL for topic " + topic
 	case sink.Unavailable:
@@ -316,7 +323,7 @@ func quarantineRole(reason string) string {
 	switch reason {
 	case sink.TopicMissing, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.Unavailable, sink.InvalidTimestamp, health.SchemaRefused:
 		return health.ByKafka
-	case sink.RowTooLarge, health.NotMappable:
+	case sink.RowTooLarge, sink.PartitionerUndecided, health.NotMappable:
 		return health.ByOperator
 	case stored.TableUnfit:
 		return health.ByOwner

@@ -60,6 +60,9 @@ var (
 	TopicMissing = define("topic_missing", Kind{Kafka, Delays, Page, false, ByKafka, "a topic is missing",
 		"A topic does not exist. After `quarantine.topic_missing_after`, its events are quarantined and the relay is ready again.",
 		problem.Do(`Create the topic, or set "topics.create"`)})
+	PartitionerUndecided = define("partitioner_undecided", Kind{Kafka, Delays, Page, false, ByOperator, "a topic was filled by another partitioner",
+		"`kafka.partitioner` is not set, and the default would move a topic's keys to other partitions. Its events wait like those of a missing topic.",
+		problem.Do(`Set "kafka.partitioner" to one of the values in the hint, and restart the relay`)})
 	PartitionUnavailable = define("partition_unavailable", Kind{Kafka, Delays, Page, true, ByKafka, "a partition is unavailable",
 		"A partition has no leader or too few in-sync replicas. Its events are quarantined after `quarantine.topic_missing_after`.",
 		problem.Do("Start the broker named in the hint").

@@ -67,6 +67,8 @@ func holdReason(h *sink.Hold, waited bool) Code {
 		return KafkaUnreachable
 	case h.Reason == sink.TopicMissing:
 		return TopicMissing
+	case h.Reason == sink.PartitionerUndecided:
+		return PartitionerUndecided
 	default:
 		return KafkaRefuses
 	}
