@@ -17,6 +17,9 @@ type Order struct {
 	// Exact reports that an aggregate's events keep their order if a lock or a version check serializes their
 	// transactions. Otherwise transaction ids decide, and two transactions that wait for the same lock can be swapped.
 	Exact bool
+	// Replayed reports that the order within a transaction rests on command ids, which the WAL does not record, and that
+	// the server may have its rows from the WAL, as after a failover. Such an order is not Exact.
+	Replayed bool
 }
 
 // Order returns the order in which Rows reads a table. Physical order means nothing, because space is reused.
@@ -84,12 +87,39 @@ func (r rowSet) order(ctx context.Context, configured string) (namedOrder, error
 		return namedOrder{}, err
 	}
 	restarted, err := r.sequenceRestarted(ctx, k)
+	if err != nil {
+		return namedOrder{}, err
+	}
 	if k.growing == "" || restarted {
-		return k.fallbackOrder(), err
+		order := k.fallbackOrder()
+		if k.written == "" {
+			order.Replayed, err = hasReplayed(ctx, r.conn)
+			order.Exact = order.Exact && !order.Replayed
+		}
+		return order, err
 	}
 	order := newOrder(true, pg.QuoteIdent(k.growing))
 	order.unique = k.growing != k.written
-	return order, err
+	return order, nil
+}
+
+// hasReplayed reports whether the server is a standby, or was promoted or restored. It is false if the server refuses the query.
+func hasReplayed(ctx context.Context, conn *pgx.Conn) (replayed bool, err error) {
+	const sql = `select case when pg_is_in_recovery() then true else left(pg_walfile_name(pg_current_wal_lsn()), 8) <> '00000001' end`
+	err = pg.Savepoint(ctx, conn, func() error { return conn.QueryRow(ctx, sql).Scan(&replayed) })
+	if err != nil && !pg.IsRefusal(err) {
+		return false, describe("look up the server's timeline", err)
+	}
+	return replayed, nil
+}
+
+// OrderIsReplayed reports whether a table has no column that orders its rows, and Order.Replayed holds for the server.
+func OrderIsReplayed(ctx context.Context, conn *pgx.Conn, def *Definition) (bool, error) {
+	k, err := lookKeys(ctx, conn, def)
+	if err != nil || k.growing != "" {
+		return false, err
+	}
+	return hasReplayed(ctx, conn)
 }
 
 // keys are the columns that record the order and the time of rows. Each may be empty.

@@ -199,7 +199,7 @@ func TestSnapshotOrder(t *testing.T) {
 		if i == len(tests) {
 			break
 		}
-		if got, err := s.Order(t.Context(), def); err != nil || got != (Order{tests[i].by, tests[i].exact}) {
+		if got, err := s.Order(t.Context(), def); err != nil || got != (Order{By: tests[i].by, Exact: tests[i].exact}) {
 			t.Errorf("%s: %+v, %v", def, got, err)
 		}
 	}
@@ -231,10 +231,10 @@ func TestOrderOfASequenceThatBeginsAgain(t *testing.T) {
 		do := func(sql string) { exec(t, conn, strings.ReplaceAll(sql, "TABLE", name)) }
 		clock, order := "now()", Order{By: byTransaction + `, "at", "seq", ctid`}
 		if test.clock {
-			clock, order = "clock_timestamp()", Order{`"at", "seq"`, true}
+			clock, order = "clock_timestamp()", Order{By: `"at", "seq"`, Exact: true}
 		}
 		if test.back {
-			order = Order{`"seq"`, true}
+			order = Order{By: `"seq"`, Exact: true}
 		}
 		do("create table TABLE (n text, seq bigint generated always as identity, at timestamptz default " + clock + ")")
 		since := ""

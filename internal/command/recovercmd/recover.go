@@ -123,6 +123,7 @@ func (r *recovering) run(ctx context.Context) (err error) {
 			}
 		}
 		r.warnOfCapacity(ctx)
+		r.warnOfOrder(ctx)
 	}
 	switch {
 	case f.Plan:

@@ -257,6 +257,9 @@ func recordBytes(rec *sink.Record) int64 {
 
 func orderText(table *slot.Definition, order slot.Order) string {
 	text := fmt.Sprintf("read %s in the order of %s", table, strings.ReplaceAll(order.By, pg.RowAge("xmin"), "age(xmin)"))
+	if order.Replayed {
+		text += "; after a failover, events of one transaction may be reordered"
+	}
 	if !order.Exact {
 		text += "; events of one aggregate may be reordered if their transactions waited for the same lock; use --snapshot-order to choose a better column"
 	}

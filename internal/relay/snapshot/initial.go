@@ -243,7 +243,7 @@ func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(ro
 		i.r.Log.Warn("the table does not record the order of concurrent writers; the snapshot uses transaction id order",
 			zap.Stringer("table", table), zap.String("hint",
 				"set postgres.snapshot_order to a column that reflects event order; "+
-					"otherwise events of one aggregate can be reordered if their transactions waited for the same lock"))
+					"otherwise events of one aggregate can be reordered if their transactions waited for the same lock, or within one transaction after a failover"))
 	}
 	if condition := i.conditions[table.OID]; condition != "" {
 		i.r.Log.Info("the snapshot publishes only the rows that meet snapshot_condition, or were written since the slot began",
